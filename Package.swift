@@ -21,6 +21,15 @@ let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
 let asyncHTTPClient = Target.Dependency.product(name: "AsyncHTTPClient", package: "async-http-client")
 
+// SwiftPM warns about a pinned package that no target names. A test target names these, and links none on Linux.
+let pinnedOnly: [Target.Dependency] = [
+    ("Algorithms", "swift-algorithms"), ("Atomics", "swift-atomics"), ("Metrics", "swift-metrics"),
+    ("NIOHTTP2", "swift-nio-http2"), ("NIOTransportServices", "swift-nio-transport-services"),
+    ("RawStructuredFieldValues", "swift-http-structured-headers"), ("RealModule", "swift-numerics"),
+    ("ServiceContextModule", "swift-service-context"), ("SystemPackage", "swift-system"),
+    ("Tracing", "swift-distributed-tracing"),
+].map { .product(name: $0.0, package: $0.1, condition: .when(platforms: [.macOS])) }
+
 let package = Package(
     name: "HSMCluster",
     products: [
@@ -41,21 +50,35 @@ let package = Package(
         .trait(name: "PlantedBugs")
     ],
     dependencies: [
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-extras", from: "1.34.1"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
-        .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
-        .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
+        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
+        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
+        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
+        .package(url: "https://github.com/apple/swift-http-types", exact: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-extras", exact: "1.35.2"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
+        .package(url: "https://github.com/groue/GRDB.swift", exact: "7.10.0"),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", exact: "2.28.1"),
+        .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
+        .package(url: "https://github.com/swift-server/async-http-client", exact: "1.37.0"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", exact: "2.13.0"),
+        // Indirect dependencies, pinned so that every build of a commit links the same code.
+        .package(url: "https://github.com/apple/swift-algorithms.git", exact: "1.2.1"),
+        .package(url: "https://github.com/apple/swift-async-algorithms.git", exact: "1.1.4"),
+        .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-configuration.git", exact: "1.4.0", traits: []),
+        .package(url: "https://github.com/apple/swift-distributed-tracing.git", exact: "1.7.3"),
+        .package(url: "https://github.com/apple/swift-http-structured-headers.git", exact: "1.7.0"),
+        .package(url: "https://github.com/apple/swift-metrics.git", exact: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-nio-http2.git", exact: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-transport-services.git", exact: "1.28.0"),
+        .package(url: "https://github.com/apple/swift-numerics", exact: "1.1.1"),
+        .package(url: "https://github.com/apple/swift-service-context.git", exact: "1.5.1"),
+        .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
     ],
     targets: [
         // Floor 0, pure: no clock, no sockets, no files, no randomness of their own.
@@ -217,7 +240,8 @@ let package = Package(
         .executableTarget(
             name: "hsmcluster-bench",
             dependencies: [
-                "ClusterModel", "ManagementModel", "ManagementClient", "OperationWire", "PKCS11",
+                "ChildProcess", "ClusterModel", "ManagementModel", "ManagementClient", "OperationWire",
+                "PKCS11",
                 "TokenHostLink", "TransportSecurity", arguments, asyncHTTPClient, nioCore, nioPosix, nioSSL,
                 .product(name: "Histogram", package: "hdrhistogram-swift"),
             ], path: "benchmarks/Sources/hsmcluster-bench"),
@@ -231,14 +255,16 @@ let package = Package(
             name: "storage-crash-driver", dependencies: ["ClusterModel", "KeyCatalog", "Raft", "Storage"],
             path: "Tests/Support/StorageCrashDriver"),
         .target(
-            name: "CertificateFixture", dependencies: ["TransportSecurity"],
+            name: "CertificateFixture", dependencies: ["ChildProcess", "TransportSecurity"],
             path: "Tests/Support/CertificateFixture"),
+        .target(name: "ChildProcess", dependencies: ["CProcess"], path: "Tests/Support/ChildProcess"),
         .target(name: "SoftHSMFixture", dependencies: ["PKCS11"], path: "Tests/Support/SoftHSMFixture"),
         .target(name: "FaultyModule", dependencies: ["CP11Kit"], path: "Tests/Support/FaultyModule"),
         .target(
             name: "ManagementFixture",
             dependencies: [
-                "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI", "TransportSecurity",
+                "ChildProcess", "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI",
+                "TransportSecurity",
                 logging, lifecycle,
             ],
             path: "Tests/Support/ManagementFixture"),
@@ -265,7 +291,8 @@ let package = Package(
         .testTarget(
             name: "StorageTests",
             dependencies: [
-                "ClusterModel", "WireFormat", "Raft", "KeyCatalog", "Storage", "storage-crash-driver",
+                "ChildProcess", "ClusterModel", "WireFormat", "Raft", "KeyCatalog", "Storage",
+                "storage-crash-driver",
                 .product(name: "GRDB", package: "GRDB.swift"),
             ]),
         .testTarget(
@@ -290,11 +317,15 @@ let package = Package(
         .testTarget(name: "SystemdNotifyTests", dependencies: ["SystemdNotify", logging]),
         .testTarget(
             name: "TokenOperationsTests",
-            dependencies: ["ClusterModel", "Diversification", "PKCS11", "TokenOperations", "SoftHSMFixture"]),
+            dependencies: [
+                "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "TokenOperations",
+                "SoftHSMFixture",
+            ]),
         .testTarget(
             name: "TokenHostTests",
             dependencies: [
-                "ClusterModel", "WireFormat", "Failover", "PKCS11", "TokenHostLink", "TokenHost",
+                "ChildProcess", "ClusterModel", "WireFormat", "Failover", "PKCS11", "TokenHostLink",
+                "TokenHost",
                 "OperationWire", "PasswordHash",
                 "RingLink", "hsmtokend",
             ]),
@@ -322,7 +353,7 @@ let package = Package(
                 "ClusterConfiguration", "ClusterModel", "KeyCatalog", "ManagementAPI", "ManagementFixture",
                 "OperationWire", "PKCS11", "PKCS11Provider", "Raft", "SoftwareVault", "Storage", "TokenHost",
                 "TokenHostLink", "WireFormat", "hsmcluster",
-            ], exclude: ["0fe2e40", "record", "README.md", "api.jq", "command-line.jq"]),
+            ], exclude: ["0fe2e40", "2e65126", "record", "README.md", "api.jq", "command-line.jq"]),
         // Tests/Fuzzing/run compiles the same files for libFuzzer.
         .testTarget(
             name: "FuzzingTests",
@@ -333,11 +364,13 @@ let package = Package(
             ],
             path: "Tests/Fuzzing",
             exclude: ["run", "corpus", "dictionaries", "Support/EntryPoint.swift"]),
-        .testTarget(name: "TidyTests"),
+        .testTarget(name: "ChildProcessTests", dependencies: ["ChildProcess"]),
+        .testTarget(name: "TidyTests", dependencies: pinnedOnly),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
-                "COpenSSL", "ClusterModel", "ManagementModel", "ManagementClient", "OperationWire",
+                "ChildProcess", "COpenSSL", "ClusterModel", "ManagementModel", "ManagementClient",
+                "OperationWire",
                 "Linearizability", "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench",
             ]),
     ],

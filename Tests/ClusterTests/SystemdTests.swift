@@ -1,3 +1,4 @@
+import ChildProcess
 import Foundation
 import Glibc
 import Testing
@@ -48,14 +49,13 @@ extension ClusterScenarios {
                 try await cluster.kill("node", "1")
                 try await cluster.kill("node", "2")
                 let notify = try NotifySocket(path: cluster.directory.appending(path: "notify").path)
-                let node = Process()
-                node.executableURL = Place.programs.appending(path: "hsmclusterd")
-                node.arguments = ["--config", cluster.folder(ofNode: 1).appending(path: "node.yaml").path]
-                node.environment = ProcessInfo.processInfo.environment.merging(
-                    ["NOTIFY_SOCKET": notify.path, "WATCHDOG_USEC": "1000000"]) { _, new in new }
-                node.standardError = FileHandle.nullDevice
-                try node.run()
-                defer { node.terminate() }
+                let node = try ChildProcess(
+                    Place.programs.appending(path: "hsmclusterd").path,
+                    ["--config", cluster.folder(ofNode: 1).appending(path: "node.yaml").path],
+                    environment: ChildProcess.environment(adding: [
+                        "NOTIFY_SOCKET": notify.path, "WATCHDOG_USEC": "1000000",
+                    ]), errorOutput: .discarded)
+                defer { node.send(SIGTERM) }
                 var heard: [String] = []
                 try await eventually("a sign of life") {
                     heard += notify.messages()
@@ -75,13 +75,12 @@ extension ClusterScenarios {
                     }
                         ? true : nil
                 }
-                node.terminate()
+                node.send(SIGTERM)
                 try await eventually("STOPPING") {
                     heard += notify.messages()
                     return heard.contains { $0.contains("STOPPING=1") } ? true : nil
                 }
-                node.waitUntilExit()
-                #expect(node.terminationStatus == 0)
+                #expect(node.wait() == 0)
                 #expect(heard.filter { $0.contains("READY=1") }.count == 1)
                 // What is left of a service is killed, so the node ends its token hosts itself.
                 let hosts = "hsmtokend.*\(cluster.folder(ofNode: 1).path)/"

@@ -1,3 +1,4 @@
+import ChildProcess
 import Foundation
 import Glibc
 import Synchronization
@@ -70,7 +71,7 @@ enum CrashLibrary {
         ).path
         let arguments = ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"]
         for compiler in ["cc", "clang", "gcc"] {
-            if Driver.spawn(["/usr/bin/env", compiler] + arguments, [:], output: "/dev/null") == 0 {
+            if (try? ChildProcess.run(compiler, arguments))?.status == 0 {
                 atexit { if let path = CrashLibrary.path { unlink(path) } }
                 return library
             }
@@ -90,36 +91,15 @@ private enum Driver {
     static func run(
         _ verb: String, _ directory: String, _ environment: [String: String], mustSucceed: Bool = true
     ) throws -> [String] {
-        let output = directory + ".output"
-        defer { try? FileManager.default.removeItem(atPath: output) }
         var variables = environment
         if let library = CrashLibrary.path, !environment.isEmpty {
             variables["LD_PRELOAD"] = library
             variables["CRASH_DIRECTORY"] = directory
         }
-        let status = spawn([program, verb, directory], variables, output: output)
-        let text = try String(contentsOfFile: output, encoding: .utf8)
+        let (status, text) = try ChildProcess.run(
+            program, [verb, directory], environment: ChildProcess.environment(adding: variables))
         let lines = text.split(separator: "\n").map(String.init)
-        guard status == 0 || (!mustSucceed && status == SIGKILL) else { throw Failed(lines: lines) }
+        guard status == 0 || (!mustSucceed && status == 128 + SIGKILL) else { throw Failed(lines: lines) }
         return lines
-    }
-
-    /// Runs a program to its end; returns how it ended, as waitpid(2) says it.
-    static func spawn(_ arguments: [String], _ environment: [String: String], output: String) -> Int32 {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, 1, output, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        let all = ProcessInfo.processInfo.environment.merging(environment) { $1 }
-        var words: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
-        var variables: [UnsafeMutablePointer<CChar>?] = all.map { strdup("\($0.key)=\($0.value)") } + [nil]
-        defer { for word in words + variables { free(word) } }
-        var child = pid_t()
-        guard posix_spawn(&child, arguments[0], &actions, nil, &words, &variables) == 0 else { return -1 }
-        var status: Int32 = -1
-        while waitpid(child, &status, 0) < 0, errno == EINTR {}
-        return status
     }
 }

@@ -76,6 +76,21 @@ import Testing
         expectNone(found, "randomness from the system's generator")
     }
 
+    /// ChildProcess.swift explains why Foundation's class is unsafe.
+    @Test func nothingUsesFoundationProcess() {
+        let found = code(in: productFiles.filter(\.isSwift), mentioning: "Process") { file, index in
+            file.lines[index].contains(#/(^|\W)Process(\(|\.(run|init|launchedProcess))/#)
+        }
+        expectNone(found, "uses of Foundation's Process instead of ChildProcess")
+    }
+
+    @Test func testsAndBenchmarksStartProgramsThroughChildProcess() {
+        let files = productFiles.filter {
+            $0.isSwift && !$0.path.hasPrefix("Sources/") && !$0.path.hasPrefix("Tests/Support/ChildProcess/")
+        }
+        expectNone(code(in: files, mentioning: "posix_spawn"), "calls of posix_spawn outside ChildProcess")
+    }
+
     @Test func noMachinePathsGetIn() {
         let path = "/wo" + "rk/"
         let found = SourceTree.files.filter { $0.text.mentions(path) }.map(\.path)

@@ -1,3 +1,4 @@
+import ChildProcess
 import ClusterModel
 import Foundation
 import Testing
@@ -108,13 +109,9 @@ private extension TokenHostMessage {
         let endpoint = try TestEndpoint()
         try await endpoint.supervise { host in
             try await host.serving()
-            let second = Process()
-            second.executableURL = URL(fileURLWithPath: try TestEndpoint.built("hsmtokend"))
-            second.arguments = ["--configuration", endpoint.folder + "/hsm-a.conf"]
-            second.standardError = FileHandle.nullDevice
-            try second.run()
-            second.waitUntilExit()
-            #expect(second.terminationStatus == TokenHostServer.ExitStatus.cannotServe)
+            let second = try ChildProcess.run(
+                TestEndpoint.built("hsmtokend"), ["--configuration", endpoint.folder + "/hsm-a.conf"])
+            #expect(second.status == TokenHostServer.ExitStatus.cannotServe)
             #expect(await host.call(.logIn) == .success(.done))
         }
     }
@@ -133,13 +130,8 @@ private extension TokenHostMessage {
 
     @Test func badCommandLinesEndWithTheUsage() throws {
         for arguments in [[], ["--configuration"], ["--configuration", "/none"], ["--pin", "1234"]] {
-            let program = Process()
-            program.executableURL = URL(fileURLWithPath: try TestEndpoint.built("hsmtokend"))
-            program.arguments = arguments
-            program.standardError = FileHandle.nullDevice
-            try program.run()
-            program.waitUntilExit()
-            #expect([64, 78].contains(program.terminationStatus))
+            let program = try ChildProcess.run(TestEndpoint.built("hsmtokend"), arguments)
+            #expect([64, 78].contains(program.status))
         }
     }
 }

@@ -1,3 +1,4 @@
+import ChildProcess
 import ClusterModel
 import Dispatch
 import Foundation
@@ -46,16 +47,12 @@ final class TestEndpoint: Sendable {
     deinit { try? FileManager.default.removeItem(atPath: folder) }
 
     func makeToken() throws {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/softhsm2-util")
-        process.arguments = [
+        let arguments = [
             "--init-token", "--free", "--label", "hsm-a", "--so-pin", "officer-4711", "--pin", Self.goodPIN,
         ]
-        process.environment = ["SOFTHSM2_CONF": folder + "/softhsm2.conf"]
-        process.standardOutput = FileHandle.nullDevice
-        try process.run()
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 else { throw Missing(description: "softhsm2-util failed") }
+        let (status, text) = try ChildProcess.run(
+            "/usr/bin/softhsm2-util", arguments, environment: ["SOFTHSM2_CONF": folder + "/softhsm2.conf"])
+        guard status == 0 else { throw Missing(description: "softhsm2-util failed: \(text)") }
     }
 
     /// Replaces the PIN file, as an operator does.

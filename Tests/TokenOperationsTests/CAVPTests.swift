@@ -2,6 +2,7 @@
 // AES-128, -192, -256 and two- and three-key triple DES, with the counter before, after and in the middle of the fixed
 // input data. The file comes in the PyPI package cryptography-vectors, which the test fetches; without it, it fails.
 
+import ChildProcess
 import ClusterModel
 import Diversification
 import Foundation
@@ -122,16 +123,8 @@ enum VectorPackage {
     }
 
     private static func run(_ arguments: [String]) throws {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["python3"] + arguments
-        let errors = Pipe()
-        process.standardError = errors
-        process.standardOutput = FileHandle.nullDevice
-        try process.run()
-        let text = String(decoding: errors.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 else {
+        let (status, text) = try ChildProcess.run("python3", arguments)
+        guard status == 0 else {
             throw Missing(
                 description:
                     "the published vectors cannot be had: python3 \(arguments.joined(separator: " ")) "

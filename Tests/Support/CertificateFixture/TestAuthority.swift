@@ -1,5 +1,6 @@
 // Throw-away certificates, made with the openssl program as an operator would make them.
 
+import ChildProcess
 import Foundation
 import TransportSecurity
 
@@ -71,17 +72,8 @@ package final class TestAuthority: Sendable {
     /// Runs openssl and returns what it printed; throws when it fails, unless told not to.
     @discardableResult
     package static func openssl(_ arguments: [String], mayFail: Bool = false) throws -> String {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["openssl"] + arguments
-        let output = Pipe()
-        process.standardOutput = output
-        process.standardError = output
-        process.standardInput = FileHandle.nullDevice
-        try process.run()
-        let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 || mayFail else {
+        let (status, text) = try ChildProcess.run("openssl", arguments)
+        guard status == 0 || mayFail else {
             throw CommandFailed(text: "openssl \(arguments.joined(separator: " ")): \(text)")
         }
         return text

@@ -1,5 +1,6 @@
 // A local cluster as the benchmarks use it: its clients, its processes, and its scripts.
 
+import ChildProcess
 import ClusterModel
 import Foundation
 import Glibc
@@ -128,13 +129,9 @@ struct BenchCluster {
         for _ in 0..<Self.longestSettling where (try? process(ofNode: node)) != nil {
             try await Task.sleep(for: .milliseconds(100))
         }
-        let script = Process()
-        script.executableURL = URL(filePath: repository + "/cluster/local/start")
-        script.arguments = ["--dir", directory, "node", "\(node)"]
-        script.standardOutput = FileHandle.nullDevice
-        try script.run()
-        script.waitUntilExit()
-        guard script.terminationStatus == 0 else {
+        let script = try ChildProcess(
+            repository + "/cluster/local/start", ["--dir", directory, "node", "\(node)"], output: .discarded)
+        guard script.wait() == 0 else {
             throw BenchError(description: "node \(node) does not start again; see its log in \(directory)")
         }
     }

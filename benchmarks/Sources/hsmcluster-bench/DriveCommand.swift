@@ -4,6 +4,7 @@
 // up).
 
 import ArgumentParser
+import ChildProcess
 import Foundation
 import Glibc
 import PKCS11
@@ -111,17 +112,14 @@ struct DriveCommand: AsyncParsableCommand {
         var total = LatencyRecord()
         let children = try (0..<processes).map { number in
             let path = "/tmp/hc-drive-\(getpid())-\(number)"
-            let child = Process()
-            child.executableURL = URL(filePath: try BenchPrograms.own())
-            child.arguments = arguments + ["--record", path]
-            try child.run()
+            let child = try ChildProcess(BenchPrograms.own(), arguments + ["--record", path])
             return (child, path)
         }
         for (child, path) in children {
-            child.waitUntilExit()
+            let status = child.wait()
             defer { unlink(path) }
             guard let data = FileManager.default.contents(atPath: path) else {
-                throw BenchError(description: "a process ended without figures (\(child.terminationStatus))")
+                throw BenchError(description: "a process ended without figures (\(status))")
             }
             total.add(try JSONDecoder().decode(LatencyRecord.self, from: data))
         }

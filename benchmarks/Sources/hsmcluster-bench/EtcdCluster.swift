@@ -1,6 +1,7 @@
 // Three members of etcd on this machine, with the certificates of a local cluster and their data beside its own, so
 // that both write to the same disk. etcd's defaults, and --pre-vote.
 
+import ChildProcess
 import Foundation
 import Glibc
 
@@ -8,7 +9,7 @@ final class EtcdCluster {
     private let folder: String
     private let certificates: String
     private let basePort: Int
-    private var members: [Process] = []
+    private var members: [ChildProcess] = []
 
     /// - Parameter cluster: The folder of a local cluster.
     init(beside cluster: String, basePort: Int) throws {
@@ -33,16 +34,14 @@ final class EtcdCluster {
         _ = try await leader()
     }
 
-    private func launch(_ number: Int, isNew: Bool) throws -> Process {
+    private func launch(_ number: Int, isNew: Bool) throws -> ChildProcess {
         let client = "https://127.0.0.1:\(basePort + number)"
-        let process = Process()
-        process.executableURL = URL(filePath: Self.program ?? "/usr/bin/etcd")
         let files = [
             "cert-file=\(certificates)/node-\(number)/node.pem",
             "key-file=\(certificates)/node-\(number)/node.key",
             "trusted-ca-file=\(certificates)/ca/ca.pem",
         ]
-        process.arguments =
+        let arguments =
             [
                 "--name=m\(number)", "--data-dir=\(folder)/m\(number)", "--pre-vote",
                 "--listen-client-urls=\(client)",
@@ -53,12 +52,8 @@ final class EtcdCluster {
                 "--peer-client-cert-auth", "--logger=zap", "--log-level=error",
             ] + files.map { "--\($0)" } + files.map { "--peer-\($0)" }
         let log = folder + "/log-\(number)"
-        try Data().write(to: URL(filePath: log))
-        let handle = FileHandle(forWritingAtPath: log)
-        process.standardError = handle
-        process.standardOutput = handle
-        try process.runUnmasked()
-        return process
+        return try ChildProcess(
+            Self.program ?? "/usr/bin/etcd", arguments, output: .file(log), errorOutput: .file(log))
     }
 
     /// The member that leads, once all agree.
@@ -80,17 +75,17 @@ final class EtcdCluster {
         throw BenchError(description: "etcd finds no leader; see \(folder)/log-1")
     }
 
-    var processes: [pid_t] { members.map(\.processIdentifier) }
+    var processes: [pid_t] { members.map(\.identifier) }
 
-    func kill(_ number: Int) { Glibc.kill(members[number - 1].processIdentifier, SIGKILL) }
+    func kill(_ number: Int) { members[number - 1].send(SIGKILL) }
 
     func restart(_ number: Int) throws {
-        members[number - 1].waitUntilExit()
+        members[number - 1].wait()
         members[number - 1] = try launch(number, isNew: false)
     }
 
     func stop() {
-        for member in members where member.isRunning { Glibc.kill(member.processIdentifier, SIGKILL) }
-        for member in members { member.waitUntilExit() }
+        for member in members { member.send(SIGKILL) }
+        for member in members { member.wait() }
     }
 }

@@ -1,6 +1,7 @@
 // One HSM of known speed: a SoftHSM token in a real hsmtokend that is supervised as a node supervises it, behind the
 // fault module unless it is to be as fast as it can.
 
+import ChildProcess
 import ClusterModel
 import Dispatch
 import Foundation
@@ -102,18 +103,10 @@ final class ModelledHSM: Sendable {
     var pinFile: String { folder + "/pin" }
 
     private func run(_ program: String, _ arguments: String...) throws {
-        let process = Process()
-        process.executableURL = URL(filePath: program)
-        process.arguments = arguments
-        process.environment = environment.merging(["PATH": "/usr/bin:/bin"]) { $1 }
-        let output = Pipe()
-        process.standardOutput = output
-        process.standardError = output
-        try process.runUnmasked()
-        let said = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 else {
-            throw BenchError(description: "\(program) failed: \(String(decoding: said, as: UTF8.self))")
+        let (status, output) = try ChildProcess.run(
+            program, arguments, environment: environment.merging(["PATH": "/usr/bin:/bin"]) { $1 })
+        guard status == 0 else {
+            throw BenchError(description: "\(program) failed: \(output)")
         }
     }
 

@@ -1,6 +1,7 @@
 // Several HSMs on one machine, and the directory that tells applications of them. No node runs: what is measured is the
 // way of the applications.
 
+import ChildProcess
 import ClusterModel
 import Foundation
 import Glibc
@@ -125,34 +126,31 @@ final class ModelledHSMs {
     ) async throws -> LoadReport {
         runs += 1
         let stop = "\(folder)/stop-\(runs)"
-        var started: [Process] = []
+        var started: [ChildProcess] = []
         for number in 0..<processes {
-            let process = Process()
-            process.executableURL = URL(filePath: bench)
-            process.arguments = [
+            let arguments = [
                 "load", "--provider", programs.provider, "--label", label, "--work", work.rawValue,
                 "--threads", "\(threads)", "--sessions", "\(sessions)", "--objects", "\(objects)", "--until",
                 stop, "--report", "\(folder)/report-\(runs)-\(number)",
             ]
-            var environment = ProcessInfo.processInfo.environment
-            environment["HSMCLUSTER_PROVIDER_CONF"] = folder + "/provider.conf"
-            process.environment = environment
-            try process.runUnmasked()
-            started.append(process)
+            let environment = ChildProcess.environment(adding: [
+                "HSMCLUSTER_PROVIDER_CONF": folder + "/provider.conf"
+            ])
+            started.append(try ChildProcess(bench, arguments, environment: environment))
         }
         var failure: (any Error)?
         do { try await body() } catch { failure = error }
         try Data().write(to: URL(filePath: stop))
         var report = LoadReport()
         for (number, process) in started.enumerated() {
-            process.waitUntilExit()
+            let status = process.wait()
             let path = "\(folder)/report-\(runs)-\(number)"
             guard let data = FileManager.default.contents(atPath: path),
                 let one = try? JSONDecoder().decode(LoadReport.self, from: data)
             else {
                 throw failure
                     ?? BenchError(
-                        description: "an application ended without a report (\(process.terminationStatus))")
+                        description: "an application ended without a report (\(status))")
             }
             report.add(one)
         }

@@ -3,6 +3,7 @@
 // round measures all of them one after the other, and ratios are made within a round, so that whatever else the machine
 // does meets them alike.
 
+import ChildProcess
 import Foundation
 import Glibc
 
@@ -127,7 +128,7 @@ struct SideBySide {
 private final class Rivals {
     let first: String
     let balanced: String
-    private var processes: [Process] = []
+    private var processes: [ChildProcess] = []
 
     init(_ context: SuiteContext, _ hsms: ModelledHSMs) async throws {
         let folder = hsms.folder
@@ -164,18 +165,14 @@ private final class Rivals {
     }
 
     private func launch(_ program: String, _ arguments: [String], _ environment: [String: String]) throws {
-        let process = Process()
-        process.executableURL = URL(filePath: program)
-        process.arguments = arguments
-        process.environment = ProcessInfo.processInfo.environment.merging(environment) { $1 }
-        process.standardOutput = FileHandle.nullDevice
-        process.standardError = FileHandle.nullDevice
-        try process.runUnmasked()
+        let process = try ChildProcess(
+            program, arguments, environment: ChildProcess.environment(adding: environment),
+            output: .discarded, errorOutput: .discarded)
         processes.append(process)
     }
 
     func stop() {
-        for process in processes where process.isRunning { process.terminate() }
-        for process in processes { process.waitUntilExit() }
+        for process in processes { process.send(SIGTERM) }
+        for process in processes { process.wait() }
     }
 }

@@ -1,5 +1,6 @@
 // What the parts of `run` share: programs, times, and how an application is started under load.
 
+import ChildProcess
 import Foundation
 import Glibc
 
@@ -11,19 +12,6 @@ struct DrivenModule {
     var pinFile: String?
     /// The label of the key that is used; nil for the one that the benchmarks make.
     var key: String?
-}
-
-extension Process {
-    /// As `run`, with all signals let through: the threads of this program block them, a child inherits that, and could
-    /// then not be asked to end.
-    func runUnmasked() throws {
-        var none = sigset_t()
-        var before = sigset_t()
-        sigemptyset(&none)
-        pthread_sigmask(SIG_SETMASK, &none, &before)
-        defer { pthread_sigmask(SIG_SETMASK, &before, nil) }
-        try run()
-    }
 }
 
 struct SuiteContext {
@@ -50,20 +38,18 @@ struct SuiteContext {
     ) async throws -> LatencyRecord {
         let path = "\(folder)/record"
         unlink(path)
-        let process = Process()
-        process.executableURL = URL(filePath: try BenchPrograms.own())
-        process.arguments = [
+        var arguments = [
             "drive", "--module", target.module, "--operation", mix, "--threads", "\(threads)", "--processes",
             "\(processes)", "--seconds", "\(seconds ?? self.seconds)", "--warm-up", "0.2", "--record", path,
         ]
-        if let pin = target.pinFile { process.arguments? += ["--pin-file", pin] }
-        if let key = target.key { process.arguments? += ["--key", key] }
-        if let rate { process.arguments? += ["--rate", "\(rate)"] }
-        if trace { process.arguments?.append("--trace") }
-        process.environment = ProcessInfo.processInfo.environment.merging(target.environment) { $1 }
-        try process.runUnmasked()
+        if let pin = target.pinFile { arguments += ["--pin-file", pin] }
+        if let key = target.key { arguments += ["--key", key] }
+        if let rate { arguments += ["--rate", "\(rate)"] }
+        if trace { arguments.append("--trace") }
+        let process = try ChildProcess(
+            BenchPrograms.own(), arguments, environment: ChildProcess.environment(adding: target.environment))
         try await body()
-        process.waitUntilExit()
+        process.wait()
         guard let data = FileManager.default.contents(atPath: path) else {
             throw BenchError(description: "\(target.name) could not be measured with \(mix)")
         }
@@ -78,19 +64,11 @@ struct SuiteContext {
     /// Runs a program to its end.
     @discardableResult
     func run(_ program: String, _ arguments: [String], environment: [String: String] = [:]) throws -> String {
-        let process = Process()
-        process.executableURL = URL(filePath: program)
-        process.arguments = arguments
-        process.environment = ProcessInfo.processInfo.environment.merging(environment) { $1 }
-        let output = Pipe()
-        process.standardOutput = output
-        process.standardError = output
-        try process.runUnmasked()
-        let said = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 else {
-            throw BenchError(description: "\(program) failed: \(String(decoding: said, as: UTF8.self))")
+        let (status, output) = try ChildProcess.run(
+            program, arguments, environment: ChildProcess.environment(adding: environment))
+        guard status == 0 else {
+            throw BenchError(description: "\(program) failed: \(output)")
         }
-        return String(decoding: said, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
+        return output.trimmingCharacters(in: .whitespacesAndNewlines)
     }
 }

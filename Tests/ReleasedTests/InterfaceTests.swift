@@ -9,23 +9,25 @@ import Testing
 @Suite struct InterfaceTests {
     /// What a filter of this folder makes of a description.
     private func promises(_ filter: String, of description: String) async throws -> Promises {
-        let file = Release.folder.deletingLastPathComponent().appending(path: "\(filter).jq").path
+        let file = Release.root.appending(path: "\(filter).jq").path
         let answer = try await Command.run("/usr/bin/jq", ["-r", "-f", file], input: description)
         try #require(answer.status == 0, "\(answer.standardError)")
         return Promises(answer.standardOutput)
     }
 
-    @Test func theCommandLineTakesWhatItTook() async throws {
-        let released = Promises(try Release.text("command-line.txt"))
-        #expect(released.subjects.count == 89)
+    @Test(arguments: Release.all)
+    func theCommandLineTakesWhatItTook(release: Release) async throws {
+        let released = Promises(try release.text("command-line.txt"))
+        #expect(released.subjects.count == release.commands)
         let help = try await Command.run(Command.built("hsmcluster"), ["--experimental-dump-help"])
         let today = try await promises("command-line", of: help.standardOutput)
         #expect(released.broken(by: today) == [])
     }
 
-    @Test func theAPITakesAndAnswersWhatItDid() async throws {
-        let released = Promises(try Release.text("api.txt"))
-        #expect(released.subjects.count == 70)
+    @Test(arguments: Release.all)
+    func theAPITakesAndAnswersWhatItDid(release: Release) async throws {
+        let released = Promises(try release.text("api.txt"))
+        #expect(released.subjects.count == release.routes)
         let today = try await promises("api", of: #require(OpenAPIDocument.text))
         #expect(released.broken(by: today) == [])
     }

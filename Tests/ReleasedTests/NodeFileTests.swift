@@ -12,8 +12,9 @@ import TokenHostLink
 // was, and those that the programs leave for each other.
 
 @Suite struct NodeFileTests {
-    @Test func aNodesConfigurationMeansWhatItDid() throws {
-        let read = try NodeConfiguration.parse(try Release.text("node.yaml"), file: "/etc/hsm/node.yaml")
+    @Test(arguments: Release.all)
+    func aNodesConfigurationMeansWhatItDid(release: Release) throws {
+        let read = try NodeConfiguration.parse(try release.text("node.yaml"), file: "/etc/hsm/node.yaml")
         #expect(read.cluster == "production" && read.node == NodeID(1) && read.isJoining)
         #expect(read.stateDirectory == "/var/lib/hsmcluster")
         #expect("\(read.peerListener) \(read.apiListener)" == "10.0.0.1:7100 10.0.0.1:7200")
@@ -30,6 +31,7 @@ import TokenHostLink
         #expect(read.deadlines.endpointCall == .seconds(9) && read.deadlines.generation == .seconds(120))
         #expect(read.logLevel == .debug && read.auditInterval == .seconds(300))
         #expect(read.bootstrap == ["admin"] && read.revealers == ["anna"] && read.importers == ["carl"])
+        #expect(read.hasNewAddresses == (release.commit != Release.first.commit))
         #expect(read.requestsPerSecond == 500)
         #expect(read.softwareStore == .credential("store.passphrase"))
         #expect(
@@ -38,8 +40,9 @@ import TokenHostLink
             ])
     }
 
-    @Test func endpointsOfANodesConfigurationMeanWhatTheyDid() throws {
-        let read = try NodeConfiguration.parse(try Release.text("node.yaml"), file: "/etc/hsm/node.yaml")
+    @Test(arguments: Release.all)
+    func endpointsOfANodesConfigurationMeanWhatTheyDid(release: Release) throws {
+        let read = try NodeConfiguration.parse(try release.text("node.yaml"), file: "/etc/hsm/node.yaml")
         var first = NodeConfiguration.Endpoint(
             name: EndpointName("hsm-a"), module: "/usr/lib/primus/libprimusP11.so",
             token: "pkcs11:token=PARTITION", pin: .credential("hsm-a.pin"),
@@ -55,9 +58,10 @@ import TokenHostLink
         #expect(routing.overrides == "CKR_FUNCTION_FAILED = capacity\n")
     }
 
-    @Test func aClientsConfigurationMeansWhatItDid() throws {
+    @Test(arguments: Release.all)
+    func aClientsConfigurationMeansWhatItDid(release: Release) throws {
         let read = try ClientConfiguration.parse(
-            try Release.text("client.yaml"), file: "/etc/hsm/client.yaml")
+            try release.text("client.yaml"), file: "/etc/hsm/client.yaml")
         #expect(read.cluster == "production" && read.tokenFile == "/etc/hsm/cms.token")
         #expect(read.nodes.map(\.description) == ["https://10.0.0.1:7200", "https://10.0.0.2:7200"])
         #expect(
@@ -66,8 +70,10 @@ import TokenHostLink
                     authority: "/etc/hsm/ca.pem", certificate: "/etc/hsm/cms.pem", key: "/etc/hsm/cms.key"))
     }
 
-    @Test func anApplicationsConfigurationMeansWhatItDid() throws {
-        let read = try ProviderConfiguration(text: try Release.text("provider.conf"))
+    @Test(arguments: Release.all)
+    func anApplicationsConfigurationMeansWhatItDid(release: Release) throws {
+        let read = try ProviderConfiguration(text: try release.text("provider.conf"))
+        #expect(read.logFile == (release.commit == Release.first.commit ? nil : "/var/log/cms/provider.log"))
         #expect(read.runDirectory == "/run/cms")
         #expect(read.nodes?.nodes.map(\.description) == ["10.0.0.1:7300", "10.0.0.2:7300"])
         #expect(read.nodes?.identity.authorityPath == "/etc/hsm/ca.pem")
@@ -81,8 +87,9 @@ import TokenHostLink
     }
 
     /// A node that is restarted finds token hosts of before, and they find their own records.
-    @Test func whatTheProgramsLeaveForEachOtherIsRead() async throws {
-        try await Release.withNode("whole-log") { folder in
+    @Test(arguments: Release.all)
+    func whatTheProgramsLeaveForEachOtherIsRead(release: Release) async throws {
+        try await release.withNode("whole-log") { folder in
             let text = try String(contentsOf: folder.appending(path: "node.yaml"), encoding: .utf8)
             let node = try NodeConfiguration.parse(text, file: "/c/node-1/node.yaml")
             #expect(node.endpoints.map(\.name.rawValue) == ["hsm-a", "hsm-b", "hsm-c"])

@@ -15,9 +15,9 @@ import WireFormat
     private let label: UInt64 = 3
 
     private func withStores<Result>(
-        of archive: String, _ body: (NodeStores) throws -> Result
+        of archive: String, in release: Release, _ body: (NodeStores) throws -> Result
     ) async throws -> Result {
-        try await Release.withNode(archive) { folder in
+        try await release.withNode(archive) { folder in
             let stores = try NodeStores(
                 directory: folder.path, cluster: "local", node: NodeID(1),
                 initialConfiguration: VoterConfiguration(voters: [1, 2, 3].map { NodeID($0) }))
@@ -26,8 +26,9 @@ import WireFormat
         }
     }
 
-    @Test func keysOfEveryKindAreThere() async throws {
-        try await withStores(of: "whole-log") { stores in
+    @Test(arguments: Release.all)
+    func keysOfEveryKindAreThere(release: Release) async throws {
+        try await withStores(of: "whole-log", in: release) { stores in
             let catalog = stores.catalog
             let masters = catalog.masterKeysInOrder
             #expect(
@@ -37,9 +38,7 @@ import WireFormat
                     "CMS MK 4108: aes128, wrapped", "CMS MK 4109: aes128, the last one",
                 ])
             #expect(
-                masters.map { $0.generated?.proof.keyCheckValue } == [
-                    "8BAF47", "F4E810", "FDE4FB", "081D0B", "916251", "FDE4FB", "530D26",
-                ])
+                masters.map { $0.generated?.proof.keyCheckValue } == release.checkValues)
             #expect(masters.allSatisfy { $0.state == .usable && $0.verifiedEndpoints.count == 3 })
             #expect(catalog.activeMasterKey?.label == "CMS MK 4109")
             #expect(catalog.activeKeyStore?.name == "HSM Keystore" && catalog.keyStores.count == 2)
@@ -60,10 +59,11 @@ import WireFormat
     }
 
     /// The vault opens what the release has sealed, and finds the keys' check values.
-    @Test func sealedKeysAreOpened() async throws {
+    @Test(arguments: Release.all)
+    func sealedKeysAreOpened(release: Release) async throws {
         let vault = SoftwareVault(
             SoftwareVault.Source(fingerprint: { nil }, read: passphrase, readStored: passphrase))
-        try await withStores(of: "whole-log") { stores in
+        try await withStores(of: "whole-log", in: release) { stores in
             let software = stores.catalog.keyStores["System Keystore"]?.software
             let parameters = try #require(software)
             let sealed = stores.catalog.masterKeysInOrder.filter { $0.sealed != nil }
@@ -76,8 +76,9 @@ import WireFormat
         }
     }
 
-    @Test func cardsAccountsAndWhatWasDecidedAreThere() async throws {
-        try await withStores(of: "whole-log") { stores in
+    @Test(arguments: Release.all)
+    func cardsAccountsAndWhatWasDecidedAreThere(release: Release) async throws {
+        try await withStores(of: "whole-log", in: release) { stores in
             let catalog = stores.catalog
             let card = try catalog.credentialView(CredentialName(type: "staff", serial: "0A1B2C3D"))
             #expect(card.holder == "A. Example" && card.masterKey == "CMS MK 4108" && card.isUpdateNeeded)
@@ -88,18 +89,34 @@ import WireFormat
                 ])
             #expect(catalog.access.accounts["cms"]?.tokens.map(\.comment) == ["front end 2"])
             #expect(catalog.access.rules.approvals == [.generate] && catalog.access.approvals.count == 1)
-            #expect(catalog.audit.count == 61)
+            #expect(catalog.audit.count == release.auditRecords)
             #expect(catalog.orphans.values.map(\.state) == [.destroyed])
             #expect(catalog.membership?.former == [NodeID(4)])
         }
     }
 
+    /// No backup of the first release was recorded.
+    @Test(arguments: Release.all.dropFirst())
+    func aBackupOpensWithEverythingInIt(release: Release) async throws {
+        let file = try Data(contentsOf: release.folder.appending(path: "catalog.backup"))
+        let backup = try CatalogBackup(file: Array(file))
+        let restored = try Catalog(rows: backup.rows)
+        #expect(backup.cluster == "local" && restored.credentials.directory.count == 46)
+        #expect(restored.masterKeysInOrder.map { $0.generated?.proof.keyCheckValue } == release.checkValues)
+        try await withStores(of: "whole-log", in: release) { stores in
+            #expect(restored.keysInOrder == stores.catalog.keysInOrder)
+            #expect(restored.objectsInOrder == stores.catalog.objectsInOrder)
+            #expect(restored.access.accounts == stores.catalog.access.accounts)
+        }
+    }
+
     /// Nodes of both versions apply the same entries while a cluster is being upgraded.
-    @Test func theWholeLogGivesTheCatalogThatWasStored() async throws {
-        try await withStores(of: "whole-log") { stores in
+    @Test(arguments: Release.all)
+    func theWholeLogGivesTheCatalogThatWasStored(release: Release) async throws {
+        try await withStores(of: "whole-log", in: release) { stores in
             var catalog = Catalog()
             var changes: [RowChange] = []
-            #expect(stores.recovered.snapshot == nil && stores.recovered.entries.count == 151)
+            #expect(stores.recovered.snapshot == nil && stores.recovered.entries.count == release.logEntries)
             for entry in stores.recovered.entries where entry.index <= stores.appliedIndex {
                 switch entry.payload {
                 case .command(let bytes):
@@ -116,10 +133,13 @@ import WireFormat
         }
     }
 
-    @Test func aLogBehindASnapshotGoesOn() async throws {
-        try await withStores(of: "with-snapshot") { stores in
+    @Test(arguments: Release.all)
+    func aLogBehindASnapshotGoesOn(release: Release) async throws {
+        try await withStores(of: "with-snapshot", in: release) { stores in
             let snapshot = try #require(stores.recovered.snapshot)
-            #expect(snapshot.lastIndex == LogIndex(1_227) && stores.recovered.entries.count == 69)
+            #expect(
+                snapshot.lastIndex == LogIndex(release.snapshotIndex)
+                    && stores.recovered.entries.count == release.entriesAfterSnapshot)
             let card = try stores.catalog.credentialView(CredentialName(type: "visitor", serial: "V-3"))
             #expect(card.holder == "behind the snapshot")
             // The next entry goes behind them.

@@ -49,6 +49,7 @@ extension Library {
                 operation.key = self.usable(source, in: view)
                 operation.lacksLogin = self.asksForLogin(source, in: view)
             }
+            try self.checkInit(operation, &state, session, in: view)
             state.operations[function] = operation
         }
     }

@@ -59,6 +59,8 @@ struct SessionState {
     var search: Search?
     /// By function; at most one of each.
     var operations: [DataFunction: ActiveOperation] = [:]
+    /// The last unusual initialization that an HSM accepted. Repeating it needs no round trip.
+    var acceptedInit: InitArguments?
     /// The view used last and its epoch.
     var view: DirectoryView?
     var epoch: UInt64 = 0

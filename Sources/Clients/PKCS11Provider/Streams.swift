@@ -10,6 +10,13 @@ internal import Synchronization
 // ends the operation (CKR_DEVICE_ERROR).
 
 extension Library {
+    /// Initializes the operation on an endpoint.
+    func beginStream(
+        _ operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
+    ) throws(Refusal) {
+        try open(&operation, excluding: EndpointSet(), with: [], &state, session)
+    }
+
     /// The next piece.
     func streamUpdate(
         _ operation: inout ActiveOperation, _ piece: [UInt8], _ state: inout SessionState, _ session: Session

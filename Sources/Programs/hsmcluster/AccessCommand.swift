@@ -11,14 +11,13 @@ extension AccessRole: ExpressibleByArgument {}
 /// `hsmcluster access`.
 struct Access: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows and changes who may use the cluster.",
+        abstract: "Manage accounts, roles and bearer tokens.",
         discussion: """
-            A client certificate has the rights of the account that it names; a token has those of the account that it \
-            was made for. Roles:
+            A client certificate or bearer token has the permissions of its account. Roles:
               administrator  nodes, endpoints, connections, accounts, policy
               custodian      key stores and master keys
-              front-end      credentials and their updates, diversification, signing
-              auditor        reads everything, the audit included
+              front-end      cards, card updates, diversification, signing
+              auditor        read-only access, including the audit log
             """,
         subcommands: [
             Me.self, List.self, Add.self, Change.self, Remove.self, Token.self, Link.self, Revoke.self,
@@ -74,7 +73,7 @@ struct Access: ParsableCommand {
 extension Access {
     struct Me: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows who you are to the cluster, and what you may do.",
+            abstract: "Show your account and roles.",
             discussion: """
                 Example:
                   hsmcluster access me
@@ -97,7 +96,7 @@ extension Access {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists accounts with their roles and tokens.",
+            abstract: "List accounts with their roles and tokens.",
             discussion: """
                 Example:
                   hsmcluster access list
@@ -114,19 +113,19 @@ extension Access {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes an account.",
+            abstract: "Create an account.",
             discussion: """
-                A client certificate that names hsmcluster://CLUSTER/client/NAME has its rights from then on.
+                The roles apply to client certificates with the URI hsmcluster://CLUSTER/client/NAME.
 
                 Examples:
                   hsmcluster access add anna --role custodian
                   hsmcluster access add cms --role front-end
                 """)
 
-        @Argument(help: "The account's name, as in a client certificate.")
+        @Argument(help: "The account name, as in the client certificate.")
         var name: String
 
-        @Option(help: "What it may do; may be repeated.")
+        @Option(help: "A role to grant; may be repeated.")
         var role: [AccessRole]
 
         @OptionGroup var request: RequestOptions
@@ -143,16 +142,16 @@ extension Access {
 
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Gives an account other roles.",
+            abstract: "Replace the roles of an account.",
             discussion: """
                 Example:
                   hsmcluster access change anna --role custodian --role auditor
                 """)
 
-        @Argument(help: "The account's name.")
+        @Argument(help: "The account name.")
         var name: String
 
-        @Option(help: "What it may do from now on; may be repeated.")
+        @Option(help: "A role that the account will have; may be repeated.")
         var role: [AccessRole]
 
         @OptionGroup var request: RequestOptions
@@ -169,13 +168,13 @@ extension Access {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Forgets an account with all its tokens.",
+            abstract: "Delete an account and revoke its tokens.",
             discussion: """
                 Example:
                   hsmcluster access remove anna
                 """)
 
-        @Argument(help: "The account's name.")
+        @Argument(help: "The account name.")
         var name: String
 
         @OptionGroup var request: RequestOptions
@@ -191,27 +190,27 @@ extension Access {
 
     struct Token: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a token for an account and shows it once.",
+            abstract: "Issue a bearer token for an account.",
             discussion: """
-                The cluster keeps only its hash. Use it with --token-file, $HSMCLUSTER_TOKEN_FILE, or in the header \
-                'Authorization: Bearer TOKEN'.
+                The token is shown only once; the cluster stores its hash. Use it with --token-file, \
+                $HSMCLUSTER_TOKEN_FILE or the header 'Authorization: Bearer TOKEN'.
 
                 Examples:
                   hsmcluster access token cms --to cms.token
                   hsmcluster access token cms --days 30 --comment "front end 2"
                 """)
 
-        @Argument(help: "The account's name.")
+        @Argument(help: "The account name.")
         var name: String
 
-        @Option(help: "What it is for.")
+        @Option(help: "A description of the token's purpose.")
         var comment = ""
 
-        @Option(help: "How many days it lives, 1 to 366.")
+        @Option(help: "The validity period in days, 1 to 366.")
         var days: Int64 = 90
 
         @Option(
-            help: ArgumentHelp("Write it into this file, for its owner only.", valueName: "file"),
+            help: ArgumentHelp("Write the token to this file, with mode 0600.", valueName: "file"),
             completion: .file())
         var to: String?
 
@@ -235,16 +234,16 @@ extension Access {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes a token back; it is refused at once.",
+            abstract: "Revoke a bearer token immediately.",
             discussion: """
                 Example:
                   hsmcluster access revoke cms 1f0c2a9b
                 """)
 
-        @Argument(help: "The account's name.")
+        @Argument(help: "The account name.")
         var name: String
 
-        @Argument(help: "The token's id, as 'access list' shows it.")
+        @Argument(help: "The token ID from 'access list'.")
         var token: String
 
         @OptionGroup var request: RequestOptions
@@ -261,26 +260,27 @@ extension Access {
     struct Enrolment: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "enrol",
-            abstract: "Makes the first administrator of a new cluster.",
+            abstract: "Create the first administrator of a new cluster.",
             discussion: """
-                As long as there is none, the leader keeps a token in the file enrolment-token in its state directory, and \
-                says so in its log. Neither certificate nor account is needed for this command, nor a client configuration on a \
-                node's machine.
+                While no administrator exists, the leader keeps a token in the file enrolment-token in its \
+                state directory and logs the path. This command needs no certificate or account. On a node, \
+                it also needs no client configuration.
 
                 Example:
                   hsmcluster access enrol anna --enrolment-file /var/lib/hsmcluster/enrolment-token --to anna.token
                 """)
 
-        @Argument(help: "The name of the administrator.")
+        @Argument(help: "The administrator's account name.")
         var name: String
 
         @Option(
-            help: ArgumentHelp("The file with the enrolment token.", valueName: "file"), completion: .file())
+            help: ArgumentHelp("The file containing the enrolment token.", valueName: "file"),
+            completion: .file())
         var enrolmentFile: String
 
         @Option(
             help: ArgumentHelp(
-                "Write the administrator's token into this file, for its owner only.", valueName: "file"),
+                "Write the administrator's token to this file, with mode 0600.", valueName: "file"),
             completion: .file())
         var to: String?
 

@@ -9,19 +9,19 @@ extension Access {
     /// `hsmcluster access link`.
     struct Link: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a link with which somebody signs in to the console, once.",
+            abstract: "Create a single-use sign-in link for the console.",
             discussion: """
-                For people without the command line and without a certificate. The link is shown once; whoever opens it first \
-                is signed in as the account, for twelve hours at most.
+                Use this for people who have no certificate or command line. The link is shown only once. \
+                The first person to open it is signed in to the account for up to twelve hours.
 
                 Example:
                   hsmcluster access link alice --minutes 30
                 """)
 
-        @Argument(help: "The account's name.")
+        @Argument(help: "The account name.")
         var name: String
 
-        @Option(help: "How many minutes the link is good, 1 to 1440.")
+        @Option(help: "The validity period in minutes, 1 to 1440.")
         var minutes: Int64 = 60
 
         @OptionGroup var request: RequestOptions

@@ -10,17 +10,17 @@ import PKCS11
 struct ApplicationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The provider, libhsmcluster-pkcs11.so; else $HSMCLUSTER_MODULE, else the one beside this program.",
+            "The path of libhsmcluster-pkcs11.so. Defaults to $HSMCLUSTER_MODULE, then the installed provider.",
             valueName: "file"), completion: .file())
     var module: String?
 
     @Option(
         help: ArgumentHelp(
-            "A file with 'user:password' on its first line; else $HSMCLUSTER_PIN, else the terminal is asked.",
+            "A file whose first line is 'user:password'. Defaults to $HSMCLUSTER_PIN, then a prompt.",
             valueName: "file"), completion: .file())
     var pinFile: String?
 
-    @Option(help: "How to show the answer.")
+    @Option(help: "The output format.")
     var output: OutputFormat = .text
 
     private static let usualFolders = ["/usr/lib/hsmcluster", "/usr/lib/pkcs11", "/usr/local/lib"]
@@ -93,16 +93,15 @@ struct ApplicationOptions: ParsableArguments {
 
 /// The key of a command, and how its mechanism is called.
 struct KeyOptions: ParsableArguments {
-    @Option(name: .customLong("key"), help: ArgumentHelp("The key's label.", valueName: "label"))
+    @Option(name: .customLong("key"), help: ArgumentHelp("The key label.", valueName: "label"))
     var label: String
 
     @Option(
-        help: ArgumentHelp(
-            "The mechanism's name, such as ECDSA, SHA256_RSA_PKCS or AES_CMAC.", valueName: "name"))
+        help: ArgumentHelp("The mechanism, such as ECDSA, SHA256_RSA_PKCS or AES_CMAC.", valueName: "name"))
     var mechanism: String
 
     @Option(
-        help: ArgumentHelp("The data: a file, or - for standard input.", valueName: "file"),
+        help: ArgumentHelp("The input file, or - for standard input.", valueName: "file"),
         completion: .file())
     var input = "-"
 

@@ -10,8 +10,8 @@ extension ApprovalAction: ExpressibleByArgument {}
 /// `hsmcluster approvals`.
 struct Approvals: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows what waits for a second person, agrees to it or refuses it.",
-        discussion: "What needs two people, 'hsmcluster policy' says. Nobody agrees to what they asked for.",
+        abstract: "List, approve and reject requests under dual control.",
+        discussion: "'hsmcluster policy' selects the actions. You cannot approve your own requests.",
         subcommands: [List.self, Approve.self, Refuse.self, CarryOut.self], defaultSubcommand: List.self)
 
     static func show(_ approvals: [ApprovalInfo], _ options: GlobalOptions) {
@@ -27,7 +27,7 @@ struct Approvals: ParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists what needs or needed a second person.",
+            abstract: "List pending and decided approval requests.",
             discussion: """
                 Example:
                   hsmcluster approvals list
@@ -44,15 +44,16 @@ struct Approvals: ParsableCommand {
 
     struct Approve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Agrees to what somebody else has asked for.",
+            abstract: "Approve another account's request.",
             discussion: """
-                Whoever asked then runs 'hsmcluster approvals carry-out' with the id, or waits with --wait.
+                Unless the original command used --wait, the requester then runs 'hsmcluster approvals \
+                carry-out' with the ID.
 
                 Example:
                   hsmcluster approvals approve 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
-        @Argument(help: "The id, as 'approvals list' shows it.")
+        @Argument(help: "The ID from 'approvals list'.")
         var id: RequestID
 
         @OptionGroup var request: RequestOptions
@@ -63,13 +64,13 @@ struct Approvals: ParsableCommand {
 
     struct Refuse: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Refuses what somebody else has asked for, or takes back what you asked for.",
+            abstract: "Reject another account's request, or withdraw your own.",
             discussion: """
                 Example:
                   hsmcluster approvals refuse 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
-        @Argument(help: "The id, as 'approvals list' shows it.")
+        @Argument(help: "The ID from 'approvals list'.")
         var id: RequestID
 
         @OptionGroup var request: RequestOptions
@@ -80,16 +81,16 @@ struct Approvals: ParsableCommand {
 
     struct CarryOut: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Carries out what you asked for and somebody else has approved.",
+            abstract: "Execute your request after it has been approved.",
             discussion: """
-                Prints the cluster's answer as JSON. What held a secret, such as an import, was not kept: repeat that \
-                command with --request-id.
+                Prints the response as JSON. Requests that contain secrets, such as imports, are not stored. \
+                For those, repeat the original command with --request-id.
 
                 Example:
                   hsmcluster approvals carry-out 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
-        @Argument(help: "The id, as 'approvals list' shows it.")
+        @Argument(help: "The ID from 'approvals list'.")
         var id: RequestID
 
         @OptionGroup var options: GlobalOptions
@@ -115,7 +116,7 @@ struct Approvals: ParsableCommand {
 /// `hsmcluster policy`.
 struct Policy: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows and changes what needs two people.",
+        abstract: "Manage the dual control policy.",
         subcommands: [Show.self, Require.self], defaultSubcommand: Show.self)
 
     static func show(_ policy: AccessPolicy, _ options: GlobalOptions) {
@@ -126,7 +127,7 @@ struct Policy: ParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows what needs two people.",
+            abstract: "Show the actions that require dual control.",
             discussion: """
                 Example:
                   hsmcluster policy show
@@ -143,21 +144,24 @@ struct Policy: ParsableCommand {
 
     struct Require: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Says for which actions two people are needed from now on; for none without a name.",
+            abstract: "Set the actions that require dual control.",
             discussion: """
-                generate          generating master keys
-                import            bringing master keys in
-                key-stores        making, activating and removing key stores
-                endpoint-removal  taking endpoints out of the cluster
-                accounts          changing accounts, tokens and this policy: otherwise an administrator can make a second \
-                person up
+                The list replaces the current policy. An empty list disables dual control. Actions:
+                  generate          generating master keys
+                  import            importing master keys
+                  key-stores        creating, activating and removing key stores
+                  endpoint-removal  removing endpoints
+                  accounts          changing accounts, tokens and this policy
+
+                Always include 'accounts'. Otherwise an administrator could create an account to approve \
+                their own requests.
 
                 Examples:
                   hsmcluster policy require generate import key-stores endpoint-removal accounts
                   hsmcluster policy require
                 """)
 
-        @Argument(help: "The actions.")
+        @Argument(help: "The actions that require approval.")
         var actions: [ApprovalAction] = []
 
         @OptionGroup var request: RequestOptions

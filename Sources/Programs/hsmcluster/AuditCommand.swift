@@ -10,9 +10,10 @@ import TransportSecurity
 /// `hsmcluster audit`.
 struct Audit: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows, checks and exports the audit: every change and every refused attempt.",
+        abstract: "View, verify and export the audit log.",
         discussion: """
-            Each record names the hash of the one before. The cluster keeps the latest 50,000; 'audit export' keeps all.
+            The audit log is a hash chain of all changes and rejected requests. The cluster retains the \
+            latest 50,000 records; use 'audit export' to archive them.
             """,
         subcommands: [List.self, Verify.self, Export.self, Key.self], defaultSubcommand: List.self)
 
@@ -33,17 +34,17 @@ struct Audit: ParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists the latest records, the newest last.",
+            abstract: "List the latest records in chronological order.",
             discussion: """
                 Examples:
                   hsmcluster audit list
                   hsmcluster audit list --after 1200 --limit 50
                 """)
 
-        @Option(help: "Only records after this number, from there on.")
+        @Option(help: "Start after this record number.")
         var after: UInt64?
 
-        @Option(help: "How many at most, 1 to 1000.")
+        @Option(help: "The maximum number of records, 1 to 1000.")
         var limit = 50
 
         @OptionGroup var options: GlobalOptions
@@ -72,23 +73,24 @@ struct Audit: ParsableCommand {
 
     struct Verify: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Checks that nobody has changed, left out or added a record.",
+            abstract: "Verify that no record was modified, removed or inserted.",
             discussion: """
-                Without --file, all records that the cluster keeps; with it, an export, for which no node is asked. Keep the \
-                key that signs ('audit key') where nobody changes it, and name it with --signer: the signatures are checked \
-                with it then, and not with the key that the cluster shows.
+                Verifies the records in the cluster or, with --file, an export without contacting a node. \
+                Store the public key from 'audit key' where it cannot be modified and pass it with --signer. \
+                Signatures are then checked against that key instead of the one that the cluster reports.
 
                 Examples:
                   hsmcluster audit verify
                   hsmcluster audit verify --file audit.jsonl --signer audit.pem
                 """)
 
-        @Option(help: ArgumentHelp("An export.", valueName: "file"), completion: .file())
+        @Option(
+            help: ArgumentHelp("A file written by 'audit export'.", valueName: "file"), completion: .file())
         var file: String?
 
         @Option(
             name: .customLong("signer"),
-            help: ArgumentHelp("The PEM file of the key that signs.", valueName: "file"), completion: .file())
+            help: ArgumentHelp("The public signing key (PEM).", valueName: "file"), completion: .file())
         var signer: String?
 
         @OptionGroup var options: GlobalOptions
@@ -151,9 +153,9 @@ struct Audit: ParsableCommand {
 
     struct Key: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the public key that signs the audit, in PEM.",
+            abstract: "Print the public key for audit log signatures as PEM.",
             discussion: """
-                Its private half is in the HSMs. There is none before the first signature.
+                The private key is stored in the HSMs. The pair is created for the first signature.
 
                 Example:
                   hsmcluster audit key > audit.pem
@@ -176,16 +178,16 @@ struct Audit: ParsableCommand {
 
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds the records to a file that it does not have yet, one line of JSON each.",
+            abstract: "Append new audit records to a JSON Lines file.",
             discussion: """
-                Run it regularly: it goes on where the file ends, and checks that the cluster's records follow on the file's. \
-                Each line is a record as the API shows it.
+                Run this regularly. It resumes at the end of the file and verifies that the new records \
+                continue its hash chain. Each line is one record in the API's format.
 
                 Example:
                   hsmcluster audit export --to /srv/audit/cluster.jsonl
                 """)
 
-        @Option(help: ArgumentHelp("The file.", valueName: "file"), completion: .file())
+        @Option(help: ArgumentHelp("The file to append to.", valueName: "file"), completion: .file())
         var to: String
 
         @OptionGroup var options: GlobalOptions

@@ -10,23 +10,24 @@ import ManagementModel
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Writes everything that the nodes know into one file; works without a quorum.",
+        abstract: "Back up the catalog to a file. No quorum is required.",
         discussion: """
-            What only the cluster knows is in it: labels and numbers of master keys, applications' names for their keys, \
-            cards, accounts, the audit. Keys of HSMs are not, and no secret in clear: back up the HSMs with their vendor's \
-            tools. 'hsmclusterd restore' begins a new cluster with the file.
+            The backup contains master key labels and numbers, the names of application keys, cards, \
+            accounts and the audit log. It contains no HSM keys or plaintext secrets; back up the HSMs with \
+            the vendor's tools. Restore it with 'hsmclusterd restore'.
 
-            Into a folder, each backup goes under a name of its own, and with --keep the oldest ones there are removed.
+            If the target is a directory, each backup gets a unique name, and --keep deletes the oldest \
+            ones.
 
             Examples:
               hsmcluster backup cluster.backup
               hsmcluster backup /var/backups/hsmcluster --keep 14
             """)
 
-    @Argument(help: "The file to write, or a folder.", completion: .file())
+    @Argument(help: "The output file or directory.", completion: .file())
     var target: String
 
-    @Option(help: ArgumentHelp("How many backups to keep in the folder.", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of backups to retain in the directory.", valueName: "number"))
     var keep: Int?
 
     @OptionGroup var options: GlobalOptions

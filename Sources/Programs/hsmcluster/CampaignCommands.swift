@@ -8,10 +8,10 @@ import ManagementModel
 extension Credentials {
     struct Campaign: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prepares the update of all cards with keys of older master keys.",
+            abstract: "Prepare updates for all cards that use older master keys.",
             discussion: """
-                The leader derives the new key of each card and begins its update; a new leader goes on where the last one \
-                stopped. The cards get their keys when they are next in a reader.
+                The leader derives each card's new key and starts its update. A campaign resumes after a \
+                leader change. Cards receive their keys when they are next updated in a reader.
 
                 Examples:
                   hsmcluster credentials campaign start --type staff --wait
@@ -21,7 +21,7 @@ extension Credentials {
 
         struct Start: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                abstract: "Starts a campaign.",
+                abstract: "Start a campaign.",
                 discussion: """
                     Example:
                       hsmcluster credentials campaign start --wait --output json
@@ -53,7 +53,7 @@ extension Credentials {
 
         struct List: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                abstract: "Lists the campaigns.",
+                abstract: "List campaigns.",
                 discussion: """
                     Example:
                       hsmcluster credentials campaign list
@@ -70,13 +70,13 @@ extension Credentials {
 
         struct Cancel: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                abstract: "Stops a campaign. What it has prepared stays.",
+                abstract: "Cancel a campaign. Prepared updates are kept.",
                 discussion: """
                     Example:
                       hsmcluster credentials campaign cancel 8e03978e-40d5-43e8-bc93-6894a57f9324
                     """)
 
-            @Argument(help: "The campaign's id.")
+            @Argument(help: "The campaign ID.")
             var id: RequestID
 
             @OptionGroup var request: RequestOptions

@@ -12,14 +12,14 @@ struct CardSearch: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Only cards with keys of this master key; factory for those with their factory key.",
+            "Only cards that use this master key, or 'factory' for the factory key.",
             valueName: "label"))
     var masterKey: String?
 
-    @Option(help: ArgumentHelp("Only cards whose holder's name has this in it.", valueName: "text"))
+    @Option(help: ArgumentHelp("Only cards whose holder name contains this text.", valueName: "text"))
     var holder: String?
 
-    @Option(help: ArgumentHelp("Only cards whose serial number has this in it.", valueName: "text"))
+    @Option(help: ArgumentHelp("Only cards whose serial number contains this text.", valueName: "text"))
     var serial: String?
 
     var isSearch: Bool { holder != nil || serial != nil }

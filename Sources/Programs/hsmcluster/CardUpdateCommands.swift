@@ -10,17 +10,18 @@ import ManagementModel
 extension Credentials {
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Gives a card a key of the master key in use, step by step.",
+            abstract: "Update a card to the active master key, one step at a time.",
             discussion: """
-                Without an option, an update begins, or is shown. Then, with the card in a reader:
+                Without options, this starts an update or shows its state. Then, with the card in a reader:
 
-                  1. --challenge HEX     answers the card's challenge (a PIV card's witness)
-                  2. credentials report  says whether the card accepted the answer
-                  3. --new-key N         gives the new key, once the card has accepted answer N
-                  4. steps 1 and 2 once more: the card proves its new key
+                  1. --challenge HEX     compute the response to the challenge (PIV: witness)
+                  2. credentials report  report whether the card accepted the response
+                  3. --new-key N         get the new key after the card accepted response N
+                  4. repeat steps 1 and 2 to verify the new key
 
-                After an interruption, begin again with step 1: the service knows which key to try. --tries-left tells \
-                it how many tries the card has left; without, it gives fewer answers before it asks for an operator.
+                After an interruption, resume at step 1; the cluster selects the key to try. Pass the card's \
+                retry counter with --tries-left. Without it, fewer attempts are allowed before an operator \
+                must intervene.
 
                 Examples:
                   hsmcluster credentials update staff 0A1B2C3D
@@ -32,16 +33,17 @@ extension Credentials {
 
         @OptionGroup var card: Card
 
-        @Option(help: ArgumentHelp("What the card gave.", valueName: "hex"))
+        @Option(help: ArgumentHelp("The card's challenge or witness.", valueName: "hex"))
         var challenge: String?
 
-        @Option(help: ArgumentHelp("How many tries the card says to have left.", valueName: "n"))
+        @Option(help: ArgumentHelp("The retry counter reported by the card.", valueName: "n"))
         var triesLeft: Int?
 
-        @Option(help: ArgumentHelp("Give the new key after this answer was accepted.", valueName: "attempt"))
+        @Option(
+            help: ArgumentHelp("Get the new key after the card accepted this attempt.", valueName: "attempt"))
         var newKey: UInt32?
 
-        @Flag(help: "Give the update up; only before the new key has left.")
+        @Flag(help: "Cancel the update. Possible only before the new key is released.")
         var abandon = false
 
         @OptionGroup var ticket: TicketOptions
@@ -80,10 +82,10 @@ extension Credentials {
 
     struct Unblock: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Answers the challenge of a card whose PIN is blocked, also over a telephone.",
+            abstract: "Compute the response that unblocks a card's PIN.",
             discussion: """
-                The user reads the challenge out and types the answer in; then say with 'credentials report' whether the card \
-                accepted it.
+                The cardholder reads out the challenge, for example by telephone, and enters the response. \
+                Report the result with 'credentials report'.
 
                 Example:
                   hsmcluster credentials unblock staff 0A1B2C3D --challenge A892D75601617C5D
@@ -94,7 +96,7 @@ extension Credentials {
         @Option(help: ArgumentHelp("The card's challenge.", valueName: "hex"))
         var challenge: String
 
-        @Option(help: ArgumentHelp("How many tries the card says to have left.", valueName: "n"))
+        @Option(help: ArgumentHelp("The retry counter reported by the card.", valueName: "n"))
         var triesLeft: Int?
 
         @OptionGroup var request: RequestOptions
@@ -107,9 +109,10 @@ extension Credentials {
 
     struct Report: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Says whether a card accepted an answer.",
+            abstract: "Report whether a card accepted a response.",
             discussion: """
-                Only what the card itself has said: when it was pulled before it answered, report nothing and begin again.
+                Report only a result from the card. If it was removed before responding, report nothing and \
+                start again with a new challenge.
 
                 Examples:
                   hsmcluster credentials report staff 0A1B2C3D --attempt 1 --accepted
@@ -119,16 +122,16 @@ extension Credentials {
 
         @OptionGroup var card: Card
 
-        @Option(help: ArgumentHelp("The number of the answer.", valueName: "n"))
+        @Option(help: ArgumentHelp("The attempt number of the response.", valueName: "n"))
         var attempt: UInt32
 
-        @Flag(help: "The card accepted it.")
+        @Flag(help: "The card accepted the response.")
         var accepted = false
 
-        @Flag(help: "The card refused it.")
+        @Flag(help: "The card rejected the response.")
         var refused = false
 
-        @Option(help: ArgumentHelp("The card's answer to the service's challenge (PIV).", valueName: "hex"))
+        @Option(help: ArgumentHelp("The card's response to the cluster's challenge (PIV).", valueName: "hex"))
         var proof: String?
 
         @OptionGroup var ticket: TicketOptions
@@ -155,10 +158,10 @@ extension Credentials {
     struct TryAgainCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "try-again",
-            abstract: "Lets a card be tried again at which somebody has looked.",
+            abstract: "Allow further authentication attempts after inspecting a card.",
             discussion: """
-                A card that refused its keys, or of which too little is known, gets no more answers, so that it does not block \
-                itself. Read how many tries it has left, with its maker's tool, then let it be tried again.
+                To avoid blocking a card, the cluster stops responding if the card rejected its keys or its \
+                state is uncertain. Read the retry counter with the vendor's tool, then run this command.
 
                 Example:
                   hsmcluster credentials try-again staff 0A1B2C3D --tries-left 3
@@ -166,7 +169,7 @@ extension Credentials {
 
         @OptionGroup var card: Card
 
-        @Option(help: ArgumentHelp("How many tries the card has left.", valueName: "n"))
+        @Option(help: ArgumentHelp("The card's current retry counter.", valueName: "n"))
         var triesLeft: Int
 
         @OptionGroup var request: RequestOptions
@@ -183,9 +186,10 @@ extension Credentials {
 
     struct Ticket: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Issues a ticket with which the user's own client may update a card, once.",
+            abstract: "Issue a ticket for one self-service card update.",
             discussion: """
-                The ticket is shown this one time; the cluster keeps its hash. A new ticket for the card ends the old one.
+                The ticket is shown only once; the cluster stores its hash. It replaces any earlier ticket \
+                for the card.
 
                 Example:
                   hsmcluster credentials ticket staff 0A1B2C3D --hours 72
@@ -193,7 +197,7 @@ extension Credentials {
 
         @OptionGroup var card: Card
 
-        @Option(help: "How long it lasts.")
+        @Option(help: "The validity period in hours.")
         var hours = 24
 
         @OptionGroup var request: RequestOptions
@@ -221,7 +225,7 @@ extension Credentials {
 /// The ticket of a user's own client.
 struct TicketOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("A file with the ticket that an administrator issued.", valueName: "file"),
+        help: ArgumentHelp("A file containing an update ticket.", valueName: "file"),
         completion: .file())
     var ticketFile: String?
 

@@ -9,7 +9,7 @@ import ManagementModel
 import PKCS11
 
 struct ReaderOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The reader, where more than one has a card.", valueName: "name"))
+    @Option(help: ArgumentHelp("The reader to use if several contain a card.", valueName: "name"))
     var reader: String?
 
     /// The card that is meant.
@@ -43,9 +43,10 @@ extension ReaderError {
 extension Cards {
     struct Unblock: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Gives the user of a card whose PIN is blocked a new one.",
+            abstract: "Unblock a card and set a new user PIN.",
             discussion: """
-                For GIDS cards, by their administration key. PIV cards take a new PIN with their PUK only.
+                This uses the administration key of a GIDS card. PIV cards can be unblocked only with their \
+                PUK.
 
                 Examples:
                   hsmcluster cards unblock
@@ -53,7 +54,7 @@ extension Cards {
                 """)
 
         @Option(
-            help: ArgumentHelp("The file with the new PIN; else it is asked for.", valueName: "file"),
+            help: ArgumentHelp("A file containing the new PIN. Defaults to a prompt.", valueName: "file"),
             completion: .file())
         var pinFile: String?
 
@@ -99,15 +100,15 @@ extension Cards {
 
     struct Reset: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Gives a retired card its factory key back.",
+            abstract: "Restore the factory key of a retired card.",
             discussion: """
-                Afterwards anybody can set the card up anew. Retire it first: 'hsmcluster credentials retire'.
+                Anyone can then initialize the card. Retire it first with 'hsmcluster credentials retire'.
 
                 Example:
                   hsmcluster cards reset --yes
                 """)
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var place: ReaderOption

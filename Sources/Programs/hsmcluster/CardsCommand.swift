@@ -10,10 +10,10 @@ import ManagementModel
 struct Cards: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cards",
-        abstract: "Works with the cards in this machine's readers (PC/SC).",
+        abstract: "Operate on cards in local PC/SC readers.",
         discussion: """
-            PIV cards and GIDS cards, the open form of minidriver cards. Keys never come here but for a new one on its way \
-            to a card that has proved its present one.
+            Supports PIV cards and GIDS minidriver cards. The only key sent to this machine is a card's new \
+            key, after the card has authenticated with its current key.
 
             Examples:
               hsmcluster cards list
@@ -24,7 +24,7 @@ struct Cards: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows which cards are in the readers, and what the cluster knows of them.",
+            abstract: "List the inserted cards and their status in the cluster.",
             discussion: """
                 Example:
                   hsmcluster cards list --output json

@@ -10,13 +10,13 @@ import ManagementModel
 extension Cards {
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Gives every card that says 'Update needed' its new key, as they are put in.",
+            abstract: "Update cards marked 'Update needed' as they are inserted.",
             discussion: """
-                Goes on until it is stopped (Ctrl-C), or with --once until the cards that are in the readers are done. A \
-                card may be taken out at any moment: it loses no try, and its update is finished the next time.
+                Runs until interrupted with Ctrl-C or, with --once, until the inserted cards are done. If a \
+                card is removed, its update resumes when it is next inserted.
 
-                With a ticket, a user's own machine needs neither a configuration nor an account: --ticket-file names what \
-                'credentials ticket TYPE SERIAL --output json' has given.
+                With a ticket, no configuration or account is needed. Pass the output of 'credentials ticket \
+                TYPE SERIAL --output json' as --ticket-file.
 
                 Examples:
                   hsmcluster cards update
@@ -24,14 +24,14 @@ extension Cards {
                   hsmcluster cards update --ticket-file card.ticket --node https://10.0.0.1:7201 --ca ca.pem
                 """)
 
-        @Flag(help: "End when the cards that are in the readers are done.")
+        @Flag(help: "Exit after processing the inserted cards.")
         var once = false
 
-        @Flag(help: "Also give cards that still have their factory key their first own one.")
+        @Flag(help: "Also update cards that still have their factory key.")
         var new = false
 
         @Option(
-            help: ArgumentHelp("Update only the card that this ticket is for.", valueName: "file"),
+            help: ArgumentHelp("Update only the card that this ticket was issued for.", valueName: "file"),
             completion: .file())
         var ticketFile: String?
 

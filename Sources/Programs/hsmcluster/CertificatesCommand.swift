@@ -10,11 +10,11 @@ import ManagementModel
 /// `hsmcluster certificates`.
 struct Certificates: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Makes the certificates of a cluster, with an authority of its own.",
+        abstract: "Create a certificate authority (CA) and issue certificates.",
         discussion: """
-            The authority is a folder with ca.pem, which every node and client gets, and ca.key, which nobody gets: whoever \
-            has it can pass for any node. Keep it away from the nodes. Keys are on P-256, in files that only their owner can \
-            read. No file is written over, but 'renew' puts a new certificate in the place of the old one.
+            The CA is a directory containing ca.pem and ca.key. Distribute ca.pem to all nodes and clients. \
+            Keep ca.key off the nodes, because it allows impersonating any of them. Keys use P-256 and are \
+            written with mode 0600. Only 'renew' overwrites files.
 
             Examples:
               hsmcluster certificates init production
@@ -29,7 +29,7 @@ struct Certificates: ParsableCommand {
 
     /// What every one of the commands takes.
     struct Options: ParsableArguments {
-        @Option(help: "How to show the answer.")
+        @Option(help: "The output format.")
         var output: OutputFormat = .text
 
         /// Runs `body` and shows what it has made; reports a failure and exits with its status.
@@ -90,11 +90,11 @@ struct Certificates: ParsableCommand {
 /// The authority that issues, and for how long.
 struct AuthorityOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("The folder with the authority's ca.pem and ca.key.", valueName: "folder"),
+        help: ArgumentHelp("The directory containing ca.pem and ca.key.", valueName: "folder"),
         completion: .directory)
     var authority = "."
 
-    @Option(help: "How many days the certificate is good for; never longer than the authority's.")
+    @Option(help: "The validity period in days, limited by that of the CA.")
     var days = Certificates.days
 
     func validate() throws { try Self.check(days) }
@@ -121,11 +121,11 @@ struct AuthorityOptions: ParsableArguments {
 struct NewCertificateOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The cluster's name; only for an authority that 'certificates init' has not made.",
+            "The cluster name, if the CA was not created by 'certificates init'.",
             valueName: "name"))
     var cluster: String?
 
-    @Option(help: ArgumentHelp("The files' path, without .pem and .key.", valueName: "path"))
+    @Option(help: ArgumentHelp("The output path, without the .pem or .key extension.", valueName: "path"))
     var to: String?
 
     func cluster(of authority: CertificateAuthority) throws(CertificateProblem) -> String {
@@ -139,22 +139,22 @@ struct NewCertificateOptions: ParsableArguments {
 extension Certificates {
     struct Init: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes the authority of a new cluster.",
+            abstract: "Create the CA for a new cluster.",
             discussion: """
                 Examples:
                   hsmcluster certificates init production
                   hsmcluster certificates init production --to /root/production-ca
                 """)
 
-        @Argument(help: "The cluster's name: letters, digits, '.', '_' and '-'.")
+        @Argument(help: "The cluster name: letters, digits, '.', '_' and '-'.")
         var cluster: String
 
         @Option(
-            help: ArgumentHelp("The folder for ca.pem and ca.key.", valueName: "folder"),
+            help: ArgumentHelp("The output directory for ca.pem and ca.key.", valueName: "folder"),
             completion: .directory)
         var to = "."
 
-        @Option(help: "How many days the authority is good for.")
+        @Option(help: "The validity period of the CA in days.")
         var days = Certificates.authorityDays
 
         @OptionGroup var options: Options
@@ -180,16 +180,16 @@ extension Certificates {
 
     struct Node: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a node's key and certificate.",
+            abstract: "Issue a key and certificate for a node.",
             discussion: """
                 Example:
                   hsmcluster certificates node 1 10.0.0.1 hsm1.example.org
                 """)
 
-        @Argument(help: "The node's number.")
+        @Argument(help: "The node number.")
         var node: UInt64
 
-        @Argument(help: "The addresses and names under which clients reach it, without ports.")
+        @Argument(help: "The IP addresses and host names that clients use, without ports.")
         var hosts: [String] = []
 
         @OptionGroup var new: NewCertificateOptions
@@ -226,16 +226,16 @@ extension Certificates {
 
     struct Client: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes the key and certificate of a program or a person.",
+            abstract: "Issue a key and certificate for a client.",
             discussion: """
-                It has the rights of the account with its name ('hsmcluster access add'); applications of other machines need \
-                one to reach the nodes.
+                The certificate has the roles of the account with the same name ('hsmcluster access add'). \
+                Remote PKCS#11 applications also need a client certificate.
 
                 Example:
                   hsmcluster certificates client payments
                 """)
 
-        @Argument(help: "Its name: letters, digits, '.', '_', '-' and '@'.")
+        @Argument(help: "The client name: letters, digits, '.', '_', '-' and '@'.")
         var name: String
 
         @OptionGroup var new: NewCertificateOptions
@@ -258,17 +258,17 @@ extension Certificates {
 
     struct Renew: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Issues certificates anew, for the same names and keys.",
+            abstract: "Renew certificates, keeping their names and keys.",
             discussion: """
-                The new certificate takes the place of the old one. The keys need not be here, and stay as they are: copy the \
-                certificate to its node or client, which takes it up without a restart.
+                Each certificate file is replaced; its private key is not needed. Copy the file to its node \
+                or client, which reloads it without a restart.
 
                 Examples:
                   hsmcluster certificates renew node-1.pem node-2.pem node-3.pem
                   hsmcluster certificates renew --authority new node-1.pem
                 """)
 
-        @Argument(help: "The certificates' files.", completion: .file(extensions: ["pem"]))
+        @Argument(help: "The certificate files.", completion: .file(extensions: ["pem"]))
         var files: [String]
 
         @OptionGroup var authority: AuthorityOptions

@@ -8,12 +8,11 @@ import ManagementModel
 extension Credentials {
     struct Changes: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract:
-                "Notes of all cards of a list whose they are, what has been done to them, and what to remember.",
+            abstract: "Change the holders, states and notes of the cards in a CSV file.",
             discussion: """
-                The list is read as 'import' reads one, and may be what 'export' has written. Its columns holder, note and \
-                states say what holds from now on; what it does not say, the options do, for all cards. Empty fields \
-                change nothing, or with --clear take away what was there. Every line is checked before the first card is \
+                The file has the same format as for 'import' and 'export'. The columns holder, note and \
+                states give the new values. Options apply to all cards where the file has no value. Empty \
+                fields are ignored unless --clear is given. All lines are validated before any card is \
                 changed.
 
                 Examples:
@@ -22,31 +21,31 @@ extension Credentials {
                   hsmcluster credentials changes old.csv --type staff --retire --note "office closed"
                 """)
 
-        @Argument(help: "The list.", completion: .file())
+        @Argument(help: "The CSV file.", completion: .file())
         var file: String
 
-        @Option(help: "The type of cards for which the file names none.")
+        @Option(help: "The card type for lines that do not specify one.")
         var type = ""
 
-        @Option(help: "A state that holds now; may be repeated.")
+        @Option(help: "A state to add; may be repeated.")
         var add: [String] = []
 
-        @Option(help: "A state that does not hold any more; may be repeated.")
+        @Option(help: "A state to remove; may be repeated.")
         var remove: [String] = []
 
-        @Option(help: "Whose the cards are.")
+        @Option(help: "The cardholder.")
         var holder: String?
 
-        @Option(help: "What to remember of the cards.")
+        @Option(help: "A note to store with each card.")
         var note: String?
 
-        @Flag(help: "Take the cards out of use for good. Cannot be undone.")
+        @Flag(help: "Retire the cards permanently.")
         var retire = false
 
-        @Flag(help: "Empty fields take away what was there.")
+        @Flag(help: "Clear values whose fields are empty.")
         var clear = false
 
-        @Flag(help: "Do not ask before cards are retired; needed where there is no terminal.")
+        @Flag(help: "Retire cards without confirmation. Required without a terminal.")
         var yes = false
 
         @OptionGroup var table: TableOptions

@@ -8,10 +8,10 @@ import ManagementModel
 extension Credentials {
     struct Correct: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Records which key a card has, where it was registered with a wrong one.",
+            abstract: "Correct the key recorded for a card.",
             discussion: """
-                Possible as long as the card has not proved which key it has. For a whole list: 'credentials import FILE \
-                --correct'.
+                This is possible until an authentication confirms the card's key. For many cards, use \
+                'credentials import FILE --correct'.
 
                 Example:
                   hsmcluster credentials correct staff 0A1B2C3D --card-key factory
@@ -21,7 +21,7 @@ extension Credentials {
 
         @Option(
             help: ArgumentHelp(
-                "Which administration key it has: active, factory, or the label of a master key.",
+                "The card's administration key: active, factory or a master key label.",
                 valueName: "key"))
         var cardKey: String
 
@@ -35,10 +35,10 @@ extension Credentials {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Forgets a card that was registered by mistake.",
+            abstract: "Remove a card that was registered in error.",
             discussion: """
-                Possible as long as the card has not proved which key it has; afterwards it can be retired. For a whole \
-                list: 'credentials import FILE --take-back'.
+                This is possible until an authentication confirms the card's key; after that, retire the \
+                card. For many cards, use 'credentials import FILE --take-back'.
 
                 Example:
                   hsmcluster credentials remove staff 0A1B2C3D

@@ -9,16 +9,16 @@ import ManagementModel
 extension Credentials {
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Writes cards into a CSV file that spreadsheets open and 'import' reads.",
+            abstract: "Export cards to a CSV file for spreadsheets or 'import'.",
             discussion: """
-                A text that a spreadsheet would change, such as 0012, stands as ="0012" in it.
+                Values that a spreadsheet would alter, such as 0012, are written as ="0012".
 
                 Examples:
                   hsmcluster credentials export cards.csv
                   hsmcluster credentials export new.csv --master-key factory
                 """)
 
-        @Argument(help: "The file, which may be there already.", completion: .file())
+        @Argument(help: "The output file. An existing file is replaced.", completion: .file())
         var file: String
 
         @OptionGroup var wanted: CardSearch

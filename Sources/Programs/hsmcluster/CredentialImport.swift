@@ -9,17 +9,17 @@ import ManagementModel
 extension Credentials {
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Registers the cards of a list, as spreadsheets and other systems save them.",
+            abstract: "Register cards from a CSV file.",
             discussion: """
-                A line names the columns, of which only serial is needed: type, serial, holder, states (separated by \
-                ';') and key (active, factory, or a master key's label). Letter case, titles above that line and other \
-                columns do not matter; --column says which one is meant where it has another name. Fields are separated \
-                by commas, semicolons, tabs or bars. Every line is checked before the first card is sent; --check does \
-                only that.
+                The header names the columns: serial (required), type, holder, states (separated by ';') and \
+                key (active, factory or a master key label). Letter case, lines above the header and other \
+                columns are ignored. Use --column to map other names. The separator can be a comma, \
+                semicolon, tab or vertical bar. All lines are validated before any card is registered.
 
-                Say which key the cards have: new ones have the factory key of their type. A card that is recorded with \
-                another key refuses it and loses a try. As long as cards have not proved their key, --correct records \
-                another one for those of the list, and --take-back removes them, as if they had never been registered.
+                Specify the cards' current key; new cards have the factory key of their type. If the \
+                recorded key is wrong, authentication fails and the card's retry counter decreases. Until a \
+                card's key has been confirmed, --correct changes the recorded key and --take-back undoes the \
+                registration.
 
                 Examples:
                   hsmcluster credentials import cards.csv --type staff --card-key factory --check
@@ -27,28 +27,28 @@ extension Credentials {
                   hsmcluster credentials import cards.csv --type staff --card-key factory --correct
                 """)
 
-        @Argument(help: "The file.", completion: .file())
+        @Argument(help: "The file to append to.", completion: .file())
         var file: String
 
-        @Option(help: "The type of cards for which the file names none.")
+        @Option(help: "The card type for lines that do not specify one.")
         var type = ""
 
         @OptionGroup var given: CredentialStates
         @OptionGroup var table: TableOptions
 
-        @Flag(help: "Serial numbers may be shorter than the others of the list.")
+        @Flag(help: "Allow serial numbers of different lengths.")
         var mixedLengths = false
 
-        @Flag(help: "Only say what would be registered.")
+        @Flag(help: "Validate the file without registering cards.")
         var check = false
 
-        @Flag(help: "The cards are registered with a wrong key: record the one that is given now.")
+        @Flag(help: "Change the recorded key of cards that are already registered.")
         var correct = false
 
-        @Flag(help: "The cards were registered by mistake: forget them.")
+        @Flag(help: "Remove cards that were registered in error.")
         var takeBack = false
 
-        @Option(help: ArgumentHelp("How many requests are under way at once, 1 to 16.", valueName: "n"))
+        @Option(help: ArgumentHelp("The number of concurrent requests, 1 to 16.", valueName: "n"))
         var parallel = 4
 
         @OptionGroup var options: GlobalOptions

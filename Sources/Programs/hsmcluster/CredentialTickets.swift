@@ -9,25 +9,26 @@ import ManagementModel
 extension Credentials {
     struct Tickets: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Issues update tickets for all cards of a list, a file for each.",
+            abstract: "Issue an update ticket for each card in a CSV file.",
             discussion: """
-                The list is read as 'import' reads one. A user gives the file to 'hsmcluster cards update --ticket-file'.
+                The input has the same format as for 'import'. Each ticket is written to its own file, which \
+                the cardholder passes to 'hsmcluster cards update --ticket-file'.
 
                 Example:
                   hsmcluster credentials tickets cards.csv --type staff --to tickets --days 14
                 """)
 
-        @Argument(help: "The list.", completion: .file())
+        @Argument(help: "The CSV file.", completion: .file())
         var file: String
 
-        @Option(help: "The type of cards for which the file names none.")
+        @Option(help: "The card type for lines that do not specify one.")
         var type = ""
 
         @Option(
-            help: ArgumentHelp("The folder for the tickets.", valueName: "folder"), completion: .directory)
+            help: ArgumentHelp("The output directory.", valueName: "folder"), completion: .directory)
         var to: String
 
-        @Option(help: "How many days they last, 1 to 30.")
+        @Option(help: "The validity period in days, 1 to 30.")
         var days: Int64 = 7
 
         @OptionGroup var table: TableOptions

@@ -8,12 +8,12 @@ import ManagementModel
 /// `hsmcluster credentials types`.
 struct CredentialTypes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "types", abstract: "Defines and shows types of cards.",
+        commandName: "types", abstract: "Manage card types.",
         subcommands: [List.self, Define.self, Remove.self, SetMethod.self, SetKey.self])
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists the types, with the derivation that is recorded for each master key.",
+            abstract: "List card types and their diversification method for each master key.",
             discussion: """
                 Example:
                   hsmcluster credentials types list
@@ -34,11 +34,11 @@ struct CredentialTypes: AsyncParsableCommand {
 
     struct Define: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract:
-                "Defines a type of cards. Once it has cards, only its method and the length of its keys can change.",
+            abstract: "Define a card type.",
             discussion: """
-                The size of the key follows the card, not the master key. The method is recorded for each master key \
-                when it is first used; cards keep theirs.
+                The card key size is independent of the master key. The method for each master key is fixed \
+                on first use. Once a type has cards, only its key length and its method for future master \
+                keys can change.
 
                 Examples:
                   hsmcluster credentials types define staff --family minidriver
@@ -50,26 +50,26 @@ struct CredentialTypes: AsyncParsableCommand {
         @Argument(help: "The name: letters, digits, '.', '_', '-'.")
         var name: String
 
-        @Option(help: "How its cards are spoken to.")
+        @Option(help: "The card protocol.")
         var family: CardFamily
 
-        @Option(help: "Their administration key.")
+        @Option(help: "The algorithm of the administration key.")
         var cardKey = CardKeyKind.tripleDES
 
         @Option(
             help: ArgumentHelp(
-                "The key that they come with: zero for minidriver, counting (01 02 … 08) for PIV, or the name of a "
-                    + "supplier's key ('masterkey import --supplier').", valueName: "key"),
+                "The initial key: zero (minidriver), counting (01 02 … 08, PIV), or a name from 'masterkey import --supplier'.",
+                valueName: "key"),
             completion: .list(FactoryKey.allCases.map(\.rawValue)))
         var factoryKey: String?
 
-        @Option(help: "How their serial numbers are written.")
+        @Option(help: "The serial number format.")
         var serials = SerialForm.hex
 
-        @Option(help: "How their keys are derived from master keys.")
+        @Option(help: "The diversification method.")
         var method = DiversificationMethod.sp800108CMAC
 
-        @Flag(help: "Correct a type of this name that has no cards.")
+        @Flag(help: "Replace an existing type that has no cards.")
         var replace = false
 
         @OptionGroup var request: RequestOptions
@@ -88,13 +88,13 @@ struct CredentialTypes: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Forgets a type that has no cards.",
+            abstract: "Remove a card type that has no cards.",
             discussion: """
                 Example:
                   hsmcluster credentials types remove staff
                 """)
 
-        @Argument(help: "The type's name.")
+        @Argument(help: "The name of the card type.")
         var name: String
 
         @OptionGroup var request: RequestOptions
@@ -114,23 +114,24 @@ struct CredentialTypes: AsyncParsableCommand {
     struct SetMethod: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set-method",
-            abstract: "Says how keys of a type are derived from master keys to come, or from one.",
+            abstract: "Set the diversification method of a card type.",
             discussion: """
-                What is recorded for a type and a master key never changes, since cards rely on it; unless it turns out \
-                that it gives no key at all for these cards.
+                The method applies to future master keys, or to the one given with --master-key. Cards \
+                depend on a recorded method, so it can be changed only if it cannot derive keys for this \
+                type.
 
                 Examples:
                   hsmcluster credentials types set-method staff --method an10922
                   hsmcluster credentials types set-method staff --method visa2 --master-key "CMS MK 4099"
                 """)
 
-        @Argument(help: "The type's name.")
+        @Argument(help: "The name of the card type.")
         var name: String
 
-        @Option(help: "How to derive.")
+        @Option(help: "The diversification method.")
         var method: DiversificationMethod
 
-        @Option(help: ArgumentHelp("Record it for this master key.", valueName: "label"))
+        @Option(help: ArgumentHelp("Set the method for this master key only.", valueName: "label"))
         var masterKey: String?
 
         @OptionGroup var request: RequestOptions
@@ -150,18 +151,19 @@ extension CredentialTypes {
     struct SetKey: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set-key",
-            abstract: "Gives cards of a type AES keys of another length from their next update on.",
+            abstract: "Change the AES key length of a card type.",
             discussion: """
-                All cards of the type show 'Update needed' and go on working with the key that they have.
+                All cards of the type show 'Update needed' and keep their current key until they are \
+                updated.
 
                 Example:
                   hsmcluster credentials types set-key token --card-key aes256
                 """)
 
-        @Argument(help: "The type's name.")
+        @Argument(help: "The name of the card type.")
         var name: String
 
-        @Option(help: "Their administration key from now on.")
+        @Option(help: "The new algorithm of the administration key.")
         var cardKey: CardKeyKind
 
         @OptionGroup var request: RequestOptions

@@ -13,10 +13,10 @@ extension SerialForm: ExpressibleByArgument {}
 struct Credentials: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "credentials",
-        abstract: "Registers cards, shows which need a new administration key, and gives it to them.",
+        abstract: "Manage card records and administration key updates.",
         discussion: """
-            A card's administration key is derived from a master key and the card's serial number. After a new master \
-            key all cards with keys of older ones show 'Update needed'; they go on working.
+            A card's administration key is derived from a master key and the card's serial number. After a \
+            master key rotation, existing cards show 'Update needed' and continue to work.
 
             Examples:
               hsmcluster credentials types define staff --family minidriver
@@ -31,7 +31,7 @@ struct Credentials: AsyncParsableCommand {
         ])
 
     struct Card: ParsableArguments {
-        @Argument(help: "The name of the card's type.")
+        @Argument(help: "The card type.")
         var type: String
 
         @Argument(help: "The card's serial number.")
@@ -42,9 +42,9 @@ struct Credentials: AsyncParsableCommand {
 
     struct Register: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Registers one card.",
+            abstract: "Register a card.",
             discussion: """
-                Registering a card again changes nothing.
+                Registering the same card again has no effect.
 
                 Examples:
                   hsmcluster credentials register staff 0A1B2C3D --holder "A. Example" --card-key factory
@@ -53,7 +53,7 @@ struct Credentials: AsyncParsableCommand {
 
         @OptionGroup var card: Card
 
-        @Option(help: "Whose card it is.")
+        @Option(help: "The cardholder.")
         var holder: String?
 
         @OptionGroup var given: CredentialStates
@@ -84,10 +84,11 @@ struct Credentials: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists cards in use, a page at a time.",
+            abstract: "List cards in use, one page at a time.",
             discussion: """
-                States: Assigned, Cert enrolled, Issued, Initiated, Retired; 'Update needed' for cards with keys of \
-                older master keys; 'Update under way' for those that are being given a new one.
+                The states are Assigned, Cert enrolled, Issued, Initiated and Retired. 'Update needed' \
+                selects cards that use an older master key, and 'Update under way' selects cards with an \
+                update in progress.
 
                 Examples:
                   hsmcluster credentials list --state "Update needed" --limit 500
@@ -99,10 +100,10 @@ struct Credentials: AsyncParsableCommand {
 
         @OptionGroup var wanted: CardSearch
 
-        @Option(help: ArgumentHelp("Go on behind a page: what it gave as next.", valueName: "next"))
+        @Option(help: ArgumentHelp("Continue from the 'next' value of the previous page.", valueName: "next"))
         var after: String?
 
-        @Option(help: "How many cards to a page.")
+        @Option(help: "The number of cards per page.")
         var limit = 100
 
         @Flag(help: "Show all pages.")
@@ -139,7 +140,7 @@ struct Credentials: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows one card, and what was done to it.",
+            abstract: "Show a card and, optionally, its history.",
             discussion: """
                 Examples:
                   hsmcluster credentials show staff 0A1B2C3D
@@ -148,7 +149,7 @@ struct Credentials: AsyncParsableCommand {
 
         @OptionGroup var card: Card
 
-        @Flag(help: "Show who did what and when, as far back as the audit is kept.")
+        @Flag(help: "Show the card's records from the audit log.")
         var history = false
 
         @OptionGroup var options: GlobalOptions
@@ -167,7 +168,7 @@ struct Credentials: AsyncParsableCommand {
 
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Notes what has been done to a card, or whose it is.",
+            abstract: "Change the holder, states or note of a card.",
             discussion: """
                 Examples:
                   hsmcluster credentials change staff 0A1B2C3D --add Issued --holder "B. Example"
@@ -177,16 +178,16 @@ struct Credentials: AsyncParsableCommand {
 
         @OptionGroup var card: Card
 
-        @Option(help: "A state that holds now; may be repeated.")
+        @Option(help: "A state to add; may be repeated.")
         var add: [String] = []
 
-        @Option(help: "A state that does not hold any more; may be repeated.")
+        @Option(help: "A state to remove; may be repeated.")
         var remove: [String] = []
 
-        @Option(help: "Whose card it is.")
+        @Option(help: "The cardholder.")
         var holder: String?
 
-        @Option(help: "What to remember of it; nothing for an empty text.")
+        @Option(help: "A note about the card. An empty string clears it.")
         var note: String?
 
         @OptionGroup var request: RequestOptions
@@ -209,9 +210,9 @@ struct Credentials: AsyncParsableCommand {
 
     struct Retire: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes a card out of use for good. Cannot be undone.",
+            abstract: "Retire a card permanently.",
             discussion: """
-                Its serial number stays known, so that it cannot come back as another card.
+                The serial number stays on record and cannot be registered as a new card.
 
                 Example:
                   hsmcluster credentials retire staff 0A1B2C3D --yes
@@ -219,7 +220,7 @@ struct Credentials: AsyncParsableCommand {
 
         @OptionGroup var card: Card
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var request: RequestOptions
@@ -259,12 +260,12 @@ struct SaidKey: ExpressibleByArgument, Hashable, CustomStringConvertible {
 
 /// What has been done to cards that are registered, and which key they have.
 struct CredentialStates: ParsableArguments {
-    @Option(help: "What has been done: Assigned, 'Cert enrolled', Issued; may be repeated.")
+    @Option(help: "An initial state: Assigned, 'Cert enrolled' or Issued; may be repeated.")
     var state: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Which administration key: factory for new cards, active, or the label of a master key.",
+            "The current administration key: factory (new cards), active or a master key label.",
             valueName: "key"))
     var cardKey = SaidKey.unsaid
 

@@ -8,28 +8,30 @@ import PKCS11
 /// `hsmcluster derive`.
 struct Derive: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Derives an AES key from a key of the cluster by encrypting data.",
+        abstract: "Derive an AES key by encrypting data with a cluster key.",
         discussion: """
-            Shows the derived key's check value only (the first three bytes of a zero block encrypted with it), \
-            unless --show-value asks for the key itself: whoever sees that has the key.
+            Prints the check value of the derived key: the first three bytes of an encrypted zero block. \
+            --show-value also prints the secret key in plaintext.
 
             Example:
               hsmcluster derive --key "CMS MK 4099" --data 00112233445566778899aabbccddeeff
             """)
 
-    @Option(name: .customLong("key"), help: ArgumentHelp("The key's label.", valueName: "label"))
+    @Option(name: .customLong("key"), help: ArgumentHelp("The key label.", valueName: "label"))
     var label: String
 
     @Option(help: "AES_ECB_ENCRYPT_DATA or DES3_ECB_ENCRYPT_DATA.")
     var mechanism = "AES_ECB_ENCRYPT_DATA"
 
-    @Option(help: ArgumentHelp("The data in hexadecimal, whole blocks of the key.", valueName: "hex"))
+    @Option(
+        help: ArgumentHelp(
+            "The data in hexadecimal; a multiple of the cipher's block size.", valueName: "hex"))
     var data: String
 
-    @Option(help: ArgumentHelp("The length of the derived key: 16, 24 or 32.", valueName: "bytes"))
+    @Option(help: ArgumentHelp("The length of the derived key in bytes: 16, 24 or 32.", valueName: "bytes"))
     var length: Int = 16
 
-    @Flag(help: "Show the derived key itself.")
+    @Flag(help: "Print the derived key in plaintext.")
     var showValue = false
 
     @OptionGroup var options: ApplicationOptions
@@ -78,13 +80,13 @@ struct Derive: ParsableCommand {
 /// `hsmcluster random`.
 struct Random: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints random bytes of an HSM in hexadecimal.",
+        abstract: "Print random bytes from an HSM in hexadecimal.",
         discussion: """
             Example:
               hsmcluster random --bytes 32
             """)
 
-    @Option(help: ArgumentHelp("How many, 1 to 65536.", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of bytes, 1 to 65536.", valueName: "number"))
     var bytes: Int = 32
 
     @OptionGroup var options: ApplicationOptions

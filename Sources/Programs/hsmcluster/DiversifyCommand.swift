@@ -14,25 +14,26 @@ extension DerivedKeyKind: ExpressibleByArgument {}
 struct Diversify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "diversify",
-        abstract: "Derives the key of a card from a master key and the card's data.",
+        abstract: "Derive a card key from a master key and card data.",
         discussion: """
             Methods and their input:
-              an10922           NXP AN10922: the card's data M, 1 to 31 bytes (1 to 15 for triple DES)
-              sp800-108-cmac    NIST SP 800-108 in counter mode with CMAC: the whole fixed input data; the counter has \
-            8 bits and stands before it
-              ecb-encrypt-data  PKCS#11 CKM_*_ECB_ENCRYPT_DATA: the data, whole blocks; the key is its encryption
-              visa2, emv        GlobalPlatform VISA2 and EMV CPS 1.1: the card's 10 bytes of diversification data \
-            (or the whole block of 16 bytes)
-              kdf3              GlobalPlatform KDF3: the card's 10 bytes of diversification data
+              an10922           NXP AN10922: M, 1 to 31 bytes (1 to 15 for triple DES)
+              sp800-108-cmac    NIST SP 800-108 counter mode with CMAC: the complete fixed
+                                input; an 8-bit counter is prepended
+              ecb-encrypt-data  CKM_*_ECB_ENCRYPT_DATA: whole blocks to encrypt
+              visa2, emv        GlobalPlatform VISA2 and EMV CPS 1.1: 10 bytes of
+                                diversification data, or the complete 16-byte block
+              kdf3              GlobalPlatform KDF3: 10 bytes of diversification data
 
-            The size of the key follows the card, not the master key: --bits 192 --key-type des gives a key for a \
-            minidriver card from an AES master key.
+            The key size is independent of the master key. For example, --bits 192 --key-type des derives a \
+            minidriver card's key from an AES master key.
 
-            Many cards at once: --from names a CSV file whose first line has the headings, of which only input is needed: \
-            master, method, input, bits, purpose, keyType, oddParity (yes or no) and keyVersion, each instead of the option \
-            of that name; type, serial and holder are copied. Nothing is sent when a line cannot be read. --to names \
-            the file for the results, which is written when all keys are there: CSV, in which a text that a spreadsheet \
-            would change stands as ="0012", or with --output json a list for programs.
+            For a batch, pass a CSV file with a header line to --from. The column input is required. The \
+            columns master, method, bits, purpose, keyType, oddParity (yes or no) and keyVersion override \
+            the corresponding options; type, serial and holder are copied to the output. If any line is \
+            invalid, nothing is sent. The --to file is written when all results are available, as CSV or, \
+            with --output json, as JSON. In CSV, values that a spreadsheet would alter are written as \
+            ="0012".
 
             Examples:
               hsmcluster diversify --master "CMS MK 4099" --method an10922 --input 04782E21801D803042F54E585020416275
@@ -43,7 +44,7 @@ struct Diversify: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The label of the master key.", valueName: "label"))
     var master: String?
 
-    @Option(help: "How to derive.")
+    @Option(help: "The diversification method.")
     var method: DiversificationMethod?
 
     @Option(help: ArgumentHelp("The card's data in hexadecimal.", valueName: "hex"))
@@ -54,30 +55,30 @@ struct Diversify: AsyncParsableCommand {
         completion: .file())
     var from: String?
 
-    @Option(help: ArgumentHelp("The file for their results.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The output file for --from.", valueName: "file"), completion: .file())
     var to: String?
 
     @Option(
-        help: ArgumentHelp("The size of the key; what the method gives by itself otherwise.", valueName: "n"))
+        help: ArgumentHelp("The key size in bits. The default depends on the method.", valueName: "n"))
     var bits: Int?
 
-    @Option(help: "Which key of a key set (visa2, emv, kdf3); enc otherwise.")
+    @Option(help: "The key within a key set (visa2, emv, kdf3). Defaults to enc.")
     var purpose: KeyPurpose?
 
-    @Option(help: "What the card uses the key with; the master key's own cipher otherwise.")
+    @Option(help: "The cipher of the derived key. Defaults to that of the master key.")
     var keyType: DerivedKeyKind?
 
-    @Flag(help: "Set odd parity; for keys of type des.")
+    @Flag(help: "Set odd parity on a DES key.")
     var oddParity = false
 
     @Option(
         help: ArgumentHelp(
-            "A key version, 00 to FF, for the parity bits of a des key (an10922).", valueName: "hex"))
+            "The key version, 00 to FF, to store in the DES parity bits (an10922).", valueName: "hex"))
     var keyVersion: String?
 
     @OptionGroup var table: TableOptions
 
-    @Flag(help: "Show the key, if you may.")
+    @Flag(help: "Print the key. The caller must be listed in revealDerivedKeys.")
     var reveal = false
 
     @OptionGroup var options: GlobalOptions

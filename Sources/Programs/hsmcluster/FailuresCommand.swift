@@ -9,10 +9,10 @@ import Failover
 /// `hsmcluster failures`.
 struct Failures: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Explains what return values of PKCS#11 modules mean to the cluster.",
+        abstract: "Show how the cluster handles PKCS#11 return values.",
         discussion: """
-            Every value has one of six classes, which decides what is done next. A vendor's driver may mean \
-            something else by a value; what this cluster should take it for is written into node.yaml:
+            Each value belongs to one of six failure classes, which determine retries and failover. If a \
+            vendor's module uses a value differently, override its class in node.yaml:
 
               routing:
                 endpoints:
@@ -27,13 +27,13 @@ struct FailureOptions: ParsableArguments {
     @Option(help: "The vendor's table: \(FailureTable.vendors.joined(separator: ", ")).")
     var vendor: String?
 
-    @Option(help: ArgumentHelp("A node's configuration, for its overrides.", valueName: "file"))
+    @Option(help: ArgumentHelp("Apply the overrides in this node.yaml.", valueName: "file"))
     var nodeConfig: String?
 
     @Option(help: ArgumentHelp("The endpoint whose overrides apply, with --node-config.", valueName: "name"))
     var endpoint: String?
 
-    @Option(help: "How to show the answer.")
+    @Option(help: "The output format.")
     var output: OutputFormat = .text
 
     /// Runs `body`; reports a failure and exits with its status.
@@ -74,7 +74,7 @@ struct FailureOptions: ParsableArguments {
 /// `hsmcluster failures explain`.
 struct FailuresExplain: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "explain", abstract: "Explains one return value.",
+        commandName: "explain", abstract: "Explain a return value.",
         discussion: """
             Examples:
               hsmcluster failures explain CKR_DEVICE_MEMORY
@@ -107,7 +107,7 @@ struct FailuresExplain: ParsableCommand {
 /// `hsmcluster failures list`.
 struct FailuresList: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Lists all return values with their classes.",
+        commandName: "list", abstract: "List return values and their failure classes.",
         discussion: """
             Examples:
               hsmcluster failures list --class capacity

@@ -9,28 +9,26 @@ import ManagementModel
 /// A key that arrives wrapped.
 struct WrappedKeyOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("A file with a wrapped master key.", valueName: "file"), completion: .file())
+        help: ArgumentHelp("A file containing a wrapped master key.", valueName: "file"), completion: .file())
     var wrapped: String?
 
     @Option(
-        help: ArgumentHelp(
-            "The label of the key on an HSM that unwraps it.", valueName: "label"))
+        help: ArgumentHelp("The label of the unwrapping key on an HSM.", valueName: "label"))
     var wrappingKey: String?
 
     @Option(
-        help: "How it is wrapped: aes-kw, aes-kwp, rsa-oaep or rsa-oaep-sha256.",
+        help: "The wrapping algorithm: aes-kw, aes-kwp, rsa-oaep or rsa-oaep-sha256.",
         completion: .list(ForeignWrapping.allCases.map(\.rawValue)))
     var wrapping = ForeignWrapping.aesKeyWrap.rawValue
 
     @Option(
         help: ArgumentHelp(
-            "The whole key's check value: the first bytes of the encryption of a zero block under it.",
+            "The check value of the complete key: the first bytes of an encrypted zero block.",
             valueName: "hex"))
     var checkValue: String?
 
     @Option(
-        help: ArgumentHelp(
-            "The endpoint that has the wrapping key; else whichever has it.", valueName: "name"))
+        help: ArgumentHelp("The endpoint with the unwrapping key. Detected by default.", valueName: "name"))
     var endpoint: String?
 
     var isGiven: Bool {
@@ -78,12 +76,13 @@ struct WrappedKeyOptions: ParsableArguments {
 extension MasterKey {
     struct Discover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the master keys on the tokens that this cluster did not make.",
+            abstract: "List master keys on the HSMs that this cluster did not create.",
             discussion: """
-                Objects whose label starts with 'CMS MK', with what the token says of them and their check value. A reading \
-                of 'ambiguous' means that only a hexadecimal number explains the label: no key is made until \
-                'masterkey numbering' has decided. One of 'application' is a key that an application has in the cluster under a \
-                master key's label: 'masterkey adopt' makes it a master key, and gives others of the same label a new one.
+                Lists objects whose label starts with 'CMS MK', with their attributes and check values. The \
+                reading 'ambiguous' means that the label fits only hexadecimal numbering; key generation is \
+                blocked until you run 'masterkey numbering'. The reading 'application' marks an application \
+                key with a master key label. 'masterkey adopt' converts it to a master key and renames other \
+                keys with that label.
 
                 Examples:
                   hsmcluster masterkey discover
@@ -105,40 +104,39 @@ extension MasterKey {
 
     struct Adopt: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes over a master key that another program left on a token. Cannot be undone.",
+            abstract: "Adopt a master key created by other software. Cannot be undone.",
             discussion: """
-                The key must have the check value that is given, and keeps its label and number. The cluster makes a copy of \
-                it on its token, with an identity of its own and with no permission but to derive, and copies that one to \
-                the other endpoints; the original is not touched. A key that may not leave its token can be adopted when \
-                its vendor has put it on enough endpoints under the same label.
+                The key must match the check value, and keeps its label and number. The cluster creates its \
+                own copy on the token, derive-only by default, and replicates it. The original is not \
+                modified. To adopt a non-extractable key, first use vendor tools to replicate it to enough \
+                endpoints under the same label.
 
                 Example:
                   hsmcluster masterkey adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B
                 """)
 
-        @Argument(help: "The key's label, as 'masterkey discover' shows it.")
+        @Argument(help: "The label from 'masterkey discover'.")
         var label: String
 
-        @Option(help: ArgumentHelp("The endpoint.", valueName: "name"))
+        @Option(help: ArgumentHelp("The endpoint that has the key.", valueName: "name"))
         var endpoint: String
 
         @Option(
-            help: ArgumentHelp(
-                "The key's check value, from whoever made the key.", valueName: "hex"))
+            help: ArgumentHelp("The check value, obtained from the key's creator.", valueName: "hex"))
         var checkValue: String
 
-        @Option(help: ArgumentHelp("The CKA_ID, where several keys bear the label.", valueName: "hex"))
+        @Option(help: ArgumentHelp("The CKA_ID, if several keys have the label.", valueName: "hex"))
         var id: String?
 
         @Option(
-            help: "The algorithm, where the token does not tell it.",
+            help: "The algorithm, if the token does not report it.",
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String?
 
-        @Option(help: "What to remember about the key.")
+        @Option(help: "A comment to store with the key.")
         var comment = ""
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var use: UseOptions
@@ -173,18 +171,18 @@ extension MasterKey {
 
     struct Recover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes over keys that are on the tokens and newer than the backup that was restored.",
+            abstract: "Recover HSM keys that are newer than a restored backup.",
             discussion: """
-                For a cluster that 'hsmclusterd restore' began: finds the keys that were made after the backup, master keys \
-                and applications' keys alike, and takes all of them over. Master keys keep their labels. An application's \
-                key gets the label that it has on the token, 'HSMCluster key N': how the application called it was in the \
-                lost catalog alone, as were public keys and certificates. Repeating the command does no harm.
+                Run this after 'hsmclusterd restore'. It adds master keys and application keys created after \
+                the backup to the catalog. Master keys keep their labels. Application keys are labelled \
+                'HSMCluster key N', because their original labels, public keys and certificates existed only \
+                in the lost catalog. The command is safe to repeat.
 
                 Example:
                   hsmcluster masterkey recover --yes
                 """)
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var options: GlobalOptions
@@ -219,26 +217,26 @@ extension MasterKey {
 
     struct Numbering: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract:
-                "Decides whether the numbers in labels on the tokens are decimal or hexadecimal. For good.",
+            abstract: "Choose decimal or hexadecimal label numbering. Cannot be undone.",
             discussion: """
-                New keys count on from the labels that stand on the tokens. 'CMS MK 4099' reads either way; 'CMS MK 409A' \
-                and 'CMS MK 1003' do not, and stop the making of keys until somebody decides. Decimal: labels with letters \
-                are no concern, and 'CMS MK 4100' follows 'CMS MK 4099'. Hexadecimal: 'CMS MK 409A' follows. Without a flag, \
-                shows what was decided and which labels are in question.
+                New labels continue from those on the tokens. 'CMS MK 4099' fits both schemes, but a label \
+                such as 'CMS MK 409A' or 'CMS MK 1003' blocks key generation until you choose one. With \
+                decimal numbering, labels with letters are ignored and 'CMS MK 4100' follows 'CMS MK 4099'. \
+                With hexadecimal numbering, 'CMS MK 409A' follows. Without a flag, the command shows the \
+                current setting and the ambiguous labels.
 
                 Examples:
                   hsmcluster masterkey numbering
                   hsmcluster masterkey numbering --hexadecimal
                 """)
 
-        @Flag(help: "Labels are decimal numbers.")
+        @Flag(help: "Use decimal numbering.")
         var decimal = false
 
-        @Flag(help: "Labels are hexadecimal numbers.")
+        @Flag(help: "Use hexadecimal numbering.")
         var hexadecimal = false
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var request: RequestOptions

@@ -33,46 +33,46 @@ struct TimeoutArgument: ExpressibleByArgument {
 }
 
 struct GlobalOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The client configuration to read.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The client configuration file.", valueName: "file"), completion: .file())
     var config: String?
 
     @Option(
         help: ArgumentHelp(
-            "A node to call, https://host:port, instead of the configured ones; may be repeated.",
+            "Use this node (https://host:port) instead of the configured ones; may be repeated.",
             valueName: "url"))
     var node: [String] = []
 
     @Option(
-        help: ArgumentHelp("The PEM file of the cluster's authority.", valueName: "file"),
+        help: ArgumentHelp("The cluster's CA certificate (PEM).", valueName: "file"),
         completion: .file())
     var ca: String?
 
     @Option(
-        help: ArgumentHelp("The PEM file of the client's certificate.", valueName: "file"),
+        help: ArgumentHelp("The client certificate (PEM).", valueName: "file"),
         completion: .file())
     var cert: String?
 
     @Option(
-        help: ArgumentHelp("The PEM file of the client's private key.", valueName: "file"),
+        help: ArgumentHelp("The client's private key (PEM).", valueName: "file"),
         completion: .file())
     var key: String?
 
     @Option(
         help: ArgumentHelp(
-            "The file with a token, instead of a certificate; else $HSMCLUSTER_TOKEN_FILE.", valueName: "file"
+            "A file containing a bearer token. Defaults to $HSMCLUSTER_TOKEN_FILE.", valueName: "file"
         ),
         completion: .file())
     var tokenFile: String?
 
-    @Flag(help: "Wait until it is done, also for a second person where the policy asks for one.")
+    @Flag(help: "Wait for completion, including approval under dual control.")
     var wait = false
 
-    @Option(help: "How to show the answer.")
+    @Option(help: "The output format.")
     var output: OutputFormat = .text
 
     @Option(
         help: ArgumentHelp(
-            "How long to wait over all nodes: seconds, or a number with ms, s or m.", valueName: "time"))
+            "The total timeout across all nodes, in seconds or with the unit ms, s or m.", valueName: "time"))
     var timeout = TimeoutArgument(duration: .seconds(60))
 
     private static let names: Set<String> = [

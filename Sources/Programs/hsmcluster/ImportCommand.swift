@@ -8,25 +8,25 @@ import ManagementModel
 extension MasterKey {
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract:
-                "Imports a master key from components, or wrapped, and makes it the active one. Cannot be undone.",
+            abstract: "Import and activate a master key. Cannot be undone.",
             discussion: """
-                Each custodian has a file of his own: the component in hexadecimal on the first line, its check value \
-                (the first three bytes of the encryption of a zero block under it) on the second. The key is the \
-                exclusive or of all components; with a single one it is that one. Every check value is verified, and with \
-                --check-value that of the whole key, before a key is made. Parity is set for triple DES, and the key is \
-                put on every endpoint before it becomes active. The \
-                components pass through the memory of the node and of one token host, and are zeroed there; the key \
-                travels on only wrapped for the endpoints.
+                To import from components, each custodian supplies a file. Its first line is the component \
+                in hexadecimal, and its second line is the check value (the first three bytes of an \
+                encrypted zero block). The key is the XOR of all components; a single component is the key \
+                itself. All check values, including --check-value for the complete key, are verified first. \
+                DES parity is set, and the key is replicated before activation. The components pass through \
+                the memory of one node and one token host; from there, the key is transferred only in \
+                wrapped form.
 
-                A wrapped key (--wrapped) is unwrapped inside the HSM that holds the key named by --wrapping-key, which may \
-                unwrap (CKA_UNWRAP), and must have the check value that is given with it. The file holds the bytes, or \
-                hexadecimal digits. Ways to wrap: aes-kw (RFC 3394), aes-kwp (RFC 5649), rsa-oaep (SHA-1), rsa-oaep-sha256.
+                With --wrapped, the key is unwrapped inside the HSM that holds --wrapping-key, which needs \
+                CKA_UNWRAP. It must match --check-value. The file can be binary or hexadecimal. The \
+                algorithms are aes-kw (RFC 3394), aes-kwp (RFC 5649), rsa-oaep (SHA-1) and rsa-oaep-sha256.
 
-                The secret factory key of a supplier's cards (--supplier) is kept like a master key, under the name that you \
-                give it, and never becomes the active one; 'credentials types define --factory-key NAME' uses it.
+                With --supplier, the key is stored as a supplier's factory key and never becomes active. Use \
+                it with 'credentials types define --factory-key NAME'.
 
-                When the outcome is not known (exit status 4), repeat the command with the request id that was shown.
+                If the outcome is unknown (exit status 4), repeat the command with the request ID that it \
+                printed.
 
                 Examples:
                   hsmcluster masterkey import --algorithm aes256 --component a.txt --component b.txt --component c.txt \\
@@ -38,7 +38,7 @@ extension MasterKey {
                 """)
 
         @Option(
-            help: "The algorithm: aes256, aes192, aes128, or for old cards des-ede3 or des-ede2.",
+            help: "The algorithm: aes256, aes192, aes128, or des-ede3 or des-ede2 for legacy cards.",
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String
 
@@ -50,14 +50,15 @@ extension MasterKey {
 
         @OptionGroup var wrappedKey: WrappedKeyOptions
 
-        @Option(help: "What to remember about the key.")
+        @Option(help: "A comment to store with the key.")
         var comment = ""
 
         @Option(
-            help: ArgumentHelp("It is the factory key of a supplier's cards; call it so.", valueName: "name"))
+            help: ArgumentHelp("Store the key as a supplier's factory key with this name.", valueName: "name")
+        )
         var supplier: String?
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var use: UseOptions

@@ -39,19 +39,19 @@ struct KeyStoreMaking {
 extension KeyStore {
     struct Activate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Activates a key store that has, or can be given, every master key.",
+            abstract: "Copy any missing master keys to a key store and activate it.",
             discussion: """
-                The one before is deactivated in the same step. Keys that an HSM made never leave the HSMs, so a software \
-                key store cannot be activated any more once there is one.
+                The previous store is deactivated in the same step. A software key store cannot be activated \
+                once a key has been generated on an HSM, because that key never leaves the HSMs.
 
                 Example:
                   hsmcluster keystore activate "HSM Keystore"
                 """)
 
-        @Argument(help: "The key store's name.")
+        @Argument(help: "The name of the key store.")
         var name: String
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var request: RequestOptions
@@ -70,19 +70,19 @@ extension KeyStore {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Forgets a key store that is not active. Cannot be undone.",
+            abstract: "Remove an inactive key store. Cannot be undone.",
             discussion: """
-                With a software key store its sealed keys are forgotten; with the last one on the HSMs, the copies of sealed \
-                keys are destroyed there. Refused while a key would be lost.
+                Removing a software key store deletes its sealed keys. Removing the last HSM key store \
+                destroys the HSM replicas of sealed keys. The command is rejected if a key would be lost.
 
                 Example:
                   hsmcluster keystore remove "System Keystore" --yes
                 """)
 
-        @Argument(help: "The key store's name.")
+        @Argument(help: "The name of the key store.")
         var name: String
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var request: RequestOptions
@@ -108,19 +108,19 @@ extension MasterKey {
     struct Activate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "activate",
-            abstract: "Refuses to go back to an older master key, and says why.",
+            abstract: "Confirm that a master key is active. Rollback is not supported.",
             discussion: """
-                The key that was made last is the one in use. Credentials on older keys go on working, and are updated to the \
-                key in use; there is no way back. Exit status 0 when the key is the one in use already, 2 when it is refused.
+                The newest master key is always the active one. Cards that use older keys continue to work \
+                and can be updated. The exit status is 0 if the key is already active, and 2 otherwise.
 
                 Example:
                   hsmcluster masterkey activate "CMS MK 4099"
                 """)
 
-        @Argument(help: "The key's label.")
+        @Argument(help: "The key label.")
         var label: String
 
-        @Flag(help: "Taken for the sake of scripts; there is nothing to confirm.")
+        @Flag(help: "Accepted for use in scripts; has no effect.")
         var yes = false
 
         @OptionGroup var options: GlobalOptions

@@ -8,38 +8,39 @@ import ManagementModel
 struct KeyStore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keystore",
-        abstract: "Makes, activates, removes and shows key stores; changes the software one's passphrase.",
+        abstract: "Manage key stores.",
         subcommands: [Add.self, List.self, Activate.self, ChangePassphrase.self, Remove.self],
         defaultSubcommand: List.self)
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a key store, copies all master keys into it and activates it.",
+            abstract: "Create a key store, copy all master keys to it and activate it.",
             discussion: """
-                A key store on the HSMs: every master key is copied to every endpoint in service and verified there; then \
-                the store is activated and the one before deactivated, in one step. When a key cannot be copied, nothing \
-                changes but for the copies that were made, and the command says which key is missing where; repeat it, with \
-                the same or a new request id, and it goes on.
+                For an HSM key store, every master key is copied to every endpoint in service and verified. \
+                The new store then replaces the active one in a single step. If a key cannot be copied, the \
+                active store does not change and the command reports the missing replicas. Repeat it, with \
+                the same or a new request ID, to resume.
 
-                With --software: a store whose keys are sealed in the cluster's catalog with AES-256-GCM, under a key that \
-                scrypt makes of a passphrase. Every node needs the passphrase (softwareStore in its configuration). Beside an \
-                active store on the HSMs it only makes new keys, which are copied to the HSMs.
+                With --software, keys are sealed in the catalog with AES-256-GCM, under a key derived from a \
+                passphrase with scrypt. Every node needs the passphrase (softwareStore in node.yaml). While \
+                an HSM store is active, the software store only generates new keys, which are copied to the \
+                HSMs.
 
                 Examples:
                   hsmcluster keystore add "System Keystore" --software
                   hsmcluster keystore add "HSM Keystore" --minimum-replicas 2
                 """)
 
-        @Argument(help: "The name: letters, digits, spaces, '.', '_', '-'; at most 64.")
+        @Argument(help: "The name: up to 64 letters, digits, spaces, '.', '_' and '-'.")
         var name: String
 
         @Option(
             help: ArgumentHelp(
-                "How many verified replicas a master key needs before it is usable; else as configured.",
+                "The verified replicas that a master key needs. Defaults to replicas.minimum.",
                 valueName: "number"))
         var minimumReplicas: Int?
 
-        @Flag(help: "Keys are sealed in the catalog instead of standing on the HSMs.")
+        @Flag(help: "Store keys encrypted in the catalog instead of on the HSMs.")
         var software = false
 
         @OptionGroup var use: UseOptions
@@ -65,7 +66,7 @@ struct KeyStore: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the key stores; the active one is marked with *.",
+            abstract: "List key stores. The active one is marked with *.",
             discussion: """
                 Example:
                   hsmcluster keystore list

@@ -10,7 +10,7 @@ import ManagementModel
 struct MasterKey: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "masterkey",
-        abstract: "Generates, imports, adopts and shows master keys.",
+        abstract: "Generate, rotate, import and list master keys.",
         subcommands: [
             Generate.self, Import.self, List.self, Comment.self, Activate.self, Discover.self, Adopt.self,
             Recover.self,
@@ -19,8 +19,7 @@ struct MasterKey: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract:
-                "Shows the master keys and where their replicas stand; the active one is marked with *.",
+            abstract: "List master keys and their replicas. The active key is marked with *.",
             discussion: """
                 Examples:
                   hsmcluster masterkey list
@@ -41,17 +40,17 @@ struct MasterKey: AsyncParsableCommand {
 
     struct Comment: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Changes what is remembered about a master key.",
+            abstract: "Set the comment of a master key.",
             discussion: """
                 Examples:
                   hsmcluster masterkey comment "CMS MK 4099" "cards from before the move"
                   hsmcluster masterkey comment "CMS MK 4099" ""
                 """)
 
-        @Argument(help: "The key's label.")
+        @Argument(help: "The key label.")
         var label: String
 
-        @Argument(help: "What to remember; nothing for an empty text.")
+        @Argument(help: "The comment. An empty string clears it.")
         var comment: String
 
         @OptionGroup var request: RequestOptions
@@ -75,12 +74,13 @@ struct MasterKey: AsyncParsableCommand {
 
     struct Generate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Generates a master key and makes it the active one. Cannot be undone.",
+            abstract: "Generate and activate a master key (key rotation). Cannot be undone.",
             discussion: """
-                The key is generated on one endpoint, replicated to the others, and becomes usable once the \
-                minimum of verified replicas stands. With a software key store, or --in software, a vault of the cluster \
-                makes and seals it; an active key store on the HSMs receives a copy. When the outcome is not known (exit status 4), repeat \
-                the command with the request id that was shown: it cannot make a second key.
+                The key is generated on one endpoint and replicated to the others. It becomes usable when it \
+                has the minimum number of verified replicas. With a software key store or --in software, the \
+                key is generated and sealed in software, and copied to the HSMs if an HSM store is active. \
+                If the outcome is unknown (exit status 4), repeat the command with the request ID that it \
+                printed. This never creates a second key.
 
                 Examples:
                   hsmcluster masterkey generate --algorithm aes256
@@ -95,17 +95,17 @@ struct MasterKey: AsyncParsableCommand {
             completion: .list(KeyAlgorithm.generated.map(\.rawValue)))
         var algorithm: String
 
-        @Option(help: "What to remember about the key.")
+        @Option(help: "A comment to store with the key.")
         var comment = ""
 
         @Option(
             name: .customLong("in"),
             help: ArgumentHelp(
-                "Which kind of key store makes it: hsm, or software; else that of the active store.",
+                "Where to generate the key: hsm or software. Defaults to the active store.",
                 valueName: "kind"), completion: .list(KeyStoreKind.allCases.map(\.rawValue)))
         var kind: KeyStoreKind?
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
         @OptionGroup var use: UseOptions

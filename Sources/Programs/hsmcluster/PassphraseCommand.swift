@@ -9,33 +9,33 @@ extension KeyStore {
     struct ChangePassphrase: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "change-passphrase",
-            abstract: "Seals the keys of the software key store under a new passphrase.",
+            abstract: "Change the passphrase of the software key store.",
             discussion: """
-                On every node, first write the new passphrase on a line of its own before the old one, in the place that \
-                softwareStore names in the node's configuration; a file is read again by itself. Then run this command. Every \
-                node tries the new passphrase, and when all voters have it, all keys are sealed anew in one step: until then the \
-                old passphrase opens them, from then on the new one. Afterwards remove the old line from every node.
+                On every node, insert the new passphrase as a line before the old one in the source \
+                configured as softwareStore. A file is reloaded automatically. Then run this command. When \
+                all voters have the new passphrase, all keys are re-encrypted atomically; until then, the \
+                old passphrase stays in effect. Finally, remove the old line from every node.
 
-                A node that does not come back can be left out with --force; it needs the new passphrase later.
+                Use --force to skip an unavailable node. It will need the new passphrase when it returns.
 
                 Examples:
                   hsmcluster keystore change-passphrase "System Keystore"
                   hsmcluster keystore change-passphrase "System Keystore" --abandon
                 """)
 
-        @Argument(help: "The key store's name.")
+        @Argument(help: "The name of the key store.")
         var name: String
 
         @Flag(help: "Do not wait for nodes that lack the new passphrase.")
         var force = false
 
-        @Flag(help: "Give a change up that has not come to its end; the old passphrase stays.")
+        @Flag(help: "Cancel an unfinished change and keep the old passphrase.")
         var abandon = false
 
         @Option(help: ArgumentHelp("How long to wait for all nodes, in seconds.", valueName: "seconds"))
         var patience = 30
 
-        @Flag(help: "Taken for the sake of scripts; there is nothing to confirm.")
+        @Flag(help: "Accepted for use in scripts; has no effect.")
         var yes = false
 
         @OptionGroup var request: RequestOptions

@@ -13,7 +13,7 @@ extension Identifier128: ExpressibleByArgument {
 struct RequestOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The UUID of an earlier attempt, to repeat it without doing the same thing twice.",
+            "The UUID of an earlier attempt, to retry it without applying it twice.",
             valueName: "uuid"))
     var requestID: RequestID?
 

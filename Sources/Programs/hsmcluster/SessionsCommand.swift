@@ -9,15 +9,14 @@ import RingLink
 /// `hsmcluster sessions`.
 struct Sessions: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows what the token hosts of this machine do for applications.",
+        abstract: "Show the local token hosts and their connected applications.",
         discussion: """
-            One line for each endpoint: whether it serves, how many calls it is carrying out now, how long one takes on \
-            average, and the last error of its module. Then one line for each application that is connected, with how \
-            often it has turned away from the endpoint so far. One of another machine is shown with its certificate's \
-            name and address, and with the process of the node that it comes through.
+            For each endpoint, this shows the state, calls in progress, mean latency and last module error. \
+            It then lists each connected application and its failover count. A remote application appears \
+            with its certificate name, its address and the process ID of the node that relays its calls.
 
-            The node's run directory is the one that applications use: that of $HSMCLUSTER_PROVIDER_CONF, or else of \
-            /etc/hsmcluster/provider.conf, or else /var/lib/hsmcluster/run.
+            The run directory is read from $HSMCLUSTER_PROVIDER_CONF or /etc/hsmcluster/provider.conf, and \
+            defaults to /var/lib/hsmcluster/run.
 
             Examples:
               hsmcluster sessions
@@ -26,11 +25,11 @@ struct Sessions: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Where the node publishes its directory: its stateDirectory and /run; else as for applications.",
+            "The 'run' subdirectory of the node's state directory. Defaults to the provider's setting.",
             valueName: "folder"), completion: .directory)
     var runDirectory: String?
 
-    @Option(help: "How to show the answer.")
+    @Option(help: "The output format.")
     var output: OutputFormat = .text
 
     private struct Host: Encodable {

@@ -8,9 +8,9 @@ import PKCS11
 /// `hsmcluster sign`.
 struct Sign: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Signs data, or computes a MAC, with a key of the cluster.",
+        abstract: "Sign data or compute a MAC with a cluster key.",
         discussion: """
-            Prints the signature in hexadecimal; --signature writes its bytes into a file instead.
+            Prints the signature in hexadecimal. With --signature, writes it to a binary file instead.
 
             Examples:
               hsmcluster sign --key web --mechanism SHA256_RSA_PKCS --input contract.pdf --signature contract.sig
@@ -20,7 +20,8 @@ struct Sign: ParsableCommand {
     @OptionGroup var key: KeyOptions
 
     @Option(
-        help: ArgumentHelp("Where to write the signature's bytes.", valueName: "file"), completion: .file())
+        help: ArgumentHelp("Write the binary signature to this file.", valueName: "file"), completion: .file()
+    )
     var signature: String?
 
     @OptionGroup var options: ApplicationOptions
@@ -54,9 +55,9 @@ struct Sign: ParsableCommand {
 /// `hsmcluster verify`.
 struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Checks a signature or a MAC with a key of the cluster.",
+        abstract: "Verify a signature or MAC with a cluster key.",
         discussion: """
-            Exit status 0: the signature is right; 1: it is not.
+            The exit status is 0 if the signature is valid and 1 if it is invalid.
 
             Example:
               hsmcluster verify --key web --mechanism SHA256_RSA_PKCS --input contract.pdf --signature contract.sig
@@ -65,7 +66,8 @@ struct Verify: ParsableCommand {
     @OptionGroup var key: KeyOptions
 
     @Option(
-        help: ArgumentHelp("The file with the signature's bytes.", valueName: "file"), completion: .file())
+        help: ArgumentHelp("The file containing the binary signature.", valueName: "file"),
+        completion: .file())
     var signature: String
 
     @OptionGroup var options: ApplicationOptions

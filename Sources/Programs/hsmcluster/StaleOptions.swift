@@ -6,8 +6,7 @@ import ManagementModel
 
 struct StaleOptions: ParsableArguments {
     @Flag(
-        help: ArgumentHelp(
-            "Show what the first node that answers knows by itself, and how old that is; needs no quorum."))
+        help: ArgumentHelp("Read a node's local state and show its age. No quorum is required."))
     var stale = false
 
     /// Shows a list: what the cluster says, or, when stale data will do, what one node says.

@@ -6,11 +6,11 @@ import Foundation
 struct TableOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Which column of the file is meant, as in serial=CSN; may be repeated.", valueName: "name=heading"
+            "Map a field to a column, as in serial=CSN; may be repeated.", valueName: "name=heading"
         ))
     var column: [String] = []
 
-    @Option(help: "How the file was saved, where it is neither UTF-8 nor UTF-16.")
+    @Option(help: "The file's encoding, if it is not UTF-8 or UTF-16.")
     var encoding: TextEncoding?
 
     func reading() throws(CommandFailure) -> TableReading {

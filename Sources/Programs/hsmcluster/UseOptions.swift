@@ -7,8 +7,7 @@ import ManagementModel
 struct UseOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "What applications may do with the key: derive, encrypt, sign, with commas between; else what its key store "
-                + "says. A CMS that computes cards' keys by C_Encrypt or C_Sign needs encrypt or sign.",
+            "Permitted uses, separated by commas: derive, encrypt (for C_Encrypt), sign (for C_Sign). Defaults to the key store's setting.",
             valueName: "uses"), completion: .list(["derive", "encrypt", "sign"]))
     var use: String?
 

@@ -8,17 +8,17 @@ import PasswordHash
 /// `hsmcluster users`.
 struct Users: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Sees to the users of applications.", subcommands: [UsersHash.self])
+        abstract: "Manage the passwords of PKCS#11 application users.", subcommands: [UsersHash.self])
 }
 
 /// `hsmcluster users hash`.
 struct UsersHash: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hash",
-        abstract: "Makes the hash of a password for 'applications: users' in node.yaml.",
+        abstract: "Hash a password for applications.users in node.yaml.",
         discussion: """
-            The password is asked for twice on the terminal, or is the first line of standard input. It is hashed \
-            with yescrypt and a salt of its own, so each call gives another hash.
+            Prompts for the password twice, or reads the first line of standard input. The hash uses \
+            yescrypt with a random salt, so it differs on each run.
 
             Example:
               hsmcluster users hash

@@ -43,6 +43,8 @@ extension Consensus {
         let entries = request.entries.dropFirst(trimmed)
         if request.previousIndex < commitIndex {
             guard !entries.isEmpty else { return .matched(commitIndex) }
+        } else if request.wasAcknowledged, log.term(at: request.previousIndex) != request.previousTerm {
+            return acceptRollback(of: LogPosition(index: request.previousIndex, term: request.previousTerm))
         } else if isUnderRepair, request.previousIndex > log.lastIndex {
             return .lost(after: log.lastIndex)
         } else if log.term(at: request.previousIndex) != request.previousTerm,

@@ -116,9 +116,10 @@ extension Consensus {
     private mutating func sendAppend(
         after previous: LogIndex, _ previousTerm: Term, _ entries: [LogEntry], to peer: NodeID
     ) {
-        let request = AppendRequest(
+        var request = AppendRequest(
             term: term, previousIndex: previous, previousTerm: previousTerm, entries: entries,
             commitIndex: commitIndex, readRound: leadership?.reads.round ?? 0)
+        request.wasAcknowledged = mayRepairRollback(of: peer, at: previous)
         send(.appendRequest(request), to: peer)
     }
 
@@ -149,8 +150,9 @@ extension Consensus {
         guard var progress = leadership?.peers[peer] else { return }
         progress.silentTicks = 0
         progress.hasAnswered = true
+        let deniesEntry = suspectRollback(&progress, response.outcome)
         // The answer to a request of an earlier term comes in the follower's term, with the round of the earlier one.
-        if response.outcome != .staleTerm {
+        if response.outcome != .staleTerm, !deniesEntry {
             progress.readRound = max(progress.readRound, response.readRound)
         }
         var isNews = false

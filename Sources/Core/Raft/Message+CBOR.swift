@@ -51,7 +51,7 @@ extension Message: CBORCoded {
 
 extension AppendRequest {
     fileprivate func write(to output: inout CBORWriter) throws {
-        output.map(6)
+        output.map(wasAcknowledged ? 7 : 6)
         output.key("term")
         output.unsigned(term.rawValue)
         output.key("entries")
@@ -73,6 +73,10 @@ extension AppendRequest {
         output.unsigned(previousTerm.rawValue)
         output.key("previousIndex")
         output.unsigned(previousIndex.rawValue)
+        if wasAcknowledged {
+            output.key("wasAcknowledged")
+            try output.value(true)
+        }
     }
 
     fileprivate init(_ item: CBORItem) throws(CBORError) {
@@ -87,6 +91,7 @@ extension AppendRequest {
                     payload: try Payload(try entry.field("payload")))
             }, commitIndex: LogIndex(try item.field("commitIndex").unsigned()),
             readRound: try item.field("readRound").unsigned())
+        if let flag = item["wasAcknowledged"] { wasAcknowledged = try flag.value() }
     }
 }
 

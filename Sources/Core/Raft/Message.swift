@@ -116,6 +116,8 @@ package struct AppendRequest: Hashable, Sendable {
     package var commitIndex: LogIndex
     /// The latest round of leadership confirmation that the leader has started (0: none in this term).
     package var readRound: UInt64
+    /// Set when the follower has acknowledged the entry at `previousIndex` and later denied having it.
+    package var wasAcknowledged = false
     /// Makes the request from its parts.
     package init(
         term: Term, previousIndex: LogIndex, previousTerm: Term, entries: [LogEntry], commitIndex: LogIndex,

@@ -35,6 +35,8 @@ struct Progress: Hashable, Sendable {
     var isFull = false
     /// The highest commit index that has been sent.
     var sentCommit = LogIndex.zero
+    /// Set while the follower denies an entry that it acknowledged: the round that confirms leadership without it.
+    var rollbackRound: UInt64?
 
     init(nextIndex: LogIndex) { self.nextIndex = nextIndex }
 
@@ -64,6 +66,7 @@ struct Progress: Hashable, Sendable {
     mutating func matched(_ index: LogIndex) -> Bool {
         let isNews = index > matchIndex
         if isNews { isFull = false }
+        if index >= matchIndex { rollbackRound = nil }
         switch state {
         case .probe:
             // An old answer says nothing about the probe under way.
@@ -106,6 +109,7 @@ struct Progress: Hashable, Sendable {
     /// The follower's disk has lost what came after `index`: begin again there. What was committed by counting the
     /// follower stays committed, since it helps to elect nobody who lacks what it has lost.
     mutating func lost(after index: LogIndex) {
+        rollbackRound = nil
         if case .snapshot = state { return }
         matchIndex = min(matchIndex, index)
         nextIndex = index.next

@@ -14,8 +14,8 @@ struct CredentialKeeper {
     private let meaning: FailureMeaning
     /// What was rejected in this process, in case that the disk refused to take it down.
     private var rejectedHere: [String] = []
-    /// The state reported last when the source has no fingerprint.
-    private var stateOfVariable: PINState?
+    /// The result of the last comparison with the recorded hashes, which is slow by design.
+    private var examined: (fingerprint: [UInt64]?, state: PINState)?
 
     init(
         source: PINSource, recordPath: String, log: HostLog, meaning: FailureMeaning = FailureMeaning()
@@ -26,19 +26,20 @@ struct CredentialKeeper {
         self.log = log
     }
 
-    /// What is known of the PIN that the source holds now. A file is not read for it: when it has changed
-    /// since it was read last, its PIN is untried as far as anyone knows.
+    /// What is known of the PIN that the source holds now. A changed file is compared with the accepted PIN,
+    /// because systemd creates a new copy of each credential at every start.
     mutating func state() -> PINState {
         guard var record = try? file.load() else { return .rejected }
         record.settleInterruption()
-        if let fingerprint = reader.fingerprint() {
-            return fingerprint == record.fingerprint ? record.state : .untried
+        let fingerprint = reader.fingerprint()
+        if let fingerprint {
+            if fingerprint == record.fingerprint { return record.state }
+        } else {
+            guard case .environment = reader.source else { return record.state }
         }
-        guard case .environment = reader.source else { return record.state }
-        // A variable can't change while the process lives, so it is looked at once, and after attempts.
-        if let stateOfVariable { return stateOfVariable }
-        let state = examineVariable(record)
-        stateOfVariable = state
+        if let examined, examined.fingerprint == fingerprint { return examined.state }
+        let state = fingerprint == nil ? examineVariable(record) : examineFile(record)
+        examined = (fingerprint, state)
         return state
     }
 
@@ -53,7 +54,7 @@ struct CredentialKeeper {
         let fingerprint = reader.fingerprint()
         let pin = try reader.read()
         record.fingerprint = fingerprint
-        stateOfVariable = nil
+        examined = nil
 
         guard !isRejected(pin, record) else {
             record.state = .rejected
@@ -91,7 +92,7 @@ struct CredentialKeeper {
                     + "correct the PIN, restart hsmclusterd, then retry the login")
         }
         rejectedHere = []
-        stateOfVariable = nil
+        examined = nil
         // Nothing else worth keeping, or a file that can't be understood.
         guard var record = try? file.load(), record.accepted != nil else { return try file.remove() }
         record.settleInterruption()
@@ -143,6 +144,13 @@ struct CredentialKeeper {
             return true
         }
         return false
+    }
+
+    /// Anything but the accepted PIN needs the cluster's permission; `logIn` then recognizes a rejected one.
+    private func examineFile(_ record: CredentialRecord) -> PINState {
+        guard let accepted = record.accepted, let pin = try? reader.read() else { return .untried }
+        guard PasswordHash.matches(pin, accepted) else { return .untried }
+        return isRejected(pin, record) ? .untried : .accepted
     }
 
     private func examineVariable(_ record: CredentialRecord) -> PINState {

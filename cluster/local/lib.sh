@@ -69,6 +69,8 @@ save_settings() {
     local joined
     joined=$(IFS=,; printf '%s' "${ENDPOINTS[*]}")
     printf '%s\n' "base_port=$BASE_PORT" "nodes=$NODES" "endpoints=$joined" "bin=$BIN" >"$DIR/settings.new"
+    # Omitted for the default, so that the scripts of older releases can read the file.
+    if [[ $TOPOLOGY != shared ]]; then printf 'topology=%s\n' "$TOPOLOGY" >>"$DIR/settings.new"; fi
     mv -- "$DIR/settings.new" "$DIR/settings"
 }
 
@@ -79,12 +81,13 @@ load_settings() {
     if ! have_settings; then
         fail "there is no cluster in $DIR; cluster/local/up --dir $DIR makes one"
     fi
-    BASE_PORT='' NODES='' BIN='' ENDPOINTS=()
+    BASE_PORT='' NODES='' BIN='' TOPOLOGY=shared ENDPOINTS=()
     while IFS='=' read -r key value; do
         case $key in
             base_port) BASE_PORT=$value ;;
             nodes) NODES=$value ;;
             endpoints) IFS=, read -r -a ENDPOINTS <<<"$value" ;;
+            topology) TOPOLOGY=$value ;;
             bin) BIN=$value ;;
             *) fail "$DIR/settings: unknown line '$key'" ;;
         esac

@@ -85,7 +85,7 @@ make_application_user() {
 # What the provider reads: one file as on the machine of node 1, whose token hosts it uses, and any node once they are
 # gone; and one as on a machine without any.
 write_provider_configurations() {
-    local number addresses='' remote
+    local number addresses='' remote site
     if [[ -e $DIR/client/provider.conf ]]; then return; fi
     for ((number = 1; number <= NODES; number++)); do
         addresses+="${addresses:+, }127.0.0.1:$(applications_port "$number")"
@@ -96,11 +96,33 @@ certificate = $DIR/client/application.pem
 key = $DIR/client/application.key"
     printf 'run-directory = %s\n%s\n' "$DIR/node-1/run" "$remote" >"$DIR/client/provider.conf"
     printf 'run-directory = %s\n%s\n' "$DIR/client/nothing" "$remote" >"$DIR/client/provider-remote.conf"
+    if [[ $TOPOLOGY != two-sites ]]; then return; fi
+    for site in east west; do
+        printf '%s\nsite = %s\n' "$(<"$DIR/client/provider-remote.conf")" "$site" \
+            >"$DIR/client/provider-remote-$site.conf"
+    done
+}
+
+print_endpoints() {
+    local position name serving
+    say "endpoints:"
+    for position in "${!ENDPOINTS[@]}"; do
+        name=${ENDPOINTS[position]}
+        cat <<CONFIGURATION
+  - name: $name
+    module: $MODULE
+    token: "pkcs11:token=$name"
+    pin: { file: ../secrets/$name.pin }
+    environment: { SOFTHSM2_CONF: ../$name/softhsm2.conf }
+CONFIGURATION
+        serving=$(nodes_of_endpoint "$position")
+        if [[ -n $serving ]]; then say "    nodes: [$serving]"; fi
+    done
 }
 
 # Written once: what somebody changes by hand stays.
 write_node_configuration() {
-    local number=$1 other name
+    local number=$1 other site
     local file=$DIR/node-$number/node.yaml
     if [[ -e $file ]]; then return; fi
     {
@@ -120,16 +142,9 @@ CONFIGURATION
             printf '  - { id: %d, address: "127.0.0.1:%d", api: "https://127.0.0.1:%d" }\n' \
                 "$other" "$(peers_port "$other")" "$(api_port "$other")"
         done
-        say "endpoints:"
-        for name in "${ENDPOINTS[@]}"; do
-            cat <<CONFIGURATION
-  - name: $name
-    module: $MODULE
-    token: "pkcs11:token=$name"
-    pin: { file: ../secrets/$name.pin }
-    environment: { SOFTHSM2_CONF: ../$name/softhsm2.conf }
-CONFIGURATION
-        done
+        site=$(site_of_node "$number")
+        if [[ -n $site ]]; then say "site: $site"; fi
+        if is_witness "$number"; then say "witness: true"; else print_endpoints; fi
         # Clients that may do everything without an account.
         say "access: { bootstrap: [admin] }"
         # Clients that may see derived keys (hsmcluster diversify --reveal).

@@ -30,12 +30,19 @@ package struct EndpointDefinition: Hashable, Sendable, Codable {
     package var sessions: Int?
     /// The vendor preset that it was made with, such as `softhsm`; nil when there was none.
     package var vendor: String?
+    /// The nodes that open it; nil for every node except witnesses.
+    package var nodes: [NodeID]?
+    /// Where the HSM is; nil for the site that its nodes have in common.
+    package var site: String?
 
     /// Puts a definition together; `complaint` tells whether it is acceptable.
     package init(
         module: String, token: String, pin: PINReference, environment: [String: String] = [:],
-        weight: Int = 1, priority: Int = 0, sessions: Int? = nil, vendor: String? = nil
+        weight: Int = 1, priority: Int = 0, sessions: Int? = nil, vendor: String? = nil,
+        nodes: [NodeID]? = nil, site: String? = nil
     ) {
+        self.nodes = nodes
+        self.site = site
         self.module = module
         self.token = token
         self.pin = pin
@@ -48,6 +55,15 @@ package struct EndpointDefinition: Hashable, Sendable, Codable {
 
     /// True when both open the same token in the same way, whatever their shares of work are.
     package func opensTheSame(as other: EndpointDefinition) -> Bool {
+        // On different machines, one module and URI can name different attached HSMs. Enrolment compares serial numbers.
+        if let nodes, let others = other.nodes, !nodes.contains(where: { others.contains($0) }) {
+            return false
+        }
+        return hasSameSelector(as: other)
+    }
+
+    /// True when module, token URI and environment are equal, on whichever nodes they are used.
+    package func hasSameSelector(as other: EndpointDefinition) -> Bool {
         module == other.module && token == other.token && environment == other.environment
     }
 }
@@ -66,6 +82,17 @@ package enum EndpointDefinitionLimits {
     package static let priorities = 0...127
     /// How many sessions one token host may work with.
     package static let sessions = 1...64
+    /// How many nodes an endpoint may be limited to.
+    package static let nodes = 1...64
+}
+
+/// The rule for names of sites.
+package enum SiteName {
+    /// The rule as advice in an error.
+    package static let advice = "Use 1 to 32 lower-case letters, digits and '-', such as dc-1."
+
+    /// Whether a site may have this name.
+    package static func isValid(_ name: String) -> Bool { EndpointName(name).isAcceptable }
 }
 
 /// What is wrong with a definition, in the words of whoever wrote it.
@@ -90,7 +117,22 @@ extension EndpointDefinition {
     /// What is wrong with it, or nil. Repeats no value, which could be a secret in the wrong place.
     package var complaint: DefinitionComplaint? {
         pathComplaint(module, "module") ?? tokenComplaint ?? pinComplaint ?? environmentComplaint
-            ?? numberComplaint
+            ?? numberComplaint ?? placementComplaint
+    }
+
+    private var placementComplaint: DefinitionComplaint? {
+        if let site, !SiteName.isValid(site) {
+            return DefinitionComplaint(problem: "the site name is not valid", whatToDo: SiteName.advice)
+        }
+        guard let nodes else { return nil }
+        guard EndpointDefinitionLimits.nodes.contains(nodes.count), Set(nodes).count == nodes.count,
+            !nodes.contains(NodeID(0))
+        else {
+            return DefinitionComplaint(
+                problem: "the list of nodes is not valid",
+                whatToDo: "List each node that reaches the HSM once, or omit the list to use all nodes.")
+        }
+        return nil
     }
 
     private func pathComplaint(_ path: String, _ what: String) -> DefinitionComplaint? {

@@ -80,6 +80,8 @@ extension Catalog {
                 return try register(record, &changes)
             case .forgetNode(let node):
                 return forgetNode(node, &changes)
+            case .topology(let command):
+                return try apply(command, &changes)
             case .drainEndpoint(let name):
                 return try drain(name, &changes)
             case .enableEndpoint(let name):

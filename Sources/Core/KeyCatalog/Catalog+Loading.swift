@@ -72,6 +72,9 @@ extension Catalog {
             case Table.membership:
                 try expect(row, Table.membership)
                 membership = try CBORDecoder.decode(Membership.self, from: value)
+            case Table.topology:
+                try expect(row, Table.topology)
+                topology = try CBORDecoder.decode(Topology.self, from: value)
             case Table.transfers:
                 try expect(row, Table.transfers)
                 transfers = try CBORDecoder.decode(TransferNotes.self, from: value)

@@ -56,7 +56,7 @@ extension Catalog {
 
     private func trials(of definition: EndpointDefinition) -> [EndpointRecord] {
         endpoints.values.filter {
-            [.trial, .tried].contains($0.withdrawal) && $0.definition?.opensTheSame(as: definition) == true
+            [.trial, .tried].contains($0.withdrawal) && $0.definition?.hasSameSelector(as: definition) == true
         }
     }
 }

@@ -18,6 +18,8 @@ package struct Catalog: Hashable, Sendable {
     package internal(set) var nodes: [NodeID: NodeRecord] = [:]
     /// The members; nil as long as they are the founding ones.
     package internal(set) var membership: Membership?
+    /// Where nodes and HSMs are.
+    package internal(set) var topology = Topology()
     /// Requests to hand leadership over.
     package internal(set) var transfers = TransferNotes()
     /// The latest requests that have made something.
@@ -165,6 +167,7 @@ extension Catalog {
         static let counters = "counters"
         static let nodes = "nodes"
         static let membership = "membership"
+        static let topology = "topology"
         static let transfers = "transfers"
         static let requests = "requests"
         static let objects = "objects"
@@ -194,6 +197,7 @@ extension Catalog {
         rows += credentialRows
         rows += accessRows
         if let membership { rows.append(row(Table.membership, "membership", membership)) }
+        if !topology.isEmpty { rows.append(row(Table.topology, Table.topology, topology)) }
         if !transfers.notes.isEmpty { rows.append(row(Table.transfers, Table.transfers, transfers)) }
         rows += requests.all.map { row(Table.requests, $0.key, $0.note) }
         rows.append(row(Table.counters, "counters", counters))

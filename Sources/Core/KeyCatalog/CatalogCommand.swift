@@ -66,6 +66,8 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case registerNode(NodeRecord)
     /// Forget where a node was reached that is no member any more.
     case forgetNode(NodeID)
+    /// Record where nodes and HSMs are, or declare a site down.
+    case topology(TopologyCommand)
     /// An operator takes an endpoint out of service until `enableEndpoint`.
     case drainEndpoint(EndpointName)
     /// An operator lets an endpoint take part again that was drained or removed.
@@ -123,7 +125,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 9
+    package static let newestVersion: UInt64 = 10
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {
@@ -137,6 +139,11 @@ extension CatalogCommand {
         case .keepObject: 7
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
+        case .topology: TopologyCommand.version
+        // An older node would ignore the restriction.
+        case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,
+            .tryEndpoint(_, let definition?) where definition.nodes != nil || definition.site != nil:
+            TopologyCommand.version
         case .tryEndpoint: 9
         case .named(let command, _): max(9, command.version)
         case .credentials(let order): order.command.version
@@ -176,6 +183,7 @@ extension Catalog {
         case .switchKeyStore(let name): ("key-store.activated", name)
         case .abandonKeyStore(let name): ("key-store.given-up", name)
         case .removeKeyStore(let name): ("key-store.remove", name)
+        case .topology(let command): command.auditEntry
         case .noteTransfer: ("leadership.transfer", "")
         case .registerNode(let record): ("node.register", "\(record.id)")
         case .forgetNode(let node): ("node.forget", "\(node)")

@@ -24,6 +24,8 @@ package enum CatalogLimits {
     package static let transfers = 32
     /// The most endpoints.
     package static let endpoints = 64
+    /// The most mechanisms recorded for one endpoint.
+    package static let mechanisms = 4_096
     /// The most keys that a refusal names.
     package static let labelsNamed = 8
 }

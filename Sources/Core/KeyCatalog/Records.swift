@@ -198,6 +198,8 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     package var definition: EndpointDefinition?
     /// What it can do for keys; nil for everything. Rows of before lack it.
     package var profile: EndpointProfile?
+    /// The mechanisms that its token last listed; nil until they are recorded.
+    package var mechanisms: [MechanismDescription]?
     /// The request that added it, so that one that comes again, late, does not add it again.
     package var addedBy: RequestID?
 
@@ -227,7 +229,7 @@ extension EndpointRecord {
     package var takesPart: Bool { withdrawal == nil || withdrawal == .drained }
 
     /// Whether nodes open it.
-    var isOpened: Bool { takesPart || withdrawal == .trial }
+    package var isOpened: Bool { takesPart || withdrawal == .trial }
 }
 
 /// An object on an endpoint that carries the stamp of a known operation but that no activation names: left

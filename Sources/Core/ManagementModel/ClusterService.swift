@@ -57,6 +57,10 @@ package protocol NodeService: Sendable {
     /// is under way.
     func addNode(_ request: AddNode, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
 
+    /// Declares a site down, so that new keys need no replica there, or withdraws that. Returns all sites.
+    func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
+        -> [SiteStatus]
+
     /// Lets a learner vote. `membership-conflict` when it has not caught up.
     func promoteNode(_ id: NodeID, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
 

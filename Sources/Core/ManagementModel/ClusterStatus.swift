@@ -39,6 +39,10 @@ package struct ClusterStatus: Hashable, Sendable {
     package var warnings: [String]
     /// The machine of the answering node; nodes of before do not say.
     package var machine: MachineStatus?
+    /// The configured sites, by name; nil when there are none.
+    package var sites: [SiteStatus]?
+    /// The first data objects that can be read without login; nil when there are none.
+    package var publicDataObjects: [PublicDataObject]?
 
     package init(
         cluster: String, node: NodeID, quorum: Bool, leader: NodeID?, term: Term, commitIndex: LogIndex,
@@ -69,7 +73,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus: Codable {
     private enum Keys: String, CodingKey {
         case cluster, node, quorum, leader, term, commitIndex, appliedIndex, version, nodes, endpoints
-        case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine
+        case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine, sites, publicDataObjects
     }
 
     /// Reads the JSON object; unknown members are ignored.
@@ -91,6 +95,8 @@ extension ClusterStatus: Codable {
         warnings = try members.decode([String].self, forKey: .warnings)
         ageMilliseconds = try members.decodeIfPresent(UInt64.self, forKey: .ageMilliseconds)
         machine = try members.decodeIfPresent(MachineStatus.self, forKey: .machine)
+        sites = try members.decodeIfPresent([SiteStatus].self, forKey: .sites)
+        publicDataObjects = try members.decodeIfPresent([PublicDataObject].self, forKey: .publicDataObjects)
     }
 
     /// Writes the JSON object; `leader` is null when there is none.
@@ -112,6 +118,23 @@ extension ClusterStatus: Codable {
         try members.encode(warnings, forKey: .warnings)
         try members.encodeIfPresent(ageMilliseconds, forKey: .ageMilliseconds)
         try members.encodeIfPresent(machine, forKey: .machine)
+        try members.encodeIfPresent(sites, forKey: .sites)
+        try members.encodeIfPresent(publicDataObjects, forKey: .publicDataObjects)
+    }
+}
+
+/// An application's data object that is stored unencrypted and can be read without login.
+package struct PublicDataObject: Hashable, Sendable, Codable {
+    /// The most that a status lists.
+    package static let limit = 100
+
+    package var label: String
+    /// True when the application is known to have asked for a public object.
+    package var explicit: Bool
+
+    package init(label: String, explicit: Bool) {
+        self.label = label
+        self.explicit = explicit
     }
 }
 
@@ -150,6 +173,10 @@ package struct NodeStatus: Hashable, Sendable, Codable {
     package var term: Term?
     /// The last log index known to be stored there; only the leader knows.
     package var matchIndex: LogIndex?
+    /// Its site, if it names one.
+    package var site: String?
+    /// True for a node that opens no HSM; otherwise nil.
+    package var witness: Bool?
 
     package init(
         id: NodeID, role: NodeRole, state: MemberState, address: String, api: String? = nil,
@@ -192,6 +219,12 @@ package struct EndpointStatus: Hashable, Sendable, Codable {
     package var profile: String?
     /// The same in words.
     package var abilities: String?
+    /// The nodes that are configured to open it.
+    package var nodes: [NodeID]?
+    /// The nodes through which the answering node can call it now, shortest route first.
+    package var routes: [NodeID]?
+    /// Where the HSM is, if known.
+    package var site: String?
 
     package init(
         name: EndpointName, state: EndpointState, inService: Bool, tokenLabel: String? = nil,

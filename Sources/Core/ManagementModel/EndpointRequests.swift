@@ -30,7 +30,7 @@ package struct AddEndpoint: Hashable, Sendable {
 
 extension AddEndpoint: Codable {
     private enum Keys: String, CodingKey, CaseIterable {
-        case name, module, token, pin, environment, weight, priority, sessions, vendor
+        case name, module, token, pin, environment, weight, priority, sessions, vendor, nodes, site
     }
 
     /// Reads and validates the body.
@@ -51,7 +51,9 @@ extension AddEndpoint: Codable {
             weight: try members.decodeIfPresent(Int.self, forKey: .weight) ?? 1,
             priority: try members.decodeIfPresent(Int.self, forKey: .priority) ?? 0,
             sessions: try members.decodeIfPresent(Int.self, forKey: .sessions),
-            vendor: try members.decodeIfPresent(String.self, forKey: .vendor))
+            vendor: try members.decodeIfPresent(String.self, forKey: .vendor),
+            nodes: try members.decodeIfPresent([NodeID].self, forKey: .nodes),
+            site: try members.decodeIfPresent(String.self, forKey: .site))
         try validate()
     }
 
@@ -69,6 +71,8 @@ extension AddEndpoint: Codable {
         try members.encode(definition.priority, forKey: .priority)
         try members.encodeIfPresent(definition.sessions, forKey: .sessions)
         try members.encodeIfPresent(definition.vendor, forKey: .vendor)
+        try members.encodeIfPresent(definition.nodes, forKey: .nodes)
+        try members.encodeIfPresent(definition.site, forKey: .site)
     }
 }
 

@@ -173,6 +173,21 @@ package struct NodeFitness: Hashable, Sendable {
     package var obstacle: String?
     /// True when it leads the cluster.
     package var isLeader: Bool
+    /// How many endpoints in service the node reaches in which way.
+    package var routes: RouteCounts?
+
+    /// Counts only, because readiness needs no authentication.
+    package struct RouteCounts: Hashable, Sendable, Codable {
+        package var local: Int
+        package var relayed: Int
+        package var unreachable: Int
+
+        package init(local: Int, relayed: Int, unreachable: Int) {
+            self.local = local
+            self.relayed = relayed
+            self.unreachable = unreachable
+        }
+    }
 
     package init(obstacle: String?, isLeader: Bool) {
         self.obstacle = obstacle

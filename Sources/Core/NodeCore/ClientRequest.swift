@@ -334,6 +334,8 @@ package enum ClientRefusal: Error, Hashable, Sendable, Codable {
     case overloaded
     /// Fewer endpoints are in service than the key needs replicas.
     case notEnoughEndpoints(inService: [EndpointName], needed: Int)
+    /// A new key needs a replica in one of these sites, and none of their HSMs is usable.
+    case sitesUnavailable([String])
     /// The key was given up; its label number stays unused.
     case generationFailed(label: String, reason: String)
     /// The catalog's rules forbid it.

@@ -12,6 +12,12 @@ struct Knowledge: Sendable {
     var endpointNames: [EndpointName] = []
     /// What this node knows of each of them.
     var localEndpoints: [EndpointName: LocalEndpoint] = [:]
+    /// The endpoints that this node does not serve, in order.
+    var remoteEndpointNames: [EndpointName] = []
+    /// What linked peers offer, shortest route first.
+    var peerRoutes: [EndpointName: [Route]] = [:]
+    /// Where the HSMs are, as far as that is configured.
+    var endpointSites: [EndpointName: String] = [:]
 
     /// The token that answers at an endpoint.
     func token(at name: EndpointName) -> TokenDescription? { localEndpoints[name]?.token }
@@ -35,7 +41,12 @@ struct Knowledge: Sendable {
 
     /// The endpoint that has been enrolled with the very token that answers at this one, which has not.
     func ownerOfToken(at name: EndpointName) -> EndpointName? {
-        guard let token = token(at: name), catalog.endpoints[name]?.serialNumber == nil else { return nil }
+        token(at: name).flatMap { owner(of: $0, at: name) }
+    }
+
+    /// The same for a token that any node has found.
+    func owner(of token: TokenDescription, at name: EndpointName) -> EndpointName? {
+        guard catalog.endpoints[name]?.serialNumber == nil else { return nil }
         return catalog.endpoints.values.lazy.filter { other in
             other.name != name && other.takesPart && other.serialNumber == token.serialNumber
                 && other.tokenLabel == token.label
@@ -47,12 +58,12 @@ struct Knowledge: Sendable {
     /// True when keys can be made there now, and copies to and from it where it takes part in that.
     func isUsable(_ name: EndpointName) -> Bool {
         guard let endpoint = catalog.endpoints[name] else { return false }
-        return endpoint.isInService && endpoint.isEnrolled && isReady(name)
+        return endpoint.isInService && endpoint.isEnrolled && isReachable(name)
     }
 
     /// True for an endpoint that this node can use, or is about to (it is being started, logged in, enrolled).
     func mayBecomeUsable(_ name: EndpointName) -> Bool {
-        guard !isUsable(name) else { return true }
+        guard !isReachable(name) else { return true }
         switch localEndpoints[name]?.state {
         case .starting: return true
         case .serving: return !isAnotherToken(name) && localEndpoints[name]?.loginFailure == nil
@@ -63,13 +74,13 @@ struct Knowledge: Sendable {
     /// True when copies can be made to an endpoint that is not in service yet, because it is new.
     func isFilling(_ name: EndpointName) -> Bool {
         guard let endpoint = catalog.endpoints[name], endpoint.withdrawal == nil else { return false }
-        return !endpoint.wasInService && endpoint.transportKey != nil && isReady(name)
+        return !endpoint.wasInService && endpoint.transportKey != nil && isReachable(name)
     }
 
     /// True when copies can be made from the endpoint now. One that is drained gives copies, so that it can be removed.
     func canGiveCopies(_ name: EndpointName) -> Bool {
         guard let endpoint = catalog.endpoints[name] else { return false }
-        return isReady(name) && (endpoint.isInService || endpoint.withdrawal == .drained)
+        return isReachable(name) && (endpoint.isInService || endpoint.withdrawal == .drained)
     }
 }
 

@@ -27,10 +27,12 @@ extension Node {
 
     /// The catalog may name other endpoints than before.
     mutating func followEndpoints() {
+        routeReports.isStale = true
         if ownEndpoints.follow(&known, at: moment.now) { effects.endpointsChanged = true }
     }
 
     mutating func tokenHostChanged(_ name: EndpointName, _ state: TokenHostState) {
+        routeReports.isStale = true
         atOwnEndpoints { $0.changed(name, state, &$1, at: $2, &$3) }
     }
 

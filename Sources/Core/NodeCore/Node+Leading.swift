@@ -25,6 +25,8 @@ struct LeaderWork: Sendable {
     var errands: [CallID: KeyCustody.Errand] = [:]
     /// When the work was last gone on with.
     var continuedAt: Instant?
+    /// When the recorded topology is next compared with what the nodes report.
+    var topologyDue: Instant?
 
     /// Whether anything may have changed since.
     func isDue(at now: Instant, every period: Duration) -> Bool {
@@ -56,7 +58,8 @@ extension Node {
             case .propose(let command, let step): propose(command, for: .custody(step))
             case .submit(let command, let ticket): propose(command, for: .client(ticket))
             case .call(let endpoint, let request, let errand):
-                let id = call(endpoint, request)
+                let id = route(
+                    request, to: endpoint, scope: .any, within: settings.callDeadline, for: .leader)
                 leading?.errands[id] = errand
             case .answer(let ticket, let reply): answer(ticket, reply)
             case .notice(let notice): self.effects.notices.append(notice)

@@ -163,6 +163,11 @@ extension Node {
                 isInService ? .info : .warning,
                 "endpoint \(name) is \(word)\(reason.map { ": \($0)" } ?? "")",
                 ["endpoint": "\(name)"])
+        case .topology(.placeNode): routeReports.isStale = true
+        case .topology(.declareSite(let site, let isDown)) where outcome == .done:
+            notice(
+                isDown ? .warning : .info, "site \(site) was declared \(isDown ? "down" : "up")",
+                ["site": site])
         case .registerNode, .forgetNode:
             membersChanged()
         case .activateKey, .failKey:

@@ -102,6 +102,8 @@ extension Node {
 
     /// The catalog's idea of the members, or of where they are, is another one than before.
     mutating func membersChanged() {
+        routeReports.isStale = true
+        routeReports.due = nil
         effects.peersChanged = true
         if let notice = removalNotice, let membership = catalog.membership, membership.index > notice.index,
             membership.contains(settings.id)

@@ -19,6 +19,7 @@ extension Node {
     mutating func linkChanged(_ peer: NodeID, _ isUp: Bool) {
         if isUp { linkedPeers.insert(peer) } else { linkedPeers.remove(peer) }
         stepRaft(.linkChanged(peer, isUp: isUp))
+        relayLinkChanged(peer, isUp: isUp)
         if isUp, raft.founding?.unheard.contains(peer) == true { askWhetherLogIsEmpty(peer) }
         if !isUp { rerouteRequests(sentTo: peer) }
         // It may have been away when it was removed.

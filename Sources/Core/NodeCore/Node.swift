@@ -37,6 +37,9 @@ package enum NodeEvent: Sendable {
     /// A client of this node asks. `freshIdentifier` was never used before.
     case request(
         ClientRequest, id: ClientRequestID, freshIdentifier: Identifier128, origin: RequestOrigin? = nil)
+    /// A service of this node calls an endpoint through the token host of `via`, or over the best route when that is
+    /// nil. It ends with exactly one entry in `NodeEffects.callResults`.
+    indirect case call(EndpointName, EndpointRequest, via: NodeID?, deadline: Duration, id: ClientRequestID)
     /// A client of this node no longer waits.
     case cancelled(ClientRequestID)
     /// What `NodeEffects.takeSnapshot` asked for is done.
@@ -126,6 +129,8 @@ package struct NodeEffects: Sendable {
     /// True when `Node.endpointNames` may be another list than before, or one of them is opened in another way.
     package var endpointsChanged = false
     package var calls: [EndpointCall] = []
+    /// Results of `NodeEvent.call`.
+    package var callResults: [(id: ClientRequestID, result: Result<EndpointReply, EndpointFailure>)] = []
     /// Answers to this node's clients.
     package var replies: [(id: ClientRequestID, reply: ClientReply)] = []
     /// Things to log.
@@ -177,6 +182,8 @@ package struct Node: Sendable {
     var life: UInt64 { desk.life }
     var ownEndpoints: OwnEndpoints
     var loginCalls: [CallID: LoginCall] = [:]
+    var routeReports = RouteReports()
+    var routed = RoutedCalls()
     var leading: LeaderWork?
     var snapshots: SnapshotExchange
     /// What another node said of this one's removal.
@@ -215,6 +222,7 @@ package struct Node: Sendable {
         gossip.commandVersion = settings.commandVersion
         ownEndpoints = OwnEndpoints(settings: settings, at: moment.now)
         followEndpoints()
+        refreshRoutes()
         effects.endpointsChanged = false
     }
 
@@ -231,6 +239,9 @@ package struct Node: Sendable {
         case .tokenHost(let name, let state): tokenHostChanged(name, state)
         case .answered(let call, let result): answered(call, result)
         case .request(let request, let id, let fresh, let origin): accept(request, id, fresh, origin)
+        case .call(let name, let request, let node, let deadline, let id):
+            route(
+                request, to: name, scope: node.map { .node($0) } ?? .any, within: deadline, for: .service(id))
         case .cancelled(let id): desk.finish(id)
         case .snapshotTaken(let metadata):
             if snapshots.taken(metadata) { stepRaft(.snapshotTaken(metadata)) }
@@ -240,6 +251,7 @@ package struct Node: Sendable {
         // Carries on with whatever the event made possible.
         if appliedIndex != lastApplied { answerDueReads() }
         if appliedIndex != lastApplied || event.concernsLogins { advanceLogins() }
+        refreshRoutes()
         continueLeading()
         considerSnapshot()
         swap(&self.effects, &effects)
@@ -251,6 +263,9 @@ package struct Node: Sendable {
         stepGossip(.tick)
         noteLeadership()
         publishObservations()
+        reportRoutes()
+        recordTopology()
+        checkCalls()
         checkRequests()
         checkSnapshots()
         checkTransfer()
@@ -263,7 +278,13 @@ package struct Node: Sendable {
         switch message {
         case .raft(let message):
             correctRemovedCampaigner(peer, message)
+            let wasUnderRepair = raft.isUnderRepair
             stepRaft(.received(message, from: peer))
+            if !wasUnderRepair, raft.lostEnd != nil {
+                notice(
+                    .alarm,
+                    "this node's disk was rolled back: it cannot lead until it has its log entries again")
+            }
             if raft.leader == peer { leaderSeenAt = moment.now }
         case .gossip(let message):
             correctFormerMember(peer)
@@ -274,6 +295,9 @@ package struct Node: Sendable {
         case .snapshotAnswer(let answer): takeSnapshotAnswer(answer, from: peer)
         case .removed(let removal): takeRemoval(removal)
         case .introduction(let records): takeIntroduction(records)
+        case .routes(let report): take(report, from: peer)
+        case .relayRequest(let request): relay(request, for: peer)
+        case .relayResponse(let response): take(response, from: peer)
         case .rejoin(let message):
             correctFormerMember(peer)
             take(message, from: peer)
@@ -301,7 +325,7 @@ package struct Node: Sendable {
 
     private mutating func answered(_ id: CallID, _ result: Result<EndpointReply, EndpointFailure>) {
         if let login = loginCalls.removeValue(forKey: id) { return loginAnswered(login, result) }
-        if let errand = leading?.errands.removeValue(forKey: id) { stepCustody(.answered(errand, result)) }
+        attemptEnded(id, result)
     }
 }
 

@@ -14,6 +14,24 @@ package struct NodeSettings: Sendable {
     package var voters: [NodeID]
     /// The endpoints that the configuration names; others may be added at run time (`Node.endpointNames`).
     package var endpoints: [EndpointName]
+    /// The nodes that the configuration limits some of `endpoints` to.
+    package var endpointNodes: [EndpointName: [NodeID]] = [:]
+    /// The sites that the configuration gives some of `endpoints`.
+    package var endpointSites: [EndpointName: String] = [:]
+    /// The site of this node.
+    package var site: String?
+    /// A witness votes and may lead, but opens no endpoint.
+    package var isWitness = false
+    /// Whether this node has the passphrase of the software key store.
+    package var hasVault = true
+    /// How often an unchanged route report is repeated, in case one was dropped.
+    package var routeReportPeriod = Duration.seconds(2)
+    /// How long a route that failed is tried last.
+    package var routePenalty = Duration.seconds(30)
+    /// After this silence of a relay, a request without effect is also sent over the next route.
+    package var relayHedge = Duration.milliseconds(300)
+    /// After this silence of a relay, the outcome of its call is unknown.
+    package var relayTimeout = Duration.seconds(2)
     /// Where the nodes of the configuration file are reached.
     package var nodes: [NodeRecord] = []
     /// Whether those go before what was agreed on, because all nodes have moved.
@@ -42,7 +60,7 @@ package struct NodeSettings: Sendable {
     package var originPatience = Duration.seconds(4)
     /// The time between two scans of an endpoint by the reconciler.
     package var reconcilePeriod = Duration.seconds(10)
-    /// How long a majority must see an endpoint fail before the view takes it out.
+    /// How long an endpoint must be unusable for every live node before the view takes it out.
     package var serviceGrace = Duration.seconds(3)
     /// How long an unanswered permission to try a PIN stands.
     package var loginClaimLife = Duration.seconds(45)
@@ -84,6 +102,13 @@ package struct NodeSettings: Sendable {
         self.id = id
         self.voters = voters.sorted()
         self.endpoints = endpoints.sorted()
+    }
+
+    /// What other nodes are told of this configuration.
+    var placement: NodePlacement {
+        NodePlacement(
+            id: id, site: site, isWitness: isWitness,
+            endpoints: endpoints.map { .init(name: $0, nodes: endpointNodes[$0], site: endpointSites[$0]) })
     }
 
     /// The time between a failure and the next try: exponential, capped; without jitter, since nodes take turns anyway.

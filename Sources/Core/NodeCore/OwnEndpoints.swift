@@ -96,8 +96,11 @@ struct OwnEndpoints: Sendable {
     /// way.
     mutating func follow(_ known: inout Knowledge, at now: Instant) -> Bool {
         let catalog = known.catalog
-        let names = Set(settings.endpoints.filter { !known.isRemoved($0) }).union(catalog.definedEndpoints)
-            .sorted()
+        let placement = settings.placement
+        let names = Set(settings.endpoints + catalog.definedEndpoints).filter {
+            placement.serves($0, in: catalog)
+        }
+        .sorted()
         var isSame = names == known.endpointNames
         for name in known.endpointNames where !names.contains(name) { known.localEndpoints[name] = nil }
         for name in names {

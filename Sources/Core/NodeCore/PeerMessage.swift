@@ -27,6 +27,12 @@ package enum PeerMessage: Hashable, Sendable {
     case rejoin(RejoinMessage)
     /// To a node that may know but one member: where all of them are.
     case introduction([NodeRecord])
+    /// Which endpoints can be called through the sender.
+    indirect case routes(RouteReport)
+    /// A call for one of them.
+    indirect case relayRequest(RelayRequest)
+    /// Its progress or result.
+    indirect case relayResponse(RelayResponse)
 }
 
 /// A request that a node passes to the leader.
@@ -69,6 +75,9 @@ extension PeerMessage {
         package static let removed: UInt16 = 7
         package static let rejoin: UInt16 = 8
         package static let introduction: UInt16 = 9
+        package static let routes: UInt16 = 10
+        package static let relayRequest: UInt16 = 11
+        package static let relayResponse: UInt16 = 12
     }
 
     /// The frame's kind and payload.
@@ -84,6 +93,9 @@ extension PeerMessage {
         case .removed(let message): (Kind.removed, try CBOREncoder.encode(message))
         case .rejoin(let message): (Kind.rejoin, try CBOREncoder.encode(message))
         case .introduction(let records): (Kind.introduction, try CBOREncoder.encode(records))
+        case .routes(let message): (Kind.routes, try CBOREncoder.encode(message))
+        case .relayRequest(let message): (Kind.relayRequest, try CBOREncoder.encode(message))
+        case .relayResponse(let message): (Kind.relayResponse, try CBOREncoder.encode(message))
         }
     }
 
@@ -103,6 +115,9 @@ extension PeerMessage {
         case Kind.rejoin: .rejoin(try CBORDecoder.decode(RejoinMessage.self, from: payload))
         case Kind.introduction:
             .introduction(try CBORDecoder.decode([NodeRecord].self, from: payload))
+        case Kind.routes: .routes(try CBORDecoder.decode(RouteReport.self, from: payload))
+        case Kind.relayRequest: .relayRequest(try CBORDecoder.decode(RelayRequest.self, from: payload))
+        case Kind.relayResponse: .relayResponse(try CBORDecoder.decode(RelayResponse.self, from: payload))
         default: nil
         }
     }

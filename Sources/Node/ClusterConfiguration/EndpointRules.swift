@@ -29,13 +29,15 @@ enum EndpointRules {
     private static func endpoint(
         _ members: inout MappingReader, _ paths: PathResolver
     ) throws(ConfigurationError) -> NodeConfiguration.Endpoint {
-        let endpoint = NodeConfiguration.Endpoint(
+        var endpoint = NodeConfiguration.Endpoint(
             name: try name(&members),
             module: paths.absolute(try members.text("module", example: "/usr/lib/softhsm/libsofthsm2.so")),
             token: try token(&members), pin: try pin(&members, paths),
             environment: try environment(&members, paths),
             weight: try members.optionalNumber("weight", in: 1...1_000, example: "1") ?? 1,
             priority: try members.optionalNumber("priority", in: 0...127, example: "0") ?? 0)
+        endpoint.nodes = try TopologyRules.nodes(&members)
+        endpoint.site = try TopologyRules.site(&members)
         try members.finish()
         return endpoint
     }

@@ -9,6 +9,10 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var cluster: String
     /// This node's number.
     package var node: NodeID
+    /// The site, such as a data centre, that this node is in.
+    package var site: String?
+    /// True on a node that votes but opens no HSM.
+    package var isWitness = false
     /// The directory for everything that the node writes.
     package var stateDirectory: String
     /// Where the node listens for other nodes.
@@ -121,6 +125,10 @@ package struct NodeConfiguration: Hashable, Sendable {
         package var priority: Int
         /// How many sessions its token host works with; nil for the default.
         package var sessions: Int?
+        /// The nodes that open it; nil for every node except witnesses.
+        package var nodes: [NodeID]?
+        /// Where the HSM is; nil for the site that its nodes have in common.
+        package var site: String?
 
         /// Puts an endpoint together without checks.
         package init(
@@ -267,8 +275,15 @@ extension NodeConfiguration {
                 "node", at: nil, "the list 'nodes' has no entry with this id",
                 "Add this node to 'nodes', or correct 'node'.")
         }
-        let endpoints = try EndpointRules.endpoints(&root, paths)
-        let replicas = try replicas(&root, endpoints: endpoints.count)
+        let site = try TopologyRules.site(&root)
+        let isWitness = try flag("witness", &root)
+        let endpoints =
+            isWitness
+            ? try TopologyRules.endpoints(ofWitness: number, &root, paths)
+            : try EndpointRules.endpoints(&root, paths)
+        // With attached HSMs, the files of other nodes may name more endpoints than this one.
+        let isComplete = endpoints.allSatisfy { $0.nodes == nil }
+        let replicas = try replicas(&root, endpoints: isComplete ? endpoints.count : 0)
         let deadlines = try deadlines(&root)
         let logLevel = try logLevel(&root)
         let isJoining = try isJoining(&root, nodes: nodes.count)
@@ -293,6 +308,8 @@ extension NodeConfiguration {
             cluster: cluster, node: number, stateDirectory: paths.absolute(state),
             peerListener: listen.peers, apiListener: listen.api, tls: tls, nodes: nodes,
             endpoints: endpoints, replicas: replicas, deadlines: deadlines, logLevel: logLevel)
+        configuration.site = site
+        configuration.isWitness = isWitness
         configuration.isJoining = isJoining
         configuration.hasNewAddresses = hasNewAddresses
         configuration.allowsTLS12 = allowsTLS12

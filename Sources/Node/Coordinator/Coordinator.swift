@@ -154,6 +154,13 @@ package final class Coordinator: Sendable {
         var settings = NodeSettings(
             id: configuration.node, voters: voters, endpoints: configuration.endpoints.map(\.name))
         settings.nodes = records(of: configuration)
+        settings.site = configuration.site
+        settings.isWitness = configuration.isWitness
+        settings.hasVault = configuration.softwareStore != nil
+        for endpoint in configuration.endpoints {
+            settings.endpointNodes[endpoint.name] = endpoint.nodes
+            settings.endpointSites[endpoint.name] = endpoint.site
+        }
         settings.hasNewAddresses = configuration.hasNewAddresses
         settings.minimumReplicas = configuration.replicas.minimum
         settings.repairSources = configuration.replicas.sources

@@ -26,6 +26,8 @@ final class NodeLoop: @unchecked Sendable {
     private var outside: Outside?
     private var timer: (any DispatchSourceTimer)?
     private var waiting: [ClientRequestID: Waiting] = [:]
+    private var routedCalls: [ClientRequestID: @Sendable (Result<EndpointReply, EndpointFailure>) -> Void] =
+        [:]
     private var lastRequest: UInt64 = 0
     /// Looks at the node after a tick, on `queue`, when entries have been applied, and now and then, which it is told:
     /// an idle node is to cost next to nothing. Set before `start`.
@@ -110,6 +112,10 @@ final class NodeLoop: @unchecked Sendable {
         lastTick.store(.max, ordering: .relaxed)
         for client in waiting.values { client.reply(.refused(.storageFailed(reason))) }
         waiting = [:]
+        for completion in routedCalls.values {
+            completion(.failure(EndpointFailure(.tokenHostLost, detail: reason)))
+        }
+        routedCalls = [:]
         roleObserver?(summary)
         let transport = outside?.transport
         // `stop` waits for descriptors to close, and must not do so on the queue that events are delivered on.
@@ -223,6 +229,7 @@ final class NodeLoop: @unchecked Sendable {
         if effects.endpointsChanged { outside.hosts.follow(node.servedEndpoints) }
         for call in effects.calls { make(call, of: outside.hosts) }
         for (id, reply) in effects.replies { waiting.removeValue(forKey: id)?.reply(reply) }
+        for (id, result) in effects.callResults { routedCalls.removeValue(forKey: id)?(result) }
         for notice in effects.notices { log(notice) }
         if effects.peersChanged { updatePeers(of: outside.transport) }
         if effects.roleChanged { roleObserver?(summary) }
@@ -300,6 +307,21 @@ final class NodeLoop: @unchecked Sendable {
         outside.hosts.call(endpoint, request, deadline: deadline, completion: completion)
     }
 
+    /// Calls an endpoint through the token host of `via`, or over the best route when that is nil. The vault is always
+    /// this node's own. `completion` runs exactly once, on some queue.
+    func route(
+        _ endpoint: EndpointName, _ request: EndpointRequest, via: NodeID?, deadline: Duration,
+        completion: @escaping @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
+    ) {
+        guard via != node.settings.id, endpoint != .vault, outside != nil, haltReason == nil else {
+            return call(endpoint, request, deadline: deadline, completion: completion)
+        }
+        lastRequest += 1
+        let id = ClientRequestID(lastRequest)
+        routedCalls[id] = completion
+        take(.call(endpoint, request, via: via, deadline: deadline, id: id))
+    }
+
     /// A token host has something to say. What belongs to an earlier life of the endpoint comes too late.
     func take(_ state: TokenHostState, of endpoint: ServedEndpoint) {
         guard node.servedEndpoints.contains(endpoint) else { return }
@@ -332,7 +354,6 @@ final class NodeLoop: @unchecked Sendable {
     }
     var isLeading: Bool { node.isLeader }
     var isRemoved: Bool { node.isRemoved }
-    func isReady(_ name: EndpointName) -> Bool { node.isReady(name) }
 
     var summary: RoleSummary {
         RoleSummary(

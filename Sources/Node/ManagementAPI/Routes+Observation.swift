@@ -4,11 +4,18 @@ import HTTPTypes
 import Hummingbird
 import ManagementModel
 
+private struct Readiness: Encodable {
+    var status: String
+    var routes: NodeFitness.RouteCounts?
+}
+
 extension Routes {
     /// 200 while the node can sign and derive.
     func ready(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let fitness = try await fitness()
-        guard let obstacle = fitness.obstacle else { return try JSONResponse.make(["status": "ready"]) }
+        guard let obstacle = fitness.obstacle else {
+            return try JSONResponse.make(Readiness(status: "ready", routes: fitness.routes))
+        }
         throw ManagementError(.notReady, detail: "This node cannot sign or derive: \(obstacle).")
     }
 

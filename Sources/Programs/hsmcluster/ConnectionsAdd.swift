@@ -56,6 +56,7 @@ extension Connections {
 
         @OptionGroup var pin: PINOptions
         @OptionGroup var share: ShareOptions
+        @OptionGroup var placement: PlacementOptions
         @OptionGroup var scanning: ScanOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
@@ -112,7 +113,7 @@ extension Connections {
                     module: path, token: token.uri, pin: reference,
                     environment: preset.environment.merging(try scanning.variables()) { $1 },
                     weight: share.weight, priority: share.priority, sessions: share.sessions,
-                    vendor: preset.name)
+                    vendor: preset.name, nodes: placement.nodes?.nodes, site: placement.site)
                 let body = AddEndpoint(name: EndpointName(name), definition: definition)
                 do throws(ManagementError) {
                     try body.validate()

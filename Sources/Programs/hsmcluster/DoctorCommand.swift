@@ -24,6 +24,7 @@ struct Doctor: AsyncParsableCommand {
     func run() async throws {
         let access = try options.resolved()
         var findings: [Finding] = []
+        var notes: [String] = []
         try await options.perform(access: access) { client throws(ManagementClientError) in
             let view = try await client.status()
             var answers: [NodeAnswer] = []
@@ -31,6 +32,20 @@ struct Doctor: AsyncParsableCommand {
                 answers.append(await NodeAnswer.ask(node, access))
             }
             findings = Self.judge(answers, now: Int64(Date().timeIntervalSince1970))
+            findings += await Self.laggingNodes(answers, access)
+            for object in view.publicDataObjects ?? [] {
+                let subject = "data object '\(object.label)'"
+                let text = "it is readable without login and stored unencrypted on nodes and in backups"
+                if object.explicit {
+                    notes.append("note: \(subject): \(text)".printable)
+                } else {
+                    findings.append(
+                        Finding(
+                            subject, text,
+                            "Create it again with CKA_PRIVATE set, destroy the old one, and replace any secret it held."
+                        ))
+                }
+            }
             let endpoints = Set(answers.compactMap(\.status).flatMap(\.endpoints).map(\.name)).sorted()
             for endpoint in endpoints {
                 for node in answers where node.status != nil {
@@ -42,8 +57,36 @@ struct Doctor: AsyncParsableCommand {
         case .json: Output.json(findings)
         case .text:
             print(findings.isEmpty ? "everything is well" : findings.map(\.text).joined(separator: "\n"))
+            for note in notes { print(note) }
         }
         guard findings.isEmpty else { throw ExitCode(ExitStatus.failed) }
+    }
+
+    /// How long a node may take to apply what another one knows to be committed.
+    static let catchUpTime = Duration.seconds(3)
+
+    /// The nodes that stay behind. Under load every follower lags briefly, so each is compared with a fixed index.
+    static func laggingNodes(_ answers: [NodeAnswer], _ access: ManagementClientConfiguration) async
+        -> [Finding]
+    {
+        guard let committed = answers.compactMap(\.status?.commitIndex).max() else { return [] }
+        let deadline = ContinuousClock.now + catchUpTime
+        var findings: [Finding] = []
+        for answer in answers {
+            guard var applied = answer.status?.appliedIndex, applied < committed else { continue }
+            repeat {
+                try? await Task.sleep(for: .milliseconds(200))
+                applied = await NodeAnswer.ask(answer.node, access).status?.appliedIndex ?? applied
+            } while applied < committed && ContinuousClock.now < deadline
+            guard applied < committed else { continue }
+            findings.append(
+                Finding(
+                    "node \(answer.node.id)",
+                    "it stays behind: it has applied entry \(applied) of \(committed)",
+                    "Check its log, its disk and its link to the leader. If its disk was rolled back, bring the other voters online."
+                ))
+        }
+        return findings
     }
 
     static let longestClockDifference = Duration.seconds(2)

@@ -61,6 +61,28 @@ struct ShareOptions: ParsableArguments {
     var sessions: Int?
 }
 
+/// `1,2`.
+struct NodeListArgument: ExpressibleByArgument {
+    var nodes: [NodeID]
+
+    init?(argument: String) {
+        let parts = argument.split(separator: ",", omittingEmptySubsequences: false)
+        nodes = parts.compactMap { UInt64($0) }.map { NodeID($0) }.sorted()
+        guard nodes.count == parts.count else { return nil }
+    }
+}
+
+/// Where an endpoint's HSM is.
+struct PlacementOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "The nodes that reach the HSM. Default: all except witnesses.", valueName: "1,2,..."))
+    var nodes: NodeListArgument?
+
+    @Option(help: "The site of the HSM. Default: the site that its nodes have in common.")
+    var site: String?
+}
+
 /// How an endpoint is opened, on the command line.
 struct DefinitionOptions: ParsableArguments {
     @Option(
@@ -82,6 +104,7 @@ struct DefinitionOptions: ParsableArguments {
     var environment: [VariableArgument] = []
 
     @OptionGroup var share: ShareOptions
+    @OptionGroup var placement: PlacementOptions
 
     /// The definition; a usage failure says what is wrong.
     func definition() throws(CommandFailure) -> EndpointDefinition {
@@ -94,7 +117,8 @@ struct DefinitionOptions: ParsableArguments {
         }
         return EndpointDefinition(
             module: module, token: token, pin: reference, environment: variables, weight: share.weight,
-            priority: share.priority, sessions: share.sessions)
+            priority: share.priority, sessions: share.sessions, nodes: placement.nodes?.nodes,
+            site: placement.site)
     }
 }
 
@@ -103,7 +127,7 @@ extension Endpoints {
         static let configuration = CommandConfiguration(
             abstract: "Adds an endpoint to the running cluster, without a restart.",
             discussion: """
-                Install the vendor's module and put the PIN in its place on every node first. The PIN itself is \
+                Install the vendor's module and put the PIN in its place on each of its nodes first. The PIN itself is \
                 never given to the cluster, only where to find it. The new endpoint receives all master keys and \
                 serves once it has them; 'endpoints check' tells how each node fares with it.
 

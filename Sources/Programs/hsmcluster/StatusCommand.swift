@@ -46,6 +46,7 @@ struct Status: AsyncParsableCommand {
             Tables.nodes(status.nodes), Tables.endpoints(status.endpoints),
             Tables.keyStores(status.keyStores), Tables.masterKeys(status.masterKeys),
         ]
+        if let sites = status.sites { parts.insert(Tables.sites(sites), at: 2) }
         if status.orphans > 0 {
             parts.append("\(status.orphans) objects of abandoned attempts lie on endpoints.")
         }

@@ -9,10 +9,24 @@ enum Tables {
         for node in nodes {
             table.add(
                 node.isLocal ? "\(node.id) (answers)" : "\(node.id)", node.role.rawValue,
-                node.membership?.rawValue ?? "-", node.state.rawValue, node.term.map(\.description) ?? "-",
+                (node.membership?.rawValue ?? "-") + (node.witness == true ? " (witness)" : ""),
+                node.state.rawValue, node.term.map(\.description) ?? "-",
                 node.matchIndex.map(\.description) ?? "-", node.address)
         }
         return table.text(otherwise: "no nodes")
+    }
+
+    static func sites(_ sites: [SiteStatus]) -> String {
+        func list(_ items: [some CustomStringConvertible]) -> String {
+            items.isEmpty ? "-" : items.map(\.description).joined(separator: ", ")
+        }
+        var table = Table("SITE", "DECLARED", "NODES", "ENDPOINTS", "IN SERVICE")
+        for site in sites {
+            table.add(
+                site.name, site.declaredDown ? "down" : "-", list(site.nodes), list(site.endpoints),
+                list(site.inService))
+        }
+        return table.text(otherwise: "no sites; set 'site' in each node's configuration file")
     }
 
     static func endpoints(_ endpoints: [EndpointStatus]) -> String {

@@ -54,6 +54,7 @@ extension Simulation {
             for peer in core where peer > number { tryConnect(number, peer) }
         }
         for endpoint in tokens.indices { bringBack(endpoint) }
+        restoreRoutes()
     }
 
     func converge() {
@@ -74,6 +75,7 @@ extension Simulation {
             }
             finalRequests(core, by: start + bound + 60_000_000)
             finalTransfer(core, by: start + bound + 120_000_000)
+            checkAvailability(core)
             return endWithPartialConnectivity()
         }
         guard violation == nil else { return }

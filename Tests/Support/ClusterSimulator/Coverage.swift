@@ -22,6 +22,8 @@ package enum Fault: String, CaseIterable, Sendable {
     case oneWayCut = "one-way cut"
     /// Two nodes do not reach each other, though others reach both.
     case pairCut = "pair cut"
+    /// A node does not reach an HSM that other nodes may reach.
+    case routeCut = "route cut"
 
     // Processes.
     /// A process dies between two events.

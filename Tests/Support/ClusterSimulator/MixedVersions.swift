@@ -15,7 +15,11 @@ enum OlderVersion {
     static let commandVersion: UInt64 = 6
 
     static func knows(_ message: PeerMessage) -> Bool {
-        if case .request(let forwarded) = message { knows(forwarded.request) } else { true }
+        switch message {
+        case .request(let forwarded): knows(forwarded.request)
+        case .routes, .relayRequest, .relayResponse: false
+        default: true
+        }
     }
 
     /// An application's key with a master key's label is none to it.

@@ -100,8 +100,9 @@ extension Simulation {
         guard options.seed.isMultiple(of: 4) else { return message }
         wireSample &+= 1
         switch message {
-        case .raft, .gossip: guard wireSample.isMultiple(of: 32) else { return message }
-        case .request, .answer: guard wireSample.isMultiple(of: 2) else { return message }
+        case .raft, .gossip, .routes: guard wireSample.isMultiple(of: 32) else { return message }
+        case .request, .answer, .relayRequest, .relayResponse:
+            guard wireSample.isMultiple(of: 2) else { return message }
         case .snapshotChunk, .snapshotAnswer, .removed, .rejoin, .introduction: break
         }
         do {

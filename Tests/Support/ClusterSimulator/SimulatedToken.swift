@@ -56,6 +56,8 @@ struct SimulatedHost {
     /// Counts starts and losses of the token: calls of earlier ones are answered as lost.
     var epoch = 0
     var isLoggedIn = false
+    /// True while this node does not reach the HSM.
+    var isCutOff = false
     /// The PIN in this node's source; wrong when it is not the token's.
     var pin = 1
     var acceptedPIN: Int?
@@ -88,7 +90,7 @@ extension Simulation {
         let state: TokenHostState
         if host.status == .restarting {
             state = .starting
-        } else if token.isAway {
+        } else if token.isAway || host.isCutOff {
             state = .failed(.tokenAway)
         } else {
             let description = TokenDescription(
@@ -127,6 +129,9 @@ extension Simulation {
         guard let endpoint = tokens.firstIndex(where: { $0.name == call.endpoint }) else { return }
         guard nodes[number].hosts[endpoint].status == .serving else {
             return post(.answered(call.id, .failure(.hostLost)), to: number)
+        }
+        guard !nodes[number].hosts[endpoint].isCutOff else {
+            return post(.answered(call.id, .failure(.tokenAway)), to: number)
         }
         let life = nodes[number].life
         let epoch = nodes[number].hosts[endpoint].epoch

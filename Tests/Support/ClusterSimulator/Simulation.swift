@@ -67,6 +67,8 @@ package final class Simulation {
     /// For machines that are set up anew.
     var reinstallationDice: Dice
     var applicationDice: Dice
+    /// For cut routes and rolled-back disks.
+    var availabilityDice: Dice
     var applications: [SimulatedApplication] = []
     /// Which request was given which label.
     var givenLabels: [String: RequestID] = [:]
@@ -126,6 +128,8 @@ package final class Simulation {
         swarm.reinstallation = reinstallationDice.pick([0, 0, 0.1, 0.5])
         var profileDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 7)
         swarm.drawProfile(&profileDice)
+        availabilityDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 8)
+        swarm.routeCutPause = availabilityDice.pick([0, 0, 1_000_000, 4_000_000])
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
         self.faultDice = faultDice
         self.raceDice = raceDice
@@ -194,6 +198,7 @@ package final class Simulation {
         planHold()
         planFrontEnd()
         planApplications()
+        planRouteCut()
         plan(after: 1_000_000, "check") { $0.checkRegularly() }
     }
 

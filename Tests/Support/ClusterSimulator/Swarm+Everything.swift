@@ -53,5 +53,6 @@ extension Swarm {
         frontEnd.interruption = 0.2
         isUpgrade = true
         reinstallation = 0.1
+        routeCutPause = 5_000_000
     }
 }

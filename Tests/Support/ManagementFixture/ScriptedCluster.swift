@@ -210,6 +210,15 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
         return nodes
     }
 
+    /// Returns the site as declared.
+    package func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
+        -> [SiteStatus]
+    {
+        requestIDs.append(requestID)
+        try await act()
+        return [SiteStatus(name: name, declaredDown: isDown, nodes: [], endpoints: [], inService: [])]
+    }
+
     /// Leaves the other node.
     package func removeNode(
         _ id: NodeID, requestID: RequestID

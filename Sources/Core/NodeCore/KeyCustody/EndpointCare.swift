@@ -11,7 +11,7 @@ struct EndpointCare: Sendable {
     var scanRetryAt: Instant?
     /// Keys of which the latest scan found several objects, and when the scan was asked for that found them first.
     var doubled: [KeyIdentity: Instant] = [:]
-    /// Since when a majority has seen it fail.
+    /// Since when no live node has been able to use it.
     var failingSince: Instant?
     /// Since when a login claim has stood.
     var claim: (index: LogIndex, since: Instant)?

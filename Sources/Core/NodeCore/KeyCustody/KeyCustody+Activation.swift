@@ -9,6 +9,7 @@ extension KeyCustody {
         guard isLate || isHopeless(key, work) else { return false }
         let verified = key.verifiedEndpoints
         var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas stand"]
+        parts += missingSites(of: key).map { "no verified replica in site \($0)" }
         if let missing = missingImport(key) { parts.append(missing) }
         for name in catalog.endpoints.keys.sorted() where catalog.lacks(key, on: name) {
             let copy = copies[.init(operation: key.operation, endpoint: name)]
@@ -33,7 +34,9 @@ extension KeyCustody {
     mutating func advanceActivation(_ key: MasterKey, _ work: KeyWork) {
         guard let generated = key.generated else { return }
         let verified = key.verifiedEndpoints
-        if verified.count >= key.minimumReplicas || settings.planted("early-activation") {
+        if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty
+            || settings.planted("early-activation")
+        {
             let since = work.minimumAt ?? moment.now
             works[key.operation]?.minimumAt = since
             let open = catalog.endpointsInService.filter { name in

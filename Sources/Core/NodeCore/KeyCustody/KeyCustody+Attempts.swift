@@ -130,7 +130,7 @@ extension KeyCustody {
         // still be on its way for as long as a call can take.
         let patience = isOwn ? mark : mark + settings.callDeadline
         var isComplete = true
-        for name in Set(open.map(\.endpoint)).sorted() where known.isReady(name) {
+        for name in Set(open.map(\.endpoint)).sorted() where known.isReachable(name) {
             guard let scan = endpoints[name]?.scan, scan.askedAt >= mark else {
                 startScan(name)
                 isComplete = false

@@ -7,7 +7,7 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func advanceCopies() {
-        let targets = known.endpointNames.filter { known.isUsable($0) || known.isFilling($0) }
+        let targets = known.allEndpointNames.filter { known.isUsable($0) || known.isFilling($0) }
         for key in catalog.keysNeedingCopies(on: targets) {
             for target in targets where catalog.lacks(key, on: target) {
                 startCopy(key, to: target)
@@ -49,11 +49,12 @@ extension KeyCustody {
         // After a failure another source may do better.
         let others = copy.failure == nil ? [] : sources.filter { $0 != copy.source }
         guard let source = others.first ?? sources.first,
-            let destination = catalog.endpoints[target]?.transportKey
+            let destination = catalog.endpoints[target]?.transportKey,
+            let isWrappable = staysWrappable(key, on: target)
         else { return }
         copy.source = source
         copy.identity = generated.identity
-        copy.isExtractable = wrappableCount(key, excluding: target) < key.repairSources
+        copy.isExtractable = isWrappable
         let request =
             source == .vault
             ? packaging(key, for: destination) : key.export(generated.identity, to: destination)
@@ -102,17 +103,6 @@ extension KeyCustody {
         let copy = copies[copyKey] ?? Copy()
         if let failure = copy.failure, moment.now < failure.retryAt { return }
         if !copy.isUnderWay { adoptStanding(key, copyKey, copy, generated) }
-    }
-
-    /// How many replicas are wrappable, or are being made so.
-    private func wrappableCount(_ key: MasterKey, excluding target: EndpointName) -> Int {
-        let standing = key.sources.count
-        let coming = copies.filter { entry in
-            guard entry.key.operation == key.operation, entry.key.endpoint != target else { return false }
-            return entry.value.isExtractable && entry.value.isUnderWay
-                && key.replicas[entry.key.endpoint]?.isVerified != true
-        }.count
-        return standing + coming
     }
 
     mutating func copyAnswered(_ copyKey: CopyKey, _ result: Result<EndpointReply, EndpointFailure>) {

@@ -57,7 +57,7 @@ extension KeyCustody {
 
     /// What an outstanding call is for.
     enum Errand: Sendable {
-        case enrol(EndpointName)
+        case enrol(EndpointName, serialNumber: String?)
         case scan(EndpointName, askedAt: Instant)
         case generate(OperationID, MasterKey.Attempt)
         case proveGenerated(OperationID, MasterKey.Attempt)

@@ -58,6 +58,10 @@ extension KeyCustody {
             return answer(
                 ticket, .refused(.notEnoughEndpoints(inService: usable, needed: settings.minimumReplicas)))
         }
+        let unavailable = missingSites(covered: usable, able: able)
+        guard unavailable.isEmpty || !isSettled else {
+            return answer(ticket, .refused(.sitesUnavailable(unavailable)))
+        }
         guard catalog.pendingKeys.count < settings.pendingRequests else {
             return answer(ticket, .refused(.overloaded))
         }

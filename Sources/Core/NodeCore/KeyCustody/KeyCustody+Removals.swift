@@ -17,7 +17,7 @@ extension KeyCustody {
 
     mutating func advanceOrphans() {
         for rowKey in catalog.openOrphans {
-            guard let orphan = catalog.orphans[rowKey], known.isReady(orphan.endpoint) else { continue }
+            guard let orphan = catalog.orphans[rowKey], known.isReachable(orphan.endpoint) else { continue }
             switch orphan.state {
             case .reported:
                 proposeUpkeep(
@@ -81,7 +81,7 @@ extension KeyCustody {
 
     mutating func advanceDuplicates() {
         for rowKey in catalog.openDuplicates {
-            guard let duplicate = catalog.duplicates[rowKey], known.isReady(duplicate.endpoint) else {
+            guard let duplicate = catalog.duplicates[rowKey], known.isReachable(duplicate.endpoint) else {
                 continue
             }
             let (name, identity) = (duplicate.endpoint, duplicate.identity)

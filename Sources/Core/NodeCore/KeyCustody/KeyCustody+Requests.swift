@@ -63,6 +63,15 @@ extension KeyCustody {
             answer(ticket, .refused(.notEnoughEndpoints(inService: usable, needed: keyStore.minimumReplicas)))
             return true
         }
+        let able = catalog.presentEndpoints.filter {
+            catalog.profile(of: $0).holdsMasterKeys(request.algorithm)
+        }
+        let unavailable = missingSites(covered: usable, able: able)
+        guard unavailable.isEmpty else {
+            if isEarly { return false }
+            answer(ticket, .refused(.sitesUnavailable(unavailable)))
+            return true
+        }
         // One that serves others and is not ready here yet may hold labels that nobody has looked at.
         let isUnseen = inService.contains { !usable.contains($0) && endpoints[$0]?.scan == nil }
         if isUnseen, isEarly { return false }

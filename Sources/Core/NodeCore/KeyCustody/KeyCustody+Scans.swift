@@ -9,7 +9,7 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func advanceScans() {
-        for name in known.endpointNames where known.isReady(name) {
+        for name in known.allEndpointNames where known.isReachable(name) {
             if let scan = endpoints[name]?.scan, !scan.isRepeatedSoon,
                 moment.now - scan.askedAt < settings.reconcilePeriod
             {
@@ -38,14 +38,14 @@ extension KeyCustody {
         endpoints[name]?.scanRetryAt = nil
         endpoints[name]?.scan = Scan(askedAt: askedAt, objects: objects)
         reconcile(name, askedAt, objects)
-        if catalog.endpoints[name]?.serialNumber == known.token(at: name)?.serialNumber {
+        if catalog.endpoints[name]?.serialNumber == known.reachableToken(at: name)?.serialNumber {
             noticeDuplicates(name, askedAt, objects)
         }
     }
 
     private mutating func reconcile(_ name: EndpointName, _ askedAt: Instant, _ objects: [KeyObject]) {
         guard let serial = catalog.endpoints[name]?.serialNumber else { return }
-        guard serial == known.token(at: name)?.serialNumber else { return }
+        guard serial == known.reachableToken(at: name)?.serialNumber else { return }
         var present: Set<KeyIdentity> = []
         var restricted: Set<KeyIdentity> = []
         for object in objects {

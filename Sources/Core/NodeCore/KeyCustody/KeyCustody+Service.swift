@@ -3,8 +3,8 @@ import Gossip
 import KeyCatalog
 
 // The leader turns what all nodes observe into one decision that all nodes follow: the view. Observations
-// never decide by themselves; an endpoint leaves service when a majority of the nodes that are alive has seen
-// it fail for a while, and comes back as soon as a majority can use it.
+// never decide by themselves; an endpoint leaves service when no live node has been able to use it for a while,
+// and comes back as soon as one can.
 
 /// What the nodes that are alive observe.
 struct ObservedView: Sendable {
@@ -24,7 +24,7 @@ extension ObservedView {
 
 extension KeyCustody {
     mutating func advanceView(_ view: ObservedView) {
-        for name in known.endpointNames {
+        for name in known.allEndpointNames {
             guard let endpoint = catalog.endpoints[name] else {
                 proposeUpkeep("register \(name)", .registerEndpoint(name))
                 continue
@@ -39,11 +39,10 @@ extension KeyCustody {
     private mutating func fold(_ view: ObservedView, of endpoint: EndpointRecord) {
         let name = endpoint.name
         // Without arrays: this runs at every tick.
-        var ready = 0
-        for seen in view.observations where seen.health == .ready || seen.health == .busy {
-            if seen.endpoint == name { ready += 1 }
+        let isUsable = view.observations.contains {
+            ($0.health == .ready || $0.health == .busy) && $0.endpoint == name
         }
-        if ready * 2 >= view.nodes.count, ready > 0 {
+        if isUsable || known.isReachable(name) {
             endpoints[name]?.failingSince = nil
             if !endpoint.isInService, !awaitsKeys(endpoint) {
                 proposeUpkeep("view \(name)", .setService(name, isInService: true, reason: nil))
@@ -61,7 +60,7 @@ extension KeyCustody {
         }
         let reason =
             errors.isEmpty
-            ? "\(ready) of \(view.nodes.count) nodes can use it" : errors.joined(separator: "; ")
+            ? "no live node can use it" : errors.joined(separator: "; ")
         proposeUpkeep("view \(name)", .setService(name, isInService: false, reason: reason))
     }
 
@@ -92,20 +91,22 @@ extension KeyCustody {
 
     /// An endpoint can take part once its token, what that can do, and its transport key are pinned.
     mutating func advanceEnrolment() {
-        for name in known.endpointNames {
-            guard let endpoint = catalog.endpoints[name], known.isReady(name) else { continue }
+        for name in known.allEndpointNames {
+            guard let endpoint = catalog.endpoints[name], known.isReachable(name) else { continue }
             if let retryAt = endpoints[name]?.enrolRetryAt, moment.now < retryAt { continue }
             guard !noteProfile(of: endpoint), !endpoint.isEnrolled else { continue }
             guard !isEnrollingSameToken(as: name) else { continue }
             guard upkeep.insert("enrol \(name)").inserted else { continue }
-            call(name, .transportKey, for: .enrol(name))
+            call(
+                name, .transportKey,
+                for: .enrol(name, serialNumber: known.reachableToken(at: name)?.serialNumber))
         }
     }
 
     /// Writes down what the token can do, unless the catalog says so already; true when it did not.
     private mutating func noteProfile(of endpoint: EndpointRecord) -> Bool {
         let name = endpoint.name
-        guard let token = known.token(at: name), let profile = token.profile,
+        guard let token = known.reachableToken(at: name), let profile = token.profile,
             profile != catalog.profile(of: name)
         else { return false }
         endpoints[name, default: EndpointCare()].enrolRetryAt = moment.now + settings.retryPause
@@ -118,15 +119,19 @@ extension KeyCustody {
 
     /// Of two new endpoints with one token only the first is enrolled.
     private func isEnrollingSameToken(as name: EndpointName) -> Bool {
-        let serialNumber = known.token(at: name)?.serialNumber
-        return known.endpointNames.contains { other in
-            other != name && known.token(at: other)?.serialNumber == serialNumber
+        let serialNumber = known.reachableToken(at: name)?.serialNumber
+        return known.allEndpointNames.contains { other in
+            other != name && known.reachableToken(at: other)?.serialNumber == serialNumber
                 && upkeep.contains("enrol \(other)")
         }
     }
 
-    mutating func enrolAnswered(_ name: EndpointName, _ result: Result<EndpointReply, EndpointFailure>) {
-        if case .success(.transportKey(let transportKey)) = result, let token = known.token(at: name) {
+    mutating func enrolAnswered(
+        _ name: EndpointName, _ serialNumber: String?, _ result: Result<EndpointReply, EndpointFailure>
+    ) {
+        if case .success(.transportKey(let transportKey)) = result,
+            let token = known.reachableToken(at: name), token.serialNumber == serialNumber
+        {
             // Should nothing come of it, because this node's disk is full, say, the token is not asked again at once.
             endpoints[name, default: EndpointCare()].enrolRetryAt = moment.now + settings.retryPause
             propose(

@@ -125,7 +125,7 @@ struct KeyCustody: Sendable {
     private mutating func answered(_ errand: Errand, _ result: Result<EndpointReply, EndpointFailure>) {
         isDirty = true
         switch errand {
-        case .enrol(let name): enrolAnswered(name, result)
+        case .enrol(let name, let serialNumber): enrolAnswered(name, serialNumber, result)
         case .scan(let name, let askedAt): scanAnswered(name, askedAt, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
@@ -139,7 +139,7 @@ struct KeyCustody: Sendable {
     private mutating func endpointChanged(_ name: EndpointName) {
         isDirty = true
         endpoints[name]?.forgetFailures()
-        guard known.isReady(name) else { return }
+        guard known.isReachable(name) else { return }
         for (key, copy) in copies where key.endpoint == name || copy.source == name {
             copies[key]?.failure?.retryAt = moment.now
         }

@@ -31,6 +31,8 @@ extension NodeConfiguration.Endpoint {
             name: name, module: definition.module, token: definition.token, pin: definition.pin,
             environment: definition.environment, weight: definition.weight, priority: definition.priority)
         sessions = definition.sessions
+        nodes = definition.nodes
+        site = definition.site
     }
 }
 

@@ -57,7 +57,7 @@ extension ClusterEndpoints {
         let end = ContinuousClock.now + EndpointCheckLimits.patience
         while true {
             let node = await onLoop { $0.snapshot }
-            guard node.endpointNames.contains(name) else {
+            guard node.allEndpointNames.contains(name) else {
                 let isRemoved = node.isRemoved(name)
                 throw ManagementError(
                     .endpointUnknown,
@@ -74,7 +74,10 @@ extension ClusterEndpoints {
     private func call(
         _ name: EndpointName, _ request: EndpointRequest
     ) async -> Result<EndpointReply, EndpointFailure> {
-        await call(name, request, within: EndpointCheckLimits.callDeadline)
+        // A node that serves the endpoint checks its own route; a relay would hide that it is broken.
+        let isOwn = await onLoop { $0.endpointNames.contains(name) }
+        return await call(
+            name, request, via: isOwn ? configuration.node : nil, within: EndpointCheckLimits.callDeadline)
     }
 
     /// An endpoint takes part as far as it can, so what its token cannot do is no failure.
@@ -185,14 +188,16 @@ struct EndpointCheckReport {
         case .serving(let token, let pin):
             token.isLoggedIn || pin == .rejected || node.isForeign(name) || rejection != nil
                 || local?.loginFailure?.kind == .pinUnavailable
-        case .starting, nil: false
+        case .starting: false
+        case nil: node.isReachable(name)
         }
     }
 
     /// The steps up to the login.
     var opening: [EndpointCheck.Step] {
         switch local?.state {
-        case .starting, nil:
+        case nil: return [routeStep]
+        case .starting:
             return [
                 .init(
                     "module", .failed, detail: "the token host is still being started, or its module hangs",
@@ -203,6 +208,19 @@ struct EndpointCheckReport {
             let module = EndpointCheck.Step("module", .passed, detail: "loaded")
             return [module, tokenStep(token)] + [loginStep(token, pin)]
         }
+    }
+
+    /// The first step on a node that does not serve the endpoint.
+    private var routeStep: EndpointCheck.Step {
+        guard let relay = node.routes(to: name).first else {
+            let serving = node.nodes(serving: name).map(\.description).joined(separator: ", ")
+            return .init(
+                "route", .failed, detail: "no node that can use the HSM is reachable",
+                whatToDo:
+                    "Check the nodes that open it (\(serving.isEmpty ? "none" : serving)) and the links to them."
+            )
+        }
+        return .init("route", .passed, detail: "through node \(relay)")
     }
 
     private func skipped(_ names: String...) -> [EndpointCheck.Step] {

@@ -23,6 +23,7 @@ extension ClusterEndpoints {
         guard try await catalogView().endpoints.first(where: { $0.name == name })?.takesPart != true else {
             throw ManagementError(CatalogRefusal.endpointExists(name), requestID: requestID)
         }
+        try await checkNodes(of: definition, requestID)
         let trial = definition.trialName
         _ = try await ask(.change(.tryEndpoint(trial, definition)), requestID: requestID)
         // Whatever becomes of the caller.
@@ -56,13 +57,14 @@ private struct EndpointTrialReport {
 
     private enum Finding { case usable, pending, failed(String) }
 
-    /// What every other node that is alive says.
+    /// What every other live node that opens it says.
     private var others: [(node: NodeID, finding: Finding)] {
         node.gossip.members.filter { $0.state == .alive && $0.node != node.settings.id }.map(\.node).sorted()
+            .filter(node.nodes(serving: own.name).contains)
             .map { other in
                 let seen = node.gossip.observations.first { $0.endpoint == own.name && $0.node == other }
                 switch seen?.health {
-                case .ready, .busy: return (other, .usable)
+                case .ready, .busy: return (other, isLocal || isNewsFresh ? .usable : .pending)
                 case .credentialError, .tokenMissing, .moduleUnavailable, .unreachable:
                     return (
                         other, isNewsFresh ? .failed(seen?.lastError ?? "it cannot be used there") : .pending
@@ -72,23 +74,29 @@ private struct EndpointTrialReport {
             }
     }
 
+    private var isLocal: Bool { node.endpointNames.contains(own.name) }
+
+    /// A node that does not open the endpoint adds nothing, unless no other node does either.
+    private var opening: [EndpointCheck.Step] { isLocal || others.isEmpty ? own.opening : [] }
+
     var isSettled: Bool {
-        guard node.endpointNames.contains(own.name), own.isSettled else { return false }
+        guard node.allEndpointNames.contains(own.name), !isLocal || own.isSettled else { return false }
+        if !isLocal, isNewsFresh, node.catalog.endpoints[own.name]?.rejectedBy != nil { return true }
         // Where one node's PIN is wrong, the others do not even try.
-        guard own.opening.allSatisfy({ $0.outcome == .passed }) else { return true }
+        guard opening.allSatisfy({ $0.outcome == .passed }) else { return true }
         // The last one may not have told yet that its PIN was right.
         guard node.catalog.endpoints[own.name]?.loginClaim == nil else { return false }
         return others.allSatisfy { if case .pending = $0.finding { false } else { true } }
     }
 
     var steps: [EndpointCheck.Step] {
-        var steps = own.opening
+        var steps = opening
         if let token { steps.append(ClusterEndpoints.mechanismStep(token)) }
         guard steps.allSatisfy({ $0.outcome == .passed }) else { return steps }
         return steps
             + others.map { other, finding in
                 switch finding {
-                case .usable: .init("node \(other)", .passed, detail: "uses it, too")
+                case .usable: .init("node \(other)", .passed, detail: isLocal ? "uses it, too" : "uses it")
                 case .pending:
                     .init(
                         "node \(other)", .failed, detail: "has not opened it yet",

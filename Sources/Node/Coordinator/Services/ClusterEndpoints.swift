@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import ManagementModel
 import NodeCore
+import Raft
 import Synchronization
 
 // The endpoints as people see and change them while the cluster runs.
@@ -30,8 +31,24 @@ final class ClusterEndpoints: EndpointService, ServicePart {
     package func addEndpoint(
         _ request: AddEndpoint, requestID: RequestID
     ) async throws(ManagementError) -> EndpointStatus {
-        try await done(
+        try await checkNodes(of: request.definition, requestID)
+        return try await done(
             .addEndpoint(request.name, request.definition, requestID: requestID), to: request.name, requestID)
+    }
+
+    /// Rejects a list of nodes that names one that would never open the endpoint.
+    func checkNodes(of definition: EndpointDefinition, _ requestID: RequestID) async throws(ManagementError) {
+        guard let nodes = definition.nodes else { return }
+        // Brings this node's list of members up to date.
+        _ = try await catalogView()
+        let node = await onLoop { $0.snapshot }
+        guard let unfit = nodes.first(where: { !node.raft.configuration.isMember($0) || node.isWitness($0) })
+        else { return }
+        throw ManagementError(
+            .invalidRequest,
+            detail: "Node \(unfit) is \(node.isWitness(unfit) ? "a witness" : "not a member").",
+            whatToDo: "List only members that reach the HSM; see 'hsmcluster nodes list'.",
+            requestID: requestID)
     }
 
     /// Changes an endpoint as an operator wants it.

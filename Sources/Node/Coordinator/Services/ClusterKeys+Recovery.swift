@@ -46,7 +46,7 @@ extension ClusterKeys {
     ) async -> (tokens: [(name: EndpointName, objects: [KeyObject])], unseen: [Discovery.UnseenEndpoint]) {
         var tokens: [(name: EndpointName, objects: [KeyObject])] = []
         var unseen: [Discovery.UnseenEndpoint] = []
-        for name in node.endpointNames.sorted() {
+        for name in node.allEndpointNames {
             let request = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
             switch await call(name, request, within: DiscoveryLimits.call) {
             case .success(.objects(let objects)): tokens.append((name, objects))

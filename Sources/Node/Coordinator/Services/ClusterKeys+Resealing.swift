@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import ManagementModel
 import NodeCore
+import Raft
 
 // Changing the passphrase of the software key store. The node that is asked draws new parameters; every node's vault
 // tries them and says in the log that it can open them; once all voters have, the leader's vault seals the keys anew,
@@ -16,17 +17,21 @@ private enum ResealingLimits {
 }
 
 extension Node {
+    /// The voters that must have the passphrase of the software key store.
+    var passphraseHolders: [NodeID] { voters.filter { !isWitness($0) } }
+
     /// Whether a change of the passphrase waits for this node.
     var hasToReseal: Bool {
-        guard let resealing = catalog.softwareKeyStore?.resealing else { return false }
+        guard !settings.isWitness, let resealing = catalog.softwareKeyStore?.resealing else { return false }
         return !resealing.confirmedBy.contains(settings.id) || maySealAnew(resealing)
     }
 
     /// Whether this node is to seal the keys anew: it leads, can open what it seals, and so can everybody else who has
     /// to.
     fileprivate func maySealAnew(_ resealing: Resealing) -> Bool {
-        isLeader && resealing.confirmedBy.contains(settings.id)
-            && (resealing.isForced || Set(voters).isSubset(of: resealing.confirmedBy))
+        // A witness has no vault, so its followers step in; the catalog accepts the first result.
+        (isLeader || raft.leader.map(isWitness) == true) && resealing.confirmedBy.contains(settings.id)
+            && (resealing.isForced || Set(passphraseHolders).isSubset(of: resealing.confirmedBy))
     }
 }
 

@@ -11,7 +11,7 @@ struct ClusterKeys: KeyStoreService, ServicePart {
 
     package func keyStores() async throws(ManagementError) -> [KeyStoreStatus] {
         let view = try await catalogView()
-        let voters = await onLoop { $0.snapshot.voters }
+        let voters = await onLoop { $0.snapshot.passphraseHolders }
         return KeyStoreStatus.list(view.keyStores, keys: view.keys, gaps: view.gaps ?? [], voters)
     }
 

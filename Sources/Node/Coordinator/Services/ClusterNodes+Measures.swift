@@ -86,14 +86,21 @@ extension ClusterNodes {
 }
 
 extension NodeLoop {
-    /// Whether the node can be used. Looks at the node in place: load balancers ask every second.
+    /// Whether the node can be used. Builds no report: load balancers ask every second.
     var fitness: NodeFitness {
         let isLeader = haltReason == nil && isLeading
         if let haltReason {
             return NodeFitness(obstacle: "it does not take part: \(haltReason)", isLeader: isLeader)
         }
         if isRemoved { return NodeFitness(obstacle: "it was removed from the cluster", isLeader: isLeader) }
-        let isUsable = endpointNames.contains { isReady($0) }
-        return NodeFitness(obstacle: isUsable ? nil : "it reaches no endpoint", isLeader: isLeader)
+        let node = snapshot
+        let serving = node.catalog.endpointsInService
+        let (local, reached) = (serving.count(where: node.isReady), serving.count(where: node.isReachable))
+        var fitness = NodeFitness(
+            obstacle: reached > 0
+                ? nil : "it reaches no endpoint in service, directly or through another node",
+            isLeader: isLeader)
+        fitness.routes = .init(local: local, relayed: reached - local, unreachable: serving.count - reached)
+        return fitness
     }
 }

@@ -55,6 +55,14 @@ struct ClusterNodes: NodeService, ServicePart {
         try await changed(by: .removeNode(id), requestID)
     }
 
+    /// Declares a site down, or withdraws that.
+    package func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
+        -> [SiteStatus]
+    {
+        _ = try await changed(by: .change(.topology(.declareSite(name, isDown: isDown))), requestID)
+        return await report().sites
+    }
+
     private func changed(
         by request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> [NodeStatus] {

@@ -28,6 +28,12 @@ extension ManagementError {
                 .notEnoughEndpoints,
                 detail: "\(needed) endpoints are needed to hold a key; usable now: \(names).",
                 requestID: requestID)
+        case .sitesUnavailable(let sites):
+            self.init(
+                .notEnoughEndpoints,
+                detail: "A new key needs replicas in two sites, but no HSM is usable in site "
+                    + "\(sites.joined(separator: ", ")). Restore the site, or declare it down with "
+                    + "'hsmcluster sites down \(sites.first ?? "NAME")'.", requestID: requestID)
         case .generationFailed(let label, let reason):
             self.init(
                 .generationFailed, detail: "\(label) was given up: \(reason). Its number is not used again.",

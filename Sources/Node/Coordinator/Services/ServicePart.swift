@@ -98,20 +98,23 @@ extension ServicePart {
         }
     }
 
-    /// Asks this node's token host of an endpoint.
+    /// Calls an endpoint through the token host of `node`, or over the best route when that is nil.
     func call(
-        _ name: EndpointName, _ request: EndpointRequest, within deadline: Duration
+        _ name: EndpointName, _ request: EndpointRequest, via node: NodeID? = nil, within deadline: Duration
     ) async -> Result<EndpointReply, EndpointFailure> {
         await withCheckedContinuation { continuation in
             loop.queue.async {
-                self.loop.call(name, request, deadline: deadline) { continuation.resume(returning: $0) }
+                self.loop.route(name, request, via: node, deadline: deadline) {
+                    continuation.resume(returning: $0)
+                }
             }
         }
     }
 
-    /// The endpoints that this node can use now, those in service first.
+    /// The endpoints that this node can call now: those in service first, and its own before those of peers.
     func reachable(_ node: Node) -> [EndpointName] {
-        let names = node.endpointNames.sorted().filter { node.isReady($0) }
+        let all = node.allEndpointNames.filter(node.isReachable)
+        let names = all.filter(node.isReady) + all.filter { !node.isReady($0) }
         let serving = Set(node.catalog.endpointsInService)
         return names.filter { serving.contains($0) } + names.filter { !serving.contains($0) }
     }

@@ -18,14 +18,14 @@ struct StatusReport {
 
     var status: ClusterStatus {
         let leader = haltReason == nil ? node.raft.leader : nil
-        return ClusterStatus(
+        var status = ClusterStatus(
             cluster: configuration.cluster, node: node.settings.id, quorum: leader != nil, leader: leader,
             term: node.raft.term, commitIndex: node.raft.commitIndex, appliedIndex: node.appliedIndex,
             nodes: listedNodes.map(nodeStatus),
             endpoints: endpointNames.map { endpoint($0, record: node.catalog.endpoints[$0]) },
             keyStores: KeyStoreStatus.list(
                 Array(node.catalog.keyStores.values), keys: node.catalog.keysInOrder,
-                gaps: KeyStoreGap.list(node.catalog), node.voters),
+                gaps: KeyStoreGap.list(node.catalog), node.passphraseHolders),
             masterKeys: masterKeys, orphans: node.catalog.openOrphans.count, warnings: warnings,
             ageMilliseconds: node.leaderAge(at: Clock.moment.now).map {
                 UInt64(max(0, $0.wholeMilliseconds))
@@ -34,6 +34,24 @@ struct StatusReport {
                 clockMilliseconds: Clock.wallClockMilliseconds,
                 freeBytes: StateDirectory.freeBytes(configuration.stateDirectory),
                 backupAt: StateDirectory.lastBackup(configuration.stateDirectory)))
+        let (sites, objects) = (sites, publicDataObjects)
+        status.sites = sites.isEmpty ? nil : sites
+        status.publicDataObjects = objects.isEmpty ? nil : objects
+        return status
+    }
+
+    private var publicDataObjects: [PublicDataObject] {
+        let sealedValue: UInt64 = 0x8000_0011
+        return node.catalog.objectsInOrder.map(\.attributes)
+            .filter {
+                $0.number(ObjectNumbers.objectClass) == ObjectNumbers.dataClass
+                    && $0.value(sealedValue) == nil
+            }
+            .prefix(PublicDataObject.limit).map { attributes in
+                PublicDataObject(
+                    label: String(decoding: attributes.value(ObjectNumbers.label) ?? [], as: UTF8.self),
+                    explicit: attributes.value(ObjectNumbers.isPrivate) != nil)
+            }
     }
 
     private var masterKeys: [MasterKeyStatus] {
@@ -88,12 +106,15 @@ struct StatusReport {
         } else if member?.state == .alive, node.raft.leader != nil {
             role = .follower
         }
-        return NodeStatus(
+        var status = NodeStatus(
             id: voter.id, role: role, state: isLocal ? .alive : memberState(member),
             address: voter.peerAddress, api: voter.apiAddress, membership: membership(voter.id),
             isLocal: isLocal, term: isLocal ? node.raft.term : nil,
             matchIndex: isLocal
                 ? node.raft.lastIndex : node.raft.peers.first { $0.id == voter.id }?.matchIndex)
+        status.site = node.site(of: voter.id)
+        status.witness = node.isWitness(voter.id) ? true : nil
+        return status
     }
 
     private func memberState(_ member: Member?) -> ManagementModel.MemberState {
@@ -107,9 +128,22 @@ struct StatusReport {
 
     // MARK: Endpoints
 
+    /// The state of each route. What a dead node last saw says nothing about its route now.
+    private func observations(of name: EndpointName) -> [Gossip.EndpointObservation] {
+        let serving = node.nodes(serving: name)
+        let gone = node.gossip.members.filter { $0.state == .dead || $0.state == .left }.map(\.node)
+        return node.gossip.observations.filter { $0.endpoint == name && serving.contains($0.node) }
+            .sorted { $0.node < $1.node }.map { observation in
+                guard gone.contains(observation.node) else { return observation }
+                var lost = observation
+                lost.health = .unreachable
+                lost.lastError = nil
+                return lost
+            }
+    }
+
     func endpoint(_ name: EndpointName, record: EndpointRecord?) -> EndpointStatus {
-        let observations = node.gossip.observations.filter { $0.endpoint == name }
-            .sorted { $0.node < $1.node }
+        let observations = observations(of: name)
         let missing = record?.withdrawal == .removed ? 0 : node.catalog.keysLacking(on: name).count
         let state = state(record, observations, missing: missing)
         var status = EndpointStatus(
@@ -124,6 +158,9 @@ struct StatusReport {
                     error: $0.lastError)
             }, missingKeys: missing == 0 ? nil : missing,
             addedAtRunTime: record?.definition != nil && !node.settings.endpoints.contains(name) ? true : nil)
+        status.nodes = node.nodes(serving: name)
+        status.routes = node.routes(to: name)
+        status.site = node.site(ofEndpoint: name)
         if record?.isEnrolled == true {
             let profile = node.catalog.profile(of: name)
             status.profile = profile.level.rawValue
@@ -231,12 +268,12 @@ struct StatusReport {
         }
         if let lost = node.raft.lostEnd {
             warnings.append(
-                "node \(node.settings.id) is under repair: its disk was damaged, and of its log, which ended at entry "
+                "node \(node.settings.id) is under repair: its disk was damaged or rolled back, and of its log, which ended at entry "
                     + "\(lost.index) of term \(lost.term), everything after entry \(node.raft.lastIndex) is missing. It "
                     + "does not lead until a leader has sent that again")
         }
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
-        warnings += accessWarnings + endpointWarnings
+        warnings += accessWarnings + endpointWarnings + topologyWarnings
         let isOnTokens = node.catalog.activeKeyStore?.isSoftware == false
         for key in node.catalog.keysInOrder where key.state == .usable && (key.sealed == nil || isOnTokens) {
             let verified = key.verifiedEndpoints
@@ -276,10 +313,9 @@ extension StatusReport {
     /// Endpoints that serve although some node cannot use them: the loss of another node would be the end of that.
     private var endpointWarnings: [String] {
         node.catalog.endpointsInService.flatMap { name in
-            node.gossip.observations.filter { $0.endpoint == name }.sorted { $0.node < $1.node }
-                .compactMap { seen in
-                    seen.lastError.map { "node \(seen.node) cannot use endpoint \(name): \($0)" }
-                }
+            observations(of: name).compactMap { seen in
+                seen.lastError.map { "node \(seen.node) cannot use endpoint \(name): \($0)" }
+            }
         }
     }
 }

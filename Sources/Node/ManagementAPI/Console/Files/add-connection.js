@@ -27,9 +27,11 @@ export function addConnection() {
 }
 
 function body(form) {
-  const { name, module, token, pinKind, pin, variable, value, weight, priority, vendor } = form
+  const { name, module, token, pinKind, pin, variable, value, weight, priority, vendor, nodes, site } = form
   return {
     name, module, token, pin: { [pinKind]: pin }, vendor, weight: Number(weight ?? 1), priority: Number(priority ?? 0),
+    ...(nodes && { nodes: nodes.split(',').map(Number) }),
+    ...(site && { site }),
     ...(variable && { environment: { [variable]: value ?? '' } }),
   }
 }
@@ -65,6 +67,9 @@ function form(found) {
       field('Its name', 'pin', {
         required: true, placeholder: '/etc/hsmcluster/hsm-d.pin', hint: 'On every node. The PIN itself is never sent.',
       })),
+    h('div', { class: 'pair', key: 'placement' },
+      field('Nodes', 'nodes', { pattern: '[0-9]+( *, *[0-9]+)*', placeholder: '1, 2', hint: 'Empty: all except witnesses.' }),
+      field('Site', 'site', { hint: 'Empty: the site of its nodes.' })),
     h('div', { class: 'pair', key: 'share' },
       field('Weight', 'weight', { type: 'number', min: 1, max: 1000, value: '1' }),
       field('Priority', 'priority', { type: 'number', min: 0, max: 127, value: '0', hint: 'Lower ones are used first.' })),

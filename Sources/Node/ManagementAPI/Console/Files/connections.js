@@ -14,7 +14,7 @@ export const connections = {
   title: 'Connections',
   tools: () => h('button', { class: 'main', onclick: addConnection, disabled: !may('administrator') }, 'Add connection'),
   draw: () => [
-    h('p', { class: 'lead' }, 'Each connection leads from every node to one HSM token, an endpoint. '
+    h('p', { class: 'lead' }, 'Each connection leads from its nodes to one HSM token, an endpoint. '
       + 'A check asks all nodes, and finds out whether the token has every master key.'),
     panel('Hardware security modules', null, table('Hardware security modules', [
       { title: 'Endpoint', cell: (endpoint) => h('strong', {}, endpoint.name) },
@@ -22,6 +22,7 @@ export const connections = {
       { title: 'Token', kind: 'wide', cell: (endpoint) => endpoint.tokenLabel
         ? explained(endpoint.tokenLabel, 'serial number ', h('code', {}, endpoint.serialNumber)) : '–' },
       { title: 'Profile', cell: (endpoint) => endpoint.profile ? explained(endpoint.profile, endpoint.abilities) : '–' },
+      { title: 'Nodes', cell: (endpoint) => explained(endpoint.nodes?.join(', ') || '–', endpoint.site && `site ${endpoint.site}`) },
       { title: 'Comes from', cell: (endpoint) => endpoint.addedAtRunTime ? 'added here' : 'the nodes’ files' },
       { title: 'Actions', kind: 'actions', cell: actions },
     ], state.status.endpoints, { key: (endpoint) => endpoint.name, empty: 'No connections yet. Add the first one.' })),

@@ -24,10 +24,10 @@ export const nodes = {
   title: 'Nodes',
   tools: () => h('button', { class: 'main', onclick: add, disabled: !may('administrator') }, 'Add node'),
   draw: () => panel('Members', h('span', { class: 'quiet' }, `commit index ${count(state.status.commitIndex)}`), table('Members', [
-    { title: 'Node', cell: (node) => h('strong', {}, node.id) },
+    { title: 'Node', cell: (node) => node.site ? explained(h('strong', {}, node.id), `site ${node.site}`) : h('strong', {}, node.id) },
     { title: 'State', cell: nodeState },
     { title: 'Role', cell: (node) => node.role === 'leader' ? h('strong', {}, 'leader') : node.role },
-    { title: 'Membership', cell: (node) => node.membership ?? '–' },
+    { title: 'Membership', cell: (node) => `${node.membership ?? '–'}${node.witness ? ' (witness)' : ''}` },
     { title: 'Log', cell: behind },
     { title: 'Addresses', kind: 'wide', cell: (node) => explained(h('code', {}, node.api ?? '–'), 'links ', h('code', {}, node.address)) },
     { title: 'Actions', kind: 'actions', cell: actions },

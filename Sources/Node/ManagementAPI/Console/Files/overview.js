@@ -91,6 +91,7 @@ function endpoints() {
 }
 
 function seen(endpoint, node) {
+  if (endpoint.nodes?.includes(node.id) === false) return h('span', { class: 'quiet' }, 'through other nodes')
   const observation = endpoint.observedBy?.find((each) => each.node === node.id)
   if (!observation || node.state !== 'alive') return h('span', { class: 'quiet' }, 'not known')
   return observation.state === 'in service'

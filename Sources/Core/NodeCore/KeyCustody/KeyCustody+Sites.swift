@@ -1,0 +1,45 @@
+import ClusterModel
+import KeyCatalog
+
+// Keys survive the loss of a site: a new key needs verified replicas in two sites, and each site keeps one replica from
+// which further copies can be wrapped. Sites that are declared down, or cannot hold the key, are not waited for.
+
+extension KeyCustody {
+    private static let requiredSites = 2
+
+    /// The sites of `able` that `covered` leaves out, in order; empty when enough sites are covered.
+    func missingSites(covered: [EndpointName], able: [EndpointName]) -> [String] {
+        let all = sites(of: able).subtracting(catalog.topology.downSites)
+        let missing = all.subtracting(sites(of: covered))
+        return all.count - missing.count >= min(Self.requiredSites, all.count) ? [] : missing.sorted()
+    }
+
+    /// The sites that keep a pending key from being activated.
+    func missingSites(of key: MasterKey) -> [String] {
+        guard !known.endpointSites.isEmpty else { return [] }
+        let verified = key.verifiedEndpoints
+        return missingSites(
+            covered: verified, able: verified + catalog.presentEndpoints.filter { catalog.lacks(key, on: $0) }
+        )
+    }
+
+    /// Whether a new copy on `target` stays wrappable; nil while that depends on a copy in progress.
+    func staysWrappable(_ key: MasterKey, on target: EndpointName) -> Bool? {
+        let coming = copies.filter { copyKey, copy in
+            copyKey.operation == key.operation && copyKey.endpoint != target && copy.isExtractable
+                && copy.isUnderWay
+                && key.replicas[copyKey.endpoint]?.isVerified != true
+        }.map(\.key.endpoint)
+        if let site = known.endpointSites[target], !sites(of: key.sources).contains(site) {
+            // Restricting a replica cannot be undone, and the site's first copy may still fail.
+            return sites(of: coming).contains(site) ? nil : true
+        }
+        let waiting = known.endpointSites.keys.filter { known.isUsable($0) && catalog.lacks(key, on: $0) }
+        let reserved = sites(of: waiting).subtracting(sites(of: key.sources + coming))
+        return key.sources.count + coming.count + reserved.count < key.repairSources
+    }
+
+    private func sites(of names: [EndpointName]) -> Set<String> {
+        Set(names.compactMap { known.endpointSites[$0] })
+    }
+}

@@ -1,0 +1,95 @@
+import ClusterModel
+import Gossip
+import KeyCatalog
+import Raft
+
+// The configured topology, regardless of health: sites, witnesses, and which nodes serve which endpoints.
+
+extension Node {
+    /// The site that a node's configuration names.
+    package func site(of node: NodeID) -> String? { placement(of: node)?.site }
+
+    /// Whether a node is configured to vote only.
+    package func isWitness(_ node: NodeID) -> Bool { placement(of: node)?.isWitness == true }
+
+    /// Where an HSM is: as configured, otherwise the site that all its nodes have in common.
+    package func site(ofEndpoint name: EndpointName) -> String? { known.endpointSites[name] }
+
+    /// The endpoints of the whole cluster, in order, including those that this node does not serve.
+    package var allEndpointNames: [EndpointName] { known.allEndpointNames }
+
+    /// The members that are configured to run a token host for an endpoint, ascending.
+    package func nodes(serving name: EndpointName) -> [NodeID] {
+        topologyMembers.filter { member in
+            if let placement = placement(of: member) { return placement.serves(name, in: catalog) }
+            // An older node, or one not heard yet: assume that its file agrees with this node's.
+            let record = catalog.endpoints[name]
+            let own = settings.placement.endpoints.first { $0.name == name }
+            guard record?.isOpened ?? (own != nil) else { return false }
+            return (own?.nodes ?? record?.definition?.nodes)?.contains(member) ?? true
+        }
+    }
+
+    /// The mechanisms of an endpoint's token; nil when no node has reported them yet.
+    package func mechanisms(of name: EndpointName) -> [MechanismDescription]? {
+        let local = isAnotherToken(name) ? nil : known.token(at: name)?.mechanismDetails
+        return local ?? catalog.endpoints[name]?.mechanisms
+            ?? known.reachableToken(at: name)?.mechanismDetails
+    }
+
+    /// The members, ascending. A node that has not joined yet knows only those of its file.
+    var topologyMembers: [NodeID] {
+        let members = raft.configuration.members
+        return members.isEmpty ? Set(settings.nodes.map(\.id) + [settings.id]).sorted() : members.sorted()
+    }
+
+    func placement(of node: NodeID) -> NodePlacement? {
+        currentPlacement(of: node) ?? catalog.topology[node] ?? routeReports.lastPlacements[node]
+    }
+
+    private func currentPlacement(of node: NodeID) -> NodePlacement? {
+        node == settings.id ? settings.placement : routeReports.received[node]?.placement
+    }
+
+    /// Recomputes what `Knowledge` caches of the topology.
+    mutating func refreshTopology() {
+        let configured = topologyMembers.compactMap { placement(of: $0) }.flatMap(\.endpoints)
+        known.remoteEndpointNames = Set(configured.map(\.name)).union(catalog.endpoints.keys)
+            .filter { catalog.endpoints[$0]?.isOpened != false && localEndpoints[$0] == nil }.sorted()
+        var sites: [EndpointName: String] = [:]
+        for name in allEndpointNames {
+            let explicit = configured.first { $0.name == name && $0.site != nil }?.site
+            let ofNodes = Set(nodes(serving: name).map { site(of: $0) })
+            let common: String? = ofNodes.count == 1 ? ofNodes[ofNodes.startIndex] : nil
+            sites[name] = explicit ?? catalog.endpoints[name]?.definition?.site ?? common
+        }
+        known.endpointSites = sites
+    }
+
+    /// On the leader, copies placements and mechanisms into the catalog where they differ.
+    mutating func recordTopology() {
+        guard leading?.isReady == true, leading?.topologyDue.map({ moment.now >= $0 }) ?? true else { return }
+        leading?.topologyDue = moment.now + settings.retryPause
+        // An older node stops at these entries. Unless sites or earlier entries show that the upgrade is complete, a
+        // member that has not been heard counts as older.
+        let isUpgraded = !catalog.topology.isEmpty || !known.endpointSites.isEmpty
+        let members = topologyMembers
+        let isUnderstood = members.allSatisfy { member in
+            gossip.commandVersion(of: member).map { $0 >= TopologyCommand.version } ?? isUpgraded
+        }
+        guard isUnderstood else { return }
+        for member in members {
+            guard let placement = currentPlacement(of: member), placement != catalog.topology[member] else {
+                continue
+            }
+            proposeUpkeep("place node \(member)", .topology(.placeNode(placement)))
+        }
+        for name in catalog.presentEndpoints {
+            guard let listed = known.reachableToken(at: name)?.mechanismDetails,
+                (1...CatalogLimits.mechanisms).contains(listed.count),
+                listed != catalog.endpoints[name]?.mechanisms
+            else { continue }
+            proposeUpkeep("mechanisms \(name)", .topology(.listMechanisms(name, listed)))
+        }
+    }
+}

@@ -39,6 +39,9 @@ wine64|=|runs those of 64 bits'
 readonly TEST_PACKAGES='
 python3-pip|pip3|fetches the published test vectors of key derivation
 python3-pykcs11|=|looks at the tokens independently of our own code
+python3-cryptography|=|checks derived keys independently
+python3-yaml|=|edits the configuration of test clusters
+gcc|cc|compiles the PKCS#11 module that injects faults
 opencryptoki|pkcsslotd|tokens that encrypt instead of deriving
 libnss3|=|tokens that list less than they do
 swtpm|swtpm|a TPM, whose keys never leave it

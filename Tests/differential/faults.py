@@ -1,0 +1,240 @@
+"""The faults that a cluster must hide from applications. Each is a context manager that repairs what it broke."""
+
+import shutil
+import time
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
+
+from cluster import send, wait_for
+
+# Long enough for failure detection, elections and replacement of token hosts to take place.
+HOLD_SECONDS = 4
+# What a network HSM's module cannot do without its link.
+REMOTE_FUNCTIONS = [
+    "operations",
+    "C_OpenSession",
+    "C_GetSessionInfo",
+    "C_GetTokenInfo",
+    "C_FindObjectsInit",
+    "C_CreateObject",
+    "C_DestroyObject",
+    "C_GetAttributeValue",
+    "C_EncryptInit",
+    "C_DecryptInit",
+    "C_SignInit",
+    "C_VerifyInit",
+    "C_DigestInit",
+]
+
+
+@contextmanager
+def together(faults):
+    with ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        yield
+
+
+@contextmanager
+def powered_off(cluster, nodes):
+    send(SIGKILL, [process for node in nodes for process in cluster.processes(node)])
+    for node in nodes:
+        cluster.script("kill", "node", node)
+    yield
+    for node in nodes:
+        cluster.script("start", "node", node)
+
+
+@contextmanager
+def paused(find):
+    send(SIGSTOP, find())
+    try:
+        yield
+    finally:
+        send(SIGCONT, find())
+
+
+@contextmanager
+def routes_cut(cluster, routes, silent):
+    action = "freeze" if silent else "0x30"
+    files = [cluster.control_file(*route) for route in routes]
+    for file in files:
+        file.with_suffix(".new").write_text("".join(f"{function} {action}\n" for function in REMOTE_FUNCTIONS))
+        file.with_suffix(".new").rename(file)
+    try:
+        yield
+    finally:
+        for file in files:
+            file.unlink()
+
+
+def peers_cut(cluster, inside, outside, silent):
+    def processes(nodes):
+        return [process for node in nodes for process in cluster.processes(node)]
+
+    return together(
+        cluster.peer_proxies[node].broken(silent, partial(processes, sources))
+        for targets, sources in ((inside, outside), (outside, inside))
+        for node in targets
+    )
+
+
+def isolated(cluster, nodes):
+    return peers_cut(cluster, nodes, [node for node in cluster.nodes if node not in nodes], silent=True)
+
+
+def restart(cluster, node):
+    send(SIGTERM, cluster.processes(node, "node.yaml"))
+    wait_for(f"node {node} to stop", lambda: not cluster.processes(node, "node.yaml"))
+    cluster.script("start", "node", node)
+
+
+def node_killed(cluster, rng):
+    return powered_off(cluster, [rng.choice(cluster.servers)])
+
+
+def leader_killed(cluster, _):
+    return powered_off(cluster, [cluster.leader()])
+
+
+def first_node_silent(cluster, _):
+    return paused(partial(cluster.processes, cluster.servers[0]))
+
+
+@contextmanager
+def nodes_paused_briefly(cluster, _):
+    for node in cluster.servers:
+        with paused(partial(cluster.processes, node)):
+            time.sleep(0.6)
+        cluster.settle()
+    yield
+
+
+@contextmanager
+def rolling_restart(cluster, _):
+    for node in cluster.nodes:
+        restart(cluster, node)
+        cluster.settle()
+    yield
+
+
+@contextmanager
+def follower_rolled_back(cluster, rng):
+    leader = cluster.leader()
+    node = rng.choice([node for node in cluster.nodes if node != leader])
+    state, snapshot = cluster.folder / f"node-{node}", cluster.folder / "snapshot"
+    with paused(partial(cluster.processes, node)):
+        shutil.copytree(state, snapshot, ignore=lambda folder, names: [n for n in names if Path(folder, n).is_socket()])
+    comment = ("masterkey", "comment", "CMS MK 4099", f"after snapshot {rng.getrandbits(32)}")
+    wait_for("a write that the snapshot lacks", lambda: cluster.command(*comment))
+    cluster.settle()
+    with powered_off(cluster, [node]):
+        (state / "log").rename(snapshot / "log")
+        shutil.rmtree(state)
+        snapshot.rename(state)
+    yield
+
+
+@contextmanager
+def reboot_without_quorum(cluster, _):
+    node = cluster.servers[0]
+    with isolated(cluster, [node]):
+        with powered_off(cluster, [node]):
+            # systemd gives a service a new copy of each credential at every start.
+            for endpoint in cluster.endpoints:
+                pin = cluster.folder / f"secrets/{endpoint}.pin"
+                shutil.copy(pin, pin.with_suffix(".new")).rename(pin)
+        yield
+
+
+@contextmanager
+def token_host_killed(cluster, rng):
+    node, endpoint = rng.choice(cluster.routes)
+    send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+    yield
+
+
+def token_host_paused(cluster, rng):
+    node, endpoint = rng.choice(cluster.routes)
+    return paused(partial(cluster.processes, node, f"endpoints/{endpoint}/"))
+
+
+@contextmanager
+def hsm_restarted(cluster, rng):
+    endpoint = rng.choice(cluster.endpoints)
+    routes = [route for route in cluster.routes if route[1] == endpoint]
+    with routes_cut(cluster, routes, silent=False):
+        # SoftHSM keeps sessions in the calling process, so this loses them as a power cut does.
+        for node, _ in routes:
+            send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+        yield
+
+
+def hsm_silent(cluster, rng):
+    endpoint = rng.choice(cluster.endpoints)
+    return routes_cut(cluster, [route for route in cluster.routes if route[1] == endpoint], silent=True)
+
+
+def node_without_hsms(cluster, rng):
+    node = rng.choice(cluster.servers)
+    return routes_cut(cluster, [route for route in cluster.routes if route[0] == node], silent=True)
+
+
+def leader_without_hsms(cluster, _):
+    leader = cluster.leader()
+    return routes_cut(cluster, [route for route in cluster.routes if route[0] == leader], silent=False)
+
+
+def hsm_link(cluster, rng, silent):
+    return routes_cut(cluster, [rng.choice(cluster.routes)], silent)
+
+
+def client_link(cluster, rng, silent):
+    return cluster.client_proxies[rng.choice(cluster.servers)].broken(silent)
+
+
+def peer_link(cluster, rng, silent):
+    first, second = rng.sample(cluster.nodes, 2)
+    return peers_cut(cluster, [first], [second], silent)
+
+
+@contextmanager
+def site_lost(cluster, rng):
+    site = rng.choice(sorted(cluster.sites))
+    nodes = cluster.sites[site]
+    with powered_off(cluster, nodes), together(cluster.client_proxies[node].broken(silent=True) for node in nodes):
+        wait_for(f"site {site} to be declared down", lambda: cluster.command("sites", "down", site))
+        yield
+    wait_for(f"site {site} to be declared up", lambda: cluster.command("sites", "up", site))
+
+
+FAULTS = {
+    fault.__name__.replace("_", "-"): fault
+    for fault in (
+        site_lost,
+        node_killed,
+        leader_killed,
+        first_node_silent,
+        nodes_paused_briefly,
+        rolling_restart,
+        follower_rolled_back,
+        reboot_without_quorum,
+        token_host_killed,
+        token_host_paused,
+        hsm_restarted,
+        hsm_silent,
+        node_without_hsms,
+        leader_without_hsms,
+    )
+} | {
+    f"{link.__name__.replace('_', '-')}-{'silent' if silent else 'reset'}": partial(link, silent=silent)
+    for link in (client_link, peer_link, hsm_link)
+    for silent in (False, True)
+}
+
+
+def applicable(cluster, names):
+    """The named faults, or all, as far as the topology has them."""
+    return [name for name in names or FAULTS if cluster.sites or name != "site-lost"]

@@ -1,0 +1,179 @@
+"""Runs the call sequence of one seed: sequence.py PROVIDER CLUSTER_FOLDER SEED STEPS
+
+Threads take random steps in sessions of their own. Between rounds the application logs out, closes all sessions or
+initializes the modules again. The calls go to standard output; the exit code is 0 if the modules agreed.
+"""
+
+import os
+import random
+import struct
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+import objects
+import operations
+from cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
+from lockstep import Both, Diverged, Lockstep, ignored
+
+ROUNDS = 3
+
+
+class NoObject(Exception):
+    """The step needs an object of a kind that does not exist at present."""
+
+
+class Actor:
+    """The sessions and objects of one thread."""
+
+    def __init__(self, application, name, seed):
+        self.application, self.pair, self.name = application, application.pair, name
+        self.rng = random.Random(seed)
+        self.sessions, self.items, self.labels = [], [], 0
+        self.session = None
+
+    def call(self, function, *arguments, **options):
+        return self.pair.call(function, self.session, *arguments, **options)
+
+    def new_label(self):
+        self.labels += 1
+        return f"{self.name}-{self.labels}".encode()
+
+    def choose(self, items):
+        if not items:
+            raise NoObject
+        return self.rng.choice(items)
+
+    def key(self, kinds):
+        """A secret key or a complete pair, of this thread or shared by all."""
+        items = self.items + self.application.shared.items
+        return self.choose(
+            [key for key in items if key.kind in kinds and (key.role == "SECRET" or key.public in items)]
+        )
+
+    def close(self):
+        self.sessions.remove(self.session)
+        self.items = [item for item in self.items if item.template["TOKEN"] or item.session != self.session]
+        self.call("C_CloseSession")
+        self.call("C_GetSessionInfo", Words(4), case="closed")
+
+    def run(self, steps):
+        threading.current_thread().name = self.name
+        for step in steps:
+            while len(self.sessions) < 4:
+                self.sessions.append(self.application.open(READ_ONLY if self.rng.random() < 0.15 else READ_WRITE))
+            self.session = self.rng.choice(self.sessions)
+            try:
+                step(self)
+            except NoObject:
+                continue
+            except Diverged:
+                self.close()
+
+    def run_at_random(self, count):
+        self.run(objects.CREATING + self.rng.choices([*objects.STEPS, *operations.STEPS, Actor.close], k=count))
+
+
+class Application:
+    def __init__(self, provider, folder, seed):
+        self.pair, self.rng = Lockstep(provider), random.Random(seed)
+        self.pins = Both(
+            *((folder / f"secrets/{name}.pin").read_bytes().strip() for name in ("reference", "application"))
+        )
+        # The process ID keeps labels apart from those that a failed run has left behind.
+        self.actors = [Actor(self, f"{os.getpid()}.{n}", f"{seed}.{n}") for n in range(self.rng.randint(2, 4))]
+        self.shared = self.actors[0]
+        self.slot = self.session = None
+
+    def check(self, *arguments, **options):
+        with suppress(Diverged):
+            self.pair.call(*arguments, **options)
+
+    def open(self, flags):
+        return self.pair.call("C_OpenSession", self.slot, flags, None, None, Words(), view=ignored)
+
+    def initialize(self):
+        self.check("C_GetInfo", Words(11), case="not initialized")
+        self.pair.call("C_Initialize", OS_LOCKING)
+        self.check("C_Initialize", None, case="twice")
+        self.slot = self.pair.modules.map(Module.slot)
+
+    def log_in(self):
+        self.session = self.open(READ_WRITE)
+        for _ in range(2):
+            self.check("C_GetSessionInfo", self.session, Words(4), view=lambda info: info[1:3])
+            self.pair.call("C_Login", self.session, "CKU_USER", self.pins)
+        for item in self.items():
+            label = item.template["LABEL"]
+            found = Both(*(self.pair.modules[side].find(self.session[side], LABEL=label) for side in (0, 1)))
+            self.pair.compare("C_FindObjects", f"{item} after a new login", found.map(len))
+            item.handle = found.map(lambda handles: handles[0])
+
+    def items(self):
+        return [item for actor in self.actors for item in actor.items]
+
+    def describe(self):
+        """Calls the functions that need no object."""
+        slot, session, data = self.slot, self.session, bytes(16)
+        self.check("C_GetFunctionList", Words(), view=bool)
+        self.check("C_GetInfo", Words(11), view=lambda info: info[0] & 0xFFFF)
+        self.check("C_GetSlotList", True, Buffer(0, 8))
+        for which in (slot, 2**40):
+            self.check("C_GetSlotInfo", which, Words(14), view=lambda info: info[12] & 1)
+            self.check("C_GetTokenInfo", which, Words(26), view=lambda info: info[12] & 0x40F)
+        lists = self.pair.call("C_GetMechanismList", slot, Buffer(256, 8), view=lambda raw: sorted(numbers(raw)))
+        for number in [*self.rng.sample(sorted(numbers(lists.reference)), 8), "CKM_RC4"]:
+            self.check("C_GetMechanismInfo", slot, number, Words(3), case=str(number))
+        self.check("C_OpenSession", slot, 0, None, None, Words())
+        self.check("C_WaitForSlotEvent", "CKF_DONT_BLOCK", Words(), None)
+        self.check("C_InitToken", slot, data, Pointer(b" " * 32))
+        self.check("C_SetPIN", session, data, b"")
+        self.check("C_GetOperationState", session, Buffer(64))
+        self.check("C_SetOperationState", session, data, 0, 0)
+        for verb in ("SignRecover", "VerifyRecover"):
+            self.check(f"C_{verb}Init", session, Mechanism("RSA_PKCS"), 0)
+            self.check(f"C_{verb}", session, data, Buffer(64))
+        for verb in ("DigestEncrypt", "DecryptDigest", "SignEncrypt", "DecryptVerify"):
+            self.check(f"C_{verb}Update", session, data, Buffer(64))
+
+    def restart(self):
+        way = self.rng.choice(["logout", "close", "finalize"])
+        if way == "logout":
+            self.pair.call("C_Logout", self.session)
+            for item in self.items():
+                self.check(
+                    "C_GetAttributeValue", self.session, item.handle, Query(["LABEL"]), case=f"{item} logged out"
+                )
+        if way == "finalize":
+            self.pair.call("C_Finalize", None)
+            self.initialize()
+        else:
+            self.pair.call("C_CloseAllSessions", self.slot)
+        for actor in self.actors:
+            actor.sessions, actor.items = [], [item for item in actor.items if item.template["TOKEN"]]
+        self.log_in()
+
+    def run(self, steps):
+        self.initialize()
+        self.log_in()
+        self.describe()
+        workers = self.actors[1:]
+        for _ in range(ROUNDS):
+            self.shared.run(objects.CREATING)
+            with ThreadPoolExecutor(len(workers)) as pool:
+                list(pool.map(lambda actor: actor.run_at_random(steps // ROUNDS // len(workers)), workers))
+            self.restart()
+        for item in self.items():
+            self.check("C_DestroyObject", self.session, item.handle, case=str(item))
+        self.pair.call("C_Finalize", None)
+        return self.pair.differences == 0
+
+
+def numbers(raw):
+    return struct.unpack(f"{len(raw) // 8}L", raw)
+
+
+if __name__ == "__main__":
+    sys.exit(not Application(sys.argv[1], Path(sys.argv[2]), int(sys.argv[3])).run(int(sys.argv[4])))

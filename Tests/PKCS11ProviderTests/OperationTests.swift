@@ -158,7 +158,7 @@ extension ProviderTests {
             let application = try Application()
             application.network.change { directory in
                 directory.keys[0].objectClass = 3
-                directory.keys[0].attributes.append(.init(type: Directory.Key.asksForLogin, value: [1]))
+                directory.keys[0].attributes.append(.init(type: 0x8000_0202, value: [1]))
             }
             #expect(try application.value(1, CK_ATTRIBUTE_TYPE(CKA_ALWAYS_AUTHENTICATE)) == [1])
             func logIn(_ pin: String) -> CK_RV {

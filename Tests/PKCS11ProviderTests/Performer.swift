@@ -179,7 +179,8 @@ final class Performer {
             let handle = try resolve(object)
             return .attributes(try types.map { try attribute($0, of: handle) })
         case .logIn, .logOut, .closeSession, .cancel: return .none
-        case .objects, .keep, .clients, .diversify, .streamRest:
+        case .objects, .keep, .clients, .diversify, .streamRest, .generatePackaged, .restore, .sealData,
+            .openData:
             // There is no cluster here.
             try check(CKR_FUNCTION_NOT_SUPPORTED)
             return .none

@@ -23,10 +23,11 @@ extension Library {
     ///   - mechanism: What the endpoint has to have.
     ///   - only: The one endpoint that may be used, for streams.
     ///   - excluded: Endpoints that may not be used.
+    ///   - preferred: The endpoint to try first.
     ///   - operation: The operation, given what `sources` are called on the endpoint.
     func perform(
         session: UInt64, in view: DirectoryView, sources: [KeySource], using mechanism: FlatMechanism? = nil,
-        only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(),
+        only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(), preferring preferred: Int? = nil,
         operation: ([ObjectReference]) -> Operation
     ) throws(Refusal) -> Performed {
         var eligible = view.usable.subtracting(excluded)
@@ -40,7 +41,7 @@ extension Library {
         }
         var journey = Journey(
             library: self, session: session, view: view, sources: sources, eligible: eligible,
-            placed: view.placed(sources), isBound: only != nil)
+            placed: preferred.map { EndpointSet($0) } ?? view.placed(sources), isBound: only != nil)
         defer { journey.end() }
         return try journey.run(operation)
     }
@@ -78,11 +79,13 @@ extension Library {
     }
 
     /// Shows the password to a token host that does not know this client yet.
-    func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64) -> Bool {
+    /// - Parameter session: The session that is about to use a key with CKA_ALWAYS_AUTHENTICATE.
+    func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64, session: UInt64 = 0) -> Bool {
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
         let left = end - network.now().nanoseconds
         guard left > 0,
-            var request = login.request(number: number, deadlineMilliseconds: milliseconds(left))
+            var request = login.request(
+                number: number, session: session, deadlineMilliseconds: milliseconds(left))
         else { return false }
         defer { request.wipe() }
         let reply = try? exchange(
@@ -110,6 +113,12 @@ extension Library {
             guard let operation = recipe.operation(references) else { throw .keyHandle }
             readKeys.noteUse(of: object)
             noteTouch(endpoint, of: view, by: object.owner)
+            var end = end
+            if case .restore = recipe {
+                // Unwrapping takes a dozen calls, which a distant HSM cannot finish within the hedge time.
+                end = max(
+                    end, network.now().nanoseconds + Int64(view.directory.deadlineMilliseconds) * 500_000)
+            }
             var reply = try exchange(
                 operation, session: object.owner, with: endpoint, of: view, until: end)
             if CK_RV(clamping: reply.returnValue) == CKR_USER_NOT_LOGGED_IN,
@@ -118,6 +127,8 @@ extension Library {
                 reply = try exchange(
                     operation, session: object.owner, with: endpoint, of: view, until: end)
             }
+            // An older token host cannot decode the request.
+            guard reply.number != 0 else { throw .unsupported }
             guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
                 throw Refusal(CK_RV(clamping: reply.returnValue))
             }
@@ -197,7 +208,8 @@ extension Operation {
     /// It makes session objects.
     var makesObjects: Bool {
         switch self {
-        case .derive, .unwrap, .generateKey, .generateKeyPair, .createObject, .copyObject: true
+        case .derive, .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .createObject, .copyObject:
+            true
         default: false
         }
     }
@@ -208,6 +220,7 @@ extension Operation {
         switch self {
         case .generateKeyPair(let mechanism, _, _): [0x0000, 0x0010, 0x0020].contains(mechanism.type)
         case .generateKey(let mechanism, _): mechanism.givesParameters
+        case .generatePackaged(let generation, _): generation.operation.takesLong
         default: false
         }
     }
@@ -221,6 +234,8 @@ extension Operation {
         case .streamUpdate(_, let piece): most + piece.count
         case .randomBytes(let count): most + Int(count)
         case .getAttributes, .streamEnd: most + OperationLimits.endBytes
+        case .generatePackaged, .setAttributes: most + OperationLimits.packageBytes
+        case .sealData(let bytes), .openData(let bytes): most + bytes.count
         case .streamRest: most + OperationLimits.dataBytes
         default: most
         }

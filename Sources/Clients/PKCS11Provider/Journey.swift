@@ -124,11 +124,16 @@ struct Journey {
             do throws(Refusal) {
                 references.append(try library.reference(to: source, on: endpoint, of: view, until: share))
             } catch {
+                guard error != .unsupported else { return ended(endpoint, .unsuitable) }
                 return try failed(error, on: endpoint, origin: .module)
             }
         }
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
         let operation = operation(references)
+        if operation.startsDataFunction, library.asksForLogin(sources[0], in: view) {
+            // If this fails, the token host rejects the operation.
+            _ = library.logInAgain(on: endpoint, of: view, until: self.share(), session: session)
+        }
         if operation.takesLong {
             way.allow(
                 silence: ProviderLimits.primePatience, inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
@@ -176,8 +181,9 @@ struct Journey {
             if case .reply(let bytes) = answer { try? OperationReply(decoding: bytes) } else { nil }
         if reply?.number == 0, reply?.origin == .tokenHost {
             // A token host of an earlier version could not read the request.
-            ended(endpoint, .success)
-            throw .unsupported
+            unsuitable = .unsupported
+            ended(endpoint, .unsuitable)
+            return nil
         }
         guard let reply, reply.number == flight.number else {
             library.noteTouch(endpoint, of: view, by: session)

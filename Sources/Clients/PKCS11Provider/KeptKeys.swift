@@ -116,15 +116,25 @@ extension Library {
             throw Refusal(CKR_KEY_UNEXTRACTABLE)
         }
         // SoftHSM gives keys that it derives a check value of another method; the right one is computed.
-        let kept = try read(Self.copied + (isSecret ? [] : [UInt64(CKA_VALUE), UInt64(CKA_CHECK_VALUE)]))
-            .filter { one in
-                !template.contains { $0.type == one.type }
-            }
+        var kept = try read(Self.copied + (isSecret ? [] : [UInt64(CKA_VALUE), UInt64(CKA_CHECK_VALUE)]))
+        kept += try read([ObjectNumbers.modifiable, ObjectNumbers.destroyable]).filter {
+            $0.value == .bytes([0])
+        }
+        if rights.number(CKA_CLASS) == ObjectNumbers.dataClass {
+            kept += try read([ObjectNumbers.isPrivate])
+            try Self.checkPrivacy(ofCopy: template, wasPrivate: kept.isPrivate())
+        }
+        kept.removeAll { one in template.contains { $0.type == one.type } }
         guard isSecret else { return try createTokenObject(session, kept + template, in: view) }
         return try keep(kept + template, session, in: view, copyOf: source) { carrier in
             // What it is cannot be said again of a copy, nor how well it is kept.
             .copy(source, template: carrier.filter { !Self.settled.contains($0.type) })
         }
+    }
+
+    /// A copy of a private object cannot be public.
+    static func checkPrivacy(ofCopy template: [WireAttribute], wasPrivate: Bool) throws(Refusal) {
+        if wasPrivate, template.bool(CKA_PRIVATE) == false { throw Refusal(CKR_TEMPLATE_INCONSISTENT) }
     }
 
     /// What a copy has from its original, whatever a template says.
@@ -137,7 +147,9 @@ extension Library {
     /// dates, and what is public of a key.
     private static let copied: [UInt64] =
         [0x000, 0x003, 0x010, 0x012, 0x080, 0x081, 0x082, 0x087, 0x100, 0x101, 0x102]
-        + Array(0x104...0x10C) + [0x110, 0x111, 0x120, 0x122, 0x161, 0x180, 0x181]
+        + Array(0x104...0x10C) + [
+            0x110, 0x111, 0x120, 0x122, 0x161, 0x180, 0x181, ObjectNumbers.allowedMechanisms,
+        ]
 
     // MARK: Asking for it
 

@@ -49,16 +49,12 @@ extension Library {
         return applicationHandle(of: object.handle)
     }
 
-    private func place(_ made: [SessionObject], _ done: Performed, of view: DirectoryView) throws(Refusal) {
-        guard case .handles(let handles, let incarnation) = done.reply.body, handles.count == made.count
-        else {
-            throw .device
-        }
-        for (object, handle) in zip(made, handles) {
+    func place(_ made: [SessionObject], _ done: Performed, of view: DirectoryView) throws(Refusal) {
+        let references = done.reply.body.objects
+        guard references.count == made.count else { throw .device }
+        for (object, reference) in zip(made, references) {
             noteTouch(done.endpoint, of: view, by: object.owner)
-            object.placements.withLock {
-                $0[view.endpoints[done.endpoint].name] = .hostObject(handle: handle, incarnation: incarnation)
-            }
+            object.placements.withLock { $0[view.endpoints[done.endpoint].name] = reference }
         }
     }
 
@@ -146,6 +142,9 @@ extension Library {
         handle.pointee = try session.with { state throws(Refusal) in
             let view = try self.view(&state)
             let source = try self.source(original, in: view, otherwise: .objectHandle)
+            if template.bool(CKA_ALWAYS_AUTHENTICATE) == false, self.asksForLogin(source, in: view) {
+                throw Refusal(CKR_ATTRIBUTE_READ_ONLY)
+            }
             // A copy stands where its original stands, unless the template says otherwise.
             let isOfCluster = if case .token = source { true } else { false }
             if template.bool(CKA_TOKEN) ?? isOfCluster {
@@ -153,10 +152,14 @@ extension Library {
             }
             switch source {
             case .token(let number):
-                guard let key = view.key(number: number), !key.livesOnTokens else {
+                guard let key = view.key(number: number), !key.livesOnTokens,
+                    key.sessionTemplate.bool(CKA_COPYABLE) != false
+                else {
                     throw Refusal(CKR_ACTION_PROHIBITED)
                 }
-                let recipe = Recipe.create(template: key.sessionTemplate.changed(by: template))
+                try Self.checkPrivacy(ofCopy: template, wasPrivate: key.flags.contains(.isPrivate))
+                let opened = try self.unsealed(key, session: session.handle, in: view)
+                let recipe = Recipe.create(template: opened.sessionTemplate.changed(by: template))
                 return self.applicationHandle(
                     of: try self.addObject(owner: session.handle, recipe: recipe).handle)
             case .session(let object):
@@ -175,13 +178,22 @@ extension Library {
             case .token(let number): return try self.destroyTokenObject(number, session, in: view)
             case .session(let one): object = one
             }
+            guard object.flag(CKA_DESTROYABLE) != false else { throw Refusal(CKR_ACTION_PROHIBITED) }
             guard self.objects.remove(object.handle) != nil else { throw .objectHandle }
             // Objects made from this one may still need its recipe: they hold it. Only its own copies go.
-            for (index, endpoint) in view.endpoints.enumerated() {
-                guard let reference = object.placements.withLock({ $0[endpoint.name] }) else { continue }
-                self.tell(.destroyObject(reference), session: object.owner, to: index, of: view)
-            }
-            object.placements.withLock { $0 = [:] }
+            self.destroyCopies(of: object, in: view)
+        }
+    }
+
+    /// Destroys a session object on all token hosts other than `kept`.
+    func destroyCopies(of object: SessionObject, except kept: String? = nil, in view: DirectoryView) {
+        let placements = object.placements.withLock { placements in
+            defer { placements = placements.filter { $0.key == kept } }
+            return placements
+        }
+        for (index, endpoint) in view.endpoints.enumerated() where endpoint.name != kept {
+            guard let reference = placements[endpoint.name] else { continue }
+            tell(.destroyObject(reference), session: object.owner, to: index, of: view)
         }
     }
 
@@ -198,18 +210,7 @@ extension Library {
             }
             let complete = try self.sessionTemplate(
                 template, flat.mechanism.givesParameters ? CKO_DOMAIN_PARAMETERS : CKO_SECRET_KEY, in: view)
-            let object = try self.addObject(owner: session.handle, recipe: .generated(template: complete))
-            do throws(Refusal) {
-                let done = try self.perform(
-                    session: session.handle, in: view, sources: flat.sources, using: flat
-                ) {
-                    .generateKey(flat.wire($0[...]), template: complete)
-                }
-                try self.place([object], done, of: view)
-            } catch {
-                _ = self.objects.remove(object.handle)
-                throw error
-            }
+            let object = try self.generateSessionKey(flat, public: nil, complete, session, in: view)[0]
             return applicationHandle(of: object.handle)
         }
     }
@@ -250,18 +251,7 @@ extension Library {
     ) throws(Refusal) -> [SessionObject] {
         let ofPublic = try sessionTemplate(publicTemplate, CKO_PUBLIC_KEY, in: view)
         let ofPrivate = try sessionTemplate(privateTemplate, CKO_PRIVATE_KEY, in: view)
-        var made = [try addObject(owner: session.handle, recipe: .generated(template: ofPublic))]
-        do throws(Refusal) {
-            made.append(try addObject(owner: session.handle, recipe: .generated(template: ofPrivate)))
-            let done = try perform(session: session.handle, in: view, sources: flat.sources, using: flat) {
-                .generateKeyPair(flat.wire($0[...]), publicTemplate: ofPublic, privateTemplate: ofPrivate)
-            }
-            try place(made, done, of: view)
-            return made
-        } catch {
-            for object in made { _ = objects.remove(object.handle) }
-            throw error
-        }
+        return try generateSessionKey(flat, public: ofPublic, ofPrivate, session, in: view)
     }
 
     func wrapKey(

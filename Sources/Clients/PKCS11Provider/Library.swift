@@ -24,6 +24,7 @@ final class Library: Sendable {
     let lateReplies = Mutex<[LateReply]>([])
     let hasLate = Atomic<Bool>(false)
     let readKeys = ReadKeys()
+    let generations = Mutex(GenerationHistory())
     let unfinished = UnfinishedRequests()
     /// CKA_CHECK_VALUE of keys of the cluster, by their numbers; see CheckValues.swift.
     let checkValues = Mutex<[UInt64: [UInt8]]>([:])

@@ -27,11 +27,11 @@ final class LoginKeeper: Sendable {
     }
 
     /// The request that shows the password to a token host; nil when nobody is logged in.
-    func request(number: UInt64, deadlineMilliseconds: UInt32) -> [UInt8]? {
+    func request(number: UInt64, session: UInt64, deadlineMilliseconds: UInt32) -> [UInt8]? {
         credential.withLock { credential in
             guard let credential else { return nil }
             return try? OperationRequest(
-                number: number, session: 0, deadlineMilliseconds: deadlineMilliseconds,
+                number: number, session: session, deadlineMilliseconds: deadlineMilliseconds,
                 operation: .logIn(user: credential.user, password: credential.password)
             ).encode()
         }
@@ -98,13 +98,10 @@ extension Library {
 
     /// Whether a key wants a login for each operation. Its tokens know nothing of that: they are logged in for all.
     func asksForLogin(_ source: KeySource, in view: DirectoryView) -> Bool {
-        let answer =
-            switch source {
-            case .token(let number): view.key(number: number)?.answer(UInt64(CKA_ALWAYS_AUTHENTICATE))
-            case .session(let object): object.knownAnswer(UInt64(CKA_ALWAYS_AUTHENTICATE))
-            }
-        guard case .value(let bytes)? = answer else { return false }
-        return bytes.contains { $0 != 0 }
+        switch source {
+        case .token(let number): view.key(number: number)?.alwaysAuthenticates == true
+        case .session(let object): object.flag(CKA_ALWAYS_AUTHENTICATE) == true
+        }
     }
 
     /// C_Login as CKU_CONTEXT_SPECIFIC (§4.9): the password must be that of the user who has logged in.

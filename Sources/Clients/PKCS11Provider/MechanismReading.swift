@@ -6,41 +6,6 @@ internal import OperationWire
 // mechanism chapters of PKCS#11 v2.40 current mechanisms; v3.0 for SP 800-108); a structure that is not known here is
 // refused, because a pointer in it would mean nothing in another process.
 
-/// How a mechanism's parameter lies in memory.
-private enum Layout {
-    case plain, numbers, counter, oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object,
-        rsaAESKeyWrap,
-        counterKDF
-
-    init?(_ type: CK_MECHANISM_TYPE) {
-        switch type {
-        case 0x0009: self = .oaep
-        case 0x1087: self = .gcm
-        case 0x1088: self = .ccm
-        case 0x1100, 0x1102, 0x1104, 0x362, 0x363, 0x364: self = .stringData
-        case 0x1101, 0x1103: self = .cbcData(ivBytes: 8)
-        case 0x1105: self = .cbcData(ivBytes: 16)
-        case 0x1050, 0x1051: self = .ecdh
-        case 0x360: self = .object
-        case 0x1054: self = .rsaAESKeyWrap
-        case 0x3AC: self = .counterKDF
-        case 0x1086: self = .counter
-        // PSS; HMACs and MACs of a given length; key extraction.
-        case 0x000D, 0x000E, 0x0043...0x0045, 0x0047, 0x004A, 0x004E, 0x0052, 0x0063, 0x0064, 0x0067, 0x0124,
-            0x0135,
-            0x0137, 0x0202, 0x0212, 0x0222, 0x0232, 0x0242, 0x0252, 0x0257, 0x0262, 0x0272, 0x02B2, 0x02B7,
-            0x02C2,
-            0x02D2, 0x0365, 0x0554, 0x0564, 0x0654, 0x1084, 0x108B:
-            self = .numbers
-        // The other side's public value; DES, AES and others with a vector.
-        case 0x0021, 0x0046, 0x0122...0x0125, 0x0132...0x0139, 0x0150...0x0153, 0x552...0x555, 0x562...0x565,
-            0x652...0x655, 0x1071, 0x1082...0x1085, 0x1089...0x108A, 0x108E, 0x1090, 0x2104...0x210C:
-            self = .plain
-        default: return nil
-        }
-    }
-}
-
 /// Standard mechanisms that want a structure which is none of these: nobody could use them, so they are not listed.
 private let unreadable: [ClosedRange<UInt64>] = [
     0x0031...0x0033, 0x0371...0x0373, 0x0375...0x0378, 0x03A0...0x03AB, 0x03AD...0x03AE, 0x03B0...0x03E7,
@@ -68,7 +33,7 @@ extension Library {
         let type = UInt64(raw.mechanism)
         guard length > 0 else { return FlatMechanism(mechanism: WireMechanism(type)) }
         guard let start = raw.pParameter, length <= OperationLimits.parameterBytes,
-            let layout = Layout(raw.mechanism)
+            let layout = ParameterLayout(type)
         else { throw .parameter }
         let memory = UnsafeRawBufferPointer(start: start, count: length)
         if case .object = layout {
@@ -127,7 +92,7 @@ private struct Structure {
 }
 
 private func parameter(
-    _ layout: Layout, _ memory: UnsafeRawBufferPointer
+    _ layout: ParameterLayout, _ memory: UnsafeRawBufferPointer
 ) throws(Refusal) -> WireMechanism.Parameter {
     switch layout {
     case .plain: return .bytes(Array(memory))

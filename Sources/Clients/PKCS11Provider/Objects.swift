@@ -14,6 +14,7 @@ extension Library {
             let view = try self.view(&state)
             var handles = self.tokenObjects(
                 matching: template, session: session.handle, in: view)
+            handles += try self.privateData(matchingValueIn: template, session: session.handle, in: view)
             for (handle, object) in self.objects.all() where !object.isPrivate || self.mayUsePrivate(in: view)
             {
                 if self.matches(object, template, session: session.handle, in: view) {
@@ -134,7 +135,8 @@ extension Library {
     ) throws(Refusal) -> [AttributeAnswer] {
         switch source {
         case .token(let number):
-            guard let key = view.key(number: number) else { throw .objectHandle }
+            guard var key = view.key(number: number) else { throw .objectHandle }
+            if types.contains(UInt64(CKA_VALUE)) { key = try unsealed(key, session: session, in: view) }
             return types.map { type in
                 guard type == UInt64(CKA_CHECK_VALUE), key.objectClass == UInt64(CKO_SECRET_KEY) else {
                     return key.answer(type)
@@ -177,15 +179,19 @@ extension Library {
             case .token(let number): return try self.changeTokenObject(number, session, template, in: view)
             case .session(let one): object = one
             }
-            // A new copy with these attributes takes the place of the old one, so that they survive a failover.
-            let recorded = object.placements.withLock { $0 }
-            _ = try self.perform(session: object.owner, in: view, sources: [.session(object)]) { references in
+            let done = try self.perform(session: object.owner, in: view, sources: [.session(object)]) {
+                references in
                 .setAttributes(references[0], template: template)
             }
-            object.recipe.withLock { $0.template = $0.template.changed(by: template) }
+            object.recipe.withLock { recipe in
+                recipe.template = recipe.template.changed(by: template)
+                if case .bytes(let sealed) = done.reply.body {
+                    recipe = .restore(sealed, template: recipe.template)
+                }
+            }
             object.forgetValue()
             // Copies elsewhere lack the change: they are made anew when they are needed.
-            if recorded.count > 1, object.canBeRemade { object.placements.withLock { $0 = [:] } }
+            self.destroyCopies(of: object, except: view.endpoints[done.endpoint].name, in: view)
         }
     }
 

@@ -3,8 +3,8 @@ internal import OperationWire
 internal import Synchronization
 
 // A session object lives in one token host, and dies with it. So the provider remembers how it was made: a derived key
-// is derived again, an unwrapped one unwrapped again, on whichever endpoint it is needed next. Only a generated key
-// cannot be made twice; it is lost with its endpoint.
+// is derived again, an unwrapped one unwrapped again, on whichever endpoint it is needed next. A generated key is
+// restored from its package; see SessionKeys.swift.
 
 /// A key as an operation names it.
 enum KeySource: Sendable {
@@ -19,7 +19,9 @@ enum Recipe: Sendable {
     case unwrap(unwrappingKey: KeySource, FlatMechanism, wrapped: [UInt8], template: [WireAttribute])
     case create(template: [WireAttribute])
     case copy(KeySource, template: [WireAttribute])
-    /// Made by chance: it exists once.
+    /// A generated key with its package.
+    case restore([UInt8], template: [WireAttribute])
+    /// A generated key without a package: it exists on one token host only.
     case generated(template: [WireAttribute])
 
     var sources: [KeySource] {
@@ -27,7 +29,7 @@ enum Recipe: Sendable {
         case .derive(let base, let mechanism, _): [base] + mechanism.sources
         case .unwrap(let unwrappingKey, let mechanism, _, _): [unwrappingKey] + mechanism.sources
         case .copy(let source, _): [source]
-        case .create, .generated: []
+        case .create, .restore, .generated: []
         }
     }
 
@@ -35,7 +37,7 @@ enum Recipe: Sendable {
     var mechanism: FlatMechanism? {
         switch self {
         case .derive(_, let mechanism, _), .unwrap(_, let mechanism, _, _): mechanism
-        case .create, .copy, .generated: nil
+        case .create, .copy, .restore, .generated: nil
         }
     }
 
@@ -44,7 +46,7 @@ enum Recipe: Sendable {
         get {
             switch self {
             case .derive(_, _, let template), .unwrap(_, _, _, let template), .create(let template),
-                .copy(_, let template), .generated(let template):
+                .copy(_, let template), .restore(_, let template), .generated(let template):
                 template
             }
         }
@@ -56,6 +58,7 @@ enum Recipe: Sendable {
                 self = .unwrap(unwrappingKey: key, mechanism, wrapped: wrapped, template: newValue)
             case .create: self = .create(template: newValue)
             case .copy(let source, _): self = .copy(source, template: newValue)
+            case .restore(let sealed, _): self = .restore(sealed, template: newValue)
             case .generated: self = .generated(template: newValue)
             }
         }
@@ -72,6 +75,7 @@ enum Recipe: Sendable {
                 template: template)
         case .create(let template): .createObject(template: template)
         case .copy(_, let template): .copyObject(references[0], template: template)
+        case .restore(let sealed, _): .restore(sealed)
         case .generated: nil
         }
     }

@@ -97,13 +97,11 @@ extension Library {
                 if answer == nil { network.abandon(late.pending) }
                 continue
             }
-            guard let reply = try? OperationReply(decoding: bytes), reply.number == late.number,
-                case .handles(let handles, let incarnation) = reply.body
-            else { continue }
-            for handle in handles {
-                tell(
-                    .destroyObject(.hostObject(handle: handle, incarnation: incarnation)),
-                    session: late.session, to: late.endpoint, of: late.view)
+            guard let reply = try? OperationReply(decoding: bytes), reply.number == late.number else {
+                continue
+            }
+            for object in reply.body.objects {
+                tell(.destroyObject(object), session: late.session, to: late.endpoint, of: late.view)
             }
         }
     }

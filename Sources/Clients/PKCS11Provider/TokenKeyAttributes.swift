@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 
 // What may be told of a key of the cluster, from the directory alone: no endpoint is asked, so listing ten thousand
@@ -18,13 +19,16 @@ extension Directory.Key {
         0x163: .local, 0x164: .neverExtractable, 0x165: .alwaysSensitive, 0x086: .trusted, 0x002: .isPrivate,
     ]
     /// Which attributes each class of key has (§4.8 to §4.10); others do not exist there.
-    private static let secretOnly: Set<UInt64> = [0x103, 0x162, 0x164, 0x165, 0x107, 0x105]
+    private static let secretOnly: Set<UInt64> = [0x103, 0x162, 0x164, 0x165, 0x107, 0x105, 0x108, 0x109]
+    private static let absentFromPrivateKeys: Set<UInt64> = [0x104, 0x106, 0x10A, 0x10B]
     /// CKA_VALUE, CKA_PRIVATE_EXPONENT and the primes.
     private static let material: Set<UInt64> = [0x011, 0x123, 0x124, 0x125, 0x126, 0x127, 0x128]
 
-    /// What the catalog calls CKA_ALWAYS_AUTHENTICATE: nodes of the first release refuse a key that has it under its
-    /// own number.
-    static let asksForLogin: UInt64 = 0x8000_0202
+    /// CKA_ALWAYS_AUTHENTICATE.
+    var alwaysAuthenticates: Bool {
+        objectClass == ObjectNumbers.privateKeyClass
+            && attributes.contains { $0.type == ObjectNumbers.storedAlwaysAuthenticate }
+    }
 
     var isKey: Bool { (2...4).contains(objectClass) }
 
@@ -38,13 +42,14 @@ extension Directory.Key {
         if let flag = Self.flagsByType[type] {
             guard isKey || type == 0x002 || type == 0x086 else { return .missing }
             if objectClass == 2, Self.secretOnly.contains(type) { return .missing }
+            if objectClass == 3, Self.absentFromPrivateKeys.contains(type) { return .missing }
             return .value(boolByte(flags.contains(flag)))
         }
         switch type {
         case 0x000: return .value(ulongBytes(objectClass))
         case 0x001: return .value(boolByte(true))
         case 0x003: return .value(labelBytes)
-        case 0x102: return .value(identifier)
+        case 0x102: return objectClass == 0 && identifier.isEmpty ? .missing : .value(identifier)
         case 0x100: return isKey ? .value(ulongBytes(keyType)) : .missing
         case 0x080: return objectClass == 1 ? .value(ulongBytes(keyType)) : .missing
         // Master keys are administered in the cluster; of other keys the directory says that they can be changed.
@@ -54,7 +59,7 @@ extension Directory.Key {
         case 0x121:
             return objectClass == 2 && keyType == 0 && length > 0 ? .value(ulongBytes(length)) : .missing
         case 0x202 where objectClass == 3:
-            return .value(boolByte(attributes.contains { $0.type == Self.asksForLogin }))
+            return .value(boolByte(alwaysAuthenticates))
         case 0x210: return isKey && objectClass != 2 ? .value(boolByte(false)) : .missing
         case 0x110, 0x111: return isKey ? .value([]) : .missing
         case 0x166: return isKey ? .value(ulongBytes(.max)) : .missing
@@ -79,11 +84,20 @@ extension Directory.Key {
 }
 
 extension SessionObject {
+    /// A CK_BBOOL that the application has set on this object or on the one it was copied from.
+    func flag(_ type: CK_ATTRIBUTE_TYPE) -> Bool? {
+        let recipe = recipe.withLock { $0 }
+        if let own = recipe.template.bool(type) { return own }
+        guard case .copy(.session(let original), _) = recipe else { return nil }
+        return original.flag(type)
+    }
+
     /// What is known without asking an endpoint; nil when it has to be asked.
     func knownAnswer(_ type: UInt64) -> AttributeAnswer? {
         switch type {
         case 0x001: return .value(boolByte(false))
         case 0x002: return .value(boolByte(isPrivate))
+        case 0x202: return flag(CKA_ALWAYS_AUTHENTICATE).map { .value(boolByte($0)) }
         default: break
         }
         // Whether a value may be told is for the token to say.

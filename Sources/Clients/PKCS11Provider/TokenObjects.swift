@@ -86,6 +86,9 @@ extension Library {
         {
             attributes.append(ObjectAttribute(UInt64(CKA_VERIFY), true))
         }
+        if template.number(CKA_CLASS) == ObjectNumbers.dataClass, template.isPrivate() {
+            attributes = try sealing(attributes, session: session.handle, in: view)
+        }
         if let problem = ApplicationObject.problem(attributes) {
             throw Refusal(CK_RV(clamping: problem.returnValue))
         }
@@ -142,7 +145,7 @@ extension Library {
                 continue
             }
             if bytes.contains(where: { $0 != 0 }) {
-                attributes.append(ObjectAttribute(Directory.Key.asksForLogin, true))
+                attributes.append(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
             }
         }
         return attributes
@@ -283,11 +286,14 @@ extension Directory.Key {
             [CKA_CLASS, CKA_CERTIFICATE_TYPE, CKA_KEY_TYPE, CKA_LABEL, CKA_ID].map { UInt64($0) }
             + attributes.map { $0.type }.filter { !Self.notGiven.contains($0) } + uses.map { UInt64($0) }
         return Set(types).sorted().compactMap { type in
+            // Data objects have no CKA_ID, and tokens older than PKCS#11 v2.40 have no CKA_COPYABLE.
+            if type == ObjectNumbers.id, objectClass == ObjectNumbers.dataClass { return nil }
+            if type == ObjectNumbers.copyable, case .value([1]) = answer(type) { return nil }
             guard case .value(let value) = answer(type) else { return nil }
             return WireAttribute(type, bytes: value)
         } + [
             WireAttribute(UInt64(CKA_TOKEN), bytes: boolByte(false)),
-            WireAttribute(UInt64(CKA_PRIVATE), bytes: boolByte(false)),
+            WireAttribute(UInt64(CKA_PRIVATE), bytes: boolByte(flags.contains(.isPrivate))),
         ]
     }
 

@@ -44,7 +44,7 @@ extension Recipe {
             hasher.combine(mechanism.mechanism)
             hasher.combine(wrapped)
         case .derive(_, let mechanism, _): hasher.combine(mechanism.mechanism)
-        case .copy, .generated: break
+        case .copy, .restore, .generated: break
         }
         for source in sources {
             switch source {

@@ -4,18 +4,18 @@ import ClusterModel
 // to no application. Its request ids say which it is; when one could not be made, the next number is tried.
 
 extension RequestID {
-    private static let auditKeys: UInt64 = 0x6175_6469_7420_6B65
+    private static let reservedPrefix: UInt64 = 0x6175_6469_7420_6B65
 
-    /// True for requests that make the key that signs the audit.
-    package var signsAudit: Bool { (Self.auditKey(0)...Self.auditKey(.max)).contains(self) }
+    /// True for requests that generate the cluster's own keys: the audit key and the storage key.
+    package var isReserved: Bool { (Self.reserved(0)...Self.reserved(.max)).contains(self) }
 
-    /// The request for the try with this number.
-    static func auditKey(_ number: UInt64) -> RequestID { RequestID(high: auditKeys, low: number) }
+    /// The reserved request with this number. Attempts at the audit key count from zero.
+    static func reserved(_ number: UInt64) -> RequestID { RequestID(high: reservedPrefix, low: number) }
 }
 
 extension MasterKey {
-    /// True for the key that signs the audit.
-    package var signsAudit: Bool { requestID.signsAudit }
+    /// True for the cluster's own keys, which applications can neither see nor use.
+    package var isInternal: Bool { requestID.isReserved }
 }
 
 extension Catalog {
@@ -27,7 +27,7 @@ extension Catalog {
     /// The request that makes it, or has made it.
     package var auditKeyRequest: RequestID {
         var number: UInt64 = 0
-        while let key = key(ofRequest: .auditKey(number)), case .failed = key.state { number += 1 }
-        return .auditKey(number)
+        while let key = key(ofRequest: .reserved(number)), case .failed = key.state { number += 1 }
+        return .reserved(number)
     }
 }

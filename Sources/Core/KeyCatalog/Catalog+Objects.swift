@@ -46,11 +46,11 @@ extension MasterKey {
     package var isDestroyed: Bool { state == .failed(reason: Self.destroyed) }
 
     /// True when applications may see the secret key or the private half.
-    package var isShown: Bool { application != nil && state == .usable && !signsAudit }
+    package var isShown: Bool { application != nil && state == .usable && !isInternal }
 
     /// True when applications may see the public half.
     package var isPublicHalfShown: Bool {
-        guard let application, application.publicTemplate != nil, !signsAudit else { return false }
+        guard let application, application.publicTemplate != nil, !isInternal else { return false }
         return state != .pending && !application.publicAttributes.isEmpty
     }
 }
@@ -145,8 +145,8 @@ extension Catalog {
     }
 
     /// The key of which an application sees a half, or all, under this number.
-    private func shownKey(_ number: UInt64) -> (key: MasterKey, isPublicHalf: Bool)? {
-        for key in keys.values where key.application != nil && !key.signsAudit {
+    func shownKey(_ number: UInt64) -> (key: MasterKey, isPublicHalf: Bool)? {
+        for key in keys.values where key.application != nil && !key.isInternal {
             if key.number == number, key.isShown { return (key, false) }
             if key.publicNumber == number, key.isPublicHalfShown { return (key, true) }
         }

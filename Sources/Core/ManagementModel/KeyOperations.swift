@@ -78,6 +78,8 @@ package struct SignData: Hashable, Sendable {
     package var mechanism: SignatureMechanism
     /// What is signed.
     package var data: [UInt8]
+    /// Whether `revealDerivedKeys` names the caller. Set by the server; not part of the request body.
+    package var mayRevealDerivedKeys = false
 
     package init(key: String, mechanism: SignatureMechanism, data: [UInt8]) {
         self.key = key

@@ -35,7 +35,7 @@ extension Operation {
             case .digest: .other
             }
         case .derive, .deriveValue, .diversify: .derive
-        case .unwrap, .generateKey, .generateKeyPair: .generate
+        case .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .restore: .generate
         case .randomBytes: .random
         case .clients, .cancel, .objects, .keep, .logIn, .logOut, .closeSession: nil
         default: .other

@@ -60,7 +60,7 @@ extension ApplicationKey {
 }
 
 extension [ObjectAttribute] {
-    fileprivate func encode(into writer: inout ByteWriter) throws(WireError) {
+    func encode(into writer: inout ByteWriter) throws(WireError) {
         guard ApplicationObject.isWithinBounds(self) else { throw .tooLarge }
         writer.write(UInt32(count))
         for attribute in self {
@@ -69,7 +69,7 @@ extension [ObjectAttribute] {
         }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+    init(from reader: inout ByteReader) throws(WireError) {
         let count = try reader.count(limit: ApplicationObjectLimits.attributes, elementBytes: 12)
         self = []
         for _ in 0..<count {

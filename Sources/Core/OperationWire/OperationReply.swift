@@ -53,6 +53,17 @@ package struct OperationReply: Hashable, Sendable {
         case number(UInt64)
         /// Cards' keys.
         case derived([DerivedKey])
+        /// Like `handles`, with one package for each object.
+        case packaged([UInt64], incarnation: UInt64, packages: [[UInt8]])
+
+        /// The session objects that the request has created.
+        package var objects: [ObjectReference] {
+            switch self {
+            case .handles(let handles, let incarnation), .packaged(let handles, let incarnation, _):
+                handles.map { .hostObject(handle: $0, incarnation: incarnation) }
+            default: []
+            }
+        }
     }
 
     /// The request's number.
@@ -105,6 +116,17 @@ package struct OperationReply: Hashable, Sendable {
             writer.write(UInt8(keys.count == 1 ? 5 : 6))
             if keys.count != 1 { writer.write(UInt32(keys.count)) }
             for key in keys { try key.encode(into: &writer) }
+        case .packaged(let handles, let incarnation, let packages):
+            guard handles.count <= OperationLimits.handles, packages.count == handles.count,
+                packages.allSatisfy({ $0.count <= OperationLimits.packageBytes })
+            else { throw .tooLarge }
+            writer.write(UInt8(7))
+            writer.write(incarnation)
+            writer.write(UInt32(handles.count))
+            for (handle, sealed) in zip(handles, packages) {
+                writer.write(handle)
+                writer.write(sealed)
+            }
         }
         guard writer.bytes.count <= OperationLimits.messageBytes else { throw .tooLarge }
         return writer.bytes
@@ -143,6 +165,14 @@ package struct OperationReply: Hashable, Sendable {
                 keys.append(try DerivedKey(from: &reader))
             }
             body = .derived(keys)
+        case 7:
+            let incarnation = try reader.uint64()
+            var (handles, packages): ([UInt64], [[UInt8]]) = ([], [])
+            for _ in 0..<(try reader.count(limit: OperationLimits.handles)) {
+                handles.append(try reader.uint64())
+                packages.append(try reader.bytes(limit: OperationLimits.packageBytes))
+            }
+            body = .packaged(handles, incarnation: incarnation, packages: packages)
         case let tag: throw .unknownTag(UInt64(tag))
         }
         try reader.end()
@@ -159,6 +189,7 @@ package struct OperationReply: Hashable, Sendable {
         case .derived(let keys): keys.reduce(64) { $0 + 64 + ($1.value?.count ?? 0) }
         case .bytes(let bytes): 64 + bytes.count
         case .handles(let handles, _): 64 + 8 * handles.count
+        case .packaged(_, _, let packages): packages.reduce(64) { $0 + 12 + $1.count }
         case .attributes(let results): results.reduce(64) { $0 + 16 + ($1.value?.count ?? 0) }
         }
     }

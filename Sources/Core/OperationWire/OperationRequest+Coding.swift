@@ -66,6 +66,7 @@ private enum Tag: UInt8 {
     case keep
     case streamRest
     case diversify
+    case generatePackaged, restore, sealData, openData
 }
 
 extension Operation {
@@ -75,7 +76,8 @@ extension Operation {
         case .data(_, _, _, let input, let signature): 2_048 + input.count + signature.count
         case .streamUpdate(_, let piece): 64 + piece.count
         case .unwrap(_, _, let wrapped, _): 4_096 + wrapped.count
-        case .seedRandom(let seed): 64 + seed.count
+        case .seedRandom(let bytes), .restore(let bytes), .sealData(let bytes), .openData(let bytes):
+            64 + bytes.count
         case .logIn(let user, let password): 64 + user.count + password.count
         case .diversify(_, _, let requests, _): requests.reduce(1_024) { $0 + 64 + $1.input.count }
         case .createObject(let template): 128 + template.reduce(0) { $0 + $1.sizeEstimate }
@@ -199,6 +201,19 @@ extension Operation {
             writer.write(id.bytes)
             try key.encode(into: &writer)
             try reference.encode(into: &writer)
+        case .generatePackaged(let generation, let mayDefer):
+            tag(.generatePackaged)
+            try generation.encode(into: &writer)
+            writer.write(mayDefer)
+        case .restore(let sealed):
+            tag(.restore)
+            try data(sealed, limit: OperationLimits.packageBytes)
+        case .sealData(let value):
+            tag(.sealData)
+            try data(value, limit: OperationLimits.attributeBytes)
+        case .openData(let sealed):
+            tag(.openData)
+            try data(sealed, limit: OperationLimits.attributeBytes)
         case .clients: tag(.clients)
         case .diversify(let identity, let algorithm, let requests, let reveals):
             guard requests.count <= OperationLimits.derivations else { throw .tooLarge }
@@ -306,6 +321,11 @@ extension Operation {
             var key = try ApplicationKey(from: &reader)
             key.isImported = true
             self = .keep(id, key, try ObjectReference(from: &reader))
+        case .generatePackaged:
+            self = .generatePackaged(try KeyGeneration(from: &reader), mayDefer: try reader.bool())
+        case .restore: self = .restore(try reader.bytes(limit: OperationLimits.packageBytes))
+        case .sealData: self = .sealData(try reader.bytes(limit: OperationLimits.attributeBytes))
+        case .openData: self = .openData(try reader.bytes(limit: OperationLimits.attributeBytes))
         case .clients: self = .clients
         case .diversifyOne, .diversify:
             let identity = try reader.bytes(limit: OperationLimits.identifierBytes)

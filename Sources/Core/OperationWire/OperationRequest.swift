@@ -64,6 +64,17 @@ package enum Operation: Hashable, Sendable {
     /// C_GenerateKeyPair of session objects. Replied to with two handles: public, private.
     case generateKeyPair(
         WireMechanism, publicTemplate: [WireAttribute], privateTemplate: [WireAttribute])
+    /// Generates a session key that other token hosts can restore. The reply is `.packaged`, or `.handles` if the key
+    /// cannot be wrapped. With `mayDefer` it is `.none` while the storage key is being generated: send it again.
+    case generatePackaged(KeyGeneration, mayDefer: Bool)
+    /// Restores a session key from its package. The reply is one handle, or CKR_FUNCTION_NOT_SUPPORTED if this HSM
+    /// cannot restore it.
+    case restore([UInt8])
+    /// Encrypts the value of a private data object. The reply is `.bytes`, or `.none` while the storage key is being
+    /// generated.
+    case sealData([UInt8])
+    /// Decrypts the value of a private data object. The reply is `.bytes`.
+    case openData([UInt8])
     /// C_CreateObject of a session object. Replied to with one handle.
     case createObject(template: [WireAttribute])
     /// C_CopyObject into a session object. Replied to with one handle.
@@ -72,12 +83,13 @@ package enum Operation: Hashable, Sendable {
     case destroyObject(ObjectReference)
     /// C_GetAttributeValue. Replied to with `.attributes`, in the order asked for.
     case getAttributes(ObjectReference, types: [UInt64])
-    /// C_SetAttributeValue of a session object.
+    /// C_SetAttributeValue of a session object. If it has a package, the reply is the new one as `.bytes`.
     case setAttributes(ObjectReference, template: [WireAttribute])
     /// C_GetObjectSize. Replied to with `.number`.
     case objectSize(ObjectReference)
 
     /// Logs the client in. The password is never passed on to the HSM. Both sides wipe it after use.
+    /// It also permits one operation with a CKA_ALWAYS_AUTHENTICATE key in the request's session.
     case logIn(user: [UInt8], password: [UInt8])
     /// Logs the client out; its private session objects are destroyed.
     case logOut
@@ -138,6 +150,9 @@ package struct OperationRequest: Hashable, Sendable {
         case .createObject(var template):
             operation = .createObject(template: [])
             template.wipe()
+        case .sealData(var value):
+            operation = .sealData([])
+            value.wipe()
         case .seedRandom(var seed):
             operation = .seedRandom([])
             seed.wipe()

@@ -49,8 +49,17 @@ extension Operation {
             [object]
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .generateKey,
             .generateKeyPair,
-            .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel:
+            .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel,
+            .generatePackaged, .restore, .sealData, .openData:
             []
+        }
+    }
+
+    /// Whether it includes C_SignInit, C_DecryptInit or the like, to which CKA_ALWAYS_AUTHENTICATE applies.
+    package var startsDataFunction: Bool {
+        switch self {
+        case .data(_, let key, _, _, _), .streamBegin(_, _, let key, _): key != nil
+        default: false
         }
     }
 
@@ -65,6 +74,7 @@ extension Operation {
                 publicTemplate.isPrivate(ObjectNumbers.publicKeyClass),
                 privateTemplate.isPrivate(ObjectNumbers.privateKeyClass),
             ]
+        case .generatePackaged(let generation, _): generation.operation.privacyOfMade
         case .copyObject(_, let template):
             [template.contains { $0.type == ObjectNumbers.isPrivate } ? template.isPrivate() : nil]
         default: []
@@ -74,7 +84,7 @@ extension Operation {
 
 extension WireMechanism {
     /// The object that its parameter names.
-    fileprivate var objects: [ObjectReference] {
+    package var objects: [ObjectReference] {
         guard case .object(let object) = parameter else { return [] }
         return [object]
     }

@@ -60,6 +60,8 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     /// True when there is no module: the process is the vault of the software key store, and the PIN source holds its
     /// passphrase. Nil in files of earlier versions.
     package var isVault: Bool?
+    /// The file with the `KeyPolicy`. Nil in files of earlier versions.
+    package var keyPolicyPath: String?
 
     /// Puts a configuration together; all paths are absolute.
     package init(

@@ -38,6 +38,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var revealers: [String] = []
     /// The names of the clients of the management API that may import master keys; nil when every one may.
     package var importers: [String]?
+    /// Rules for the use of keys by applications.
+    package var keyProtection = KeyProtection()
     /// The names of the clients whose certificates have every role without an account; nil where nothing is said.
     package var bootstrap: [String]?
     /// How many requests a second one client of the management API may send to this node; nil for any number.
@@ -298,6 +300,7 @@ extension NodeConfiguration {
         }
         let revealers = try UserRules.clients(&root, "revealDerivedKeys") ?? []
         let importers = try UserRules.clients(&root, "importMasterKeys")
+        let keyProtection = try KeyProtection(&root)
         let bootstrap = try UserRules.bootstrap(&root)
         let requestsPerSecond = try UserRules.requestsPerSecond(&root)
         let auditInterval = try auditInterval(&root)
@@ -317,6 +320,7 @@ extension NodeConfiguration {
         configuration.applicationListener = listen.applications
         configuration.revealers = revealers
         configuration.importers = importers
+        configuration.keyProtection = keyProtection
         configuration.bootstrap = bootstrap
         configuration.requestsPerSecond = requestsPerSecond
         if let auditInterval { configuration.auditInterval = auditInterval }

@@ -41,7 +41,7 @@ extension DirectoryPublisher {
             number: key.number, objectClass: kind.isPair ? Number.privateKeyClass : Number.secretKeyClass,
             keyType: kind.keyType, label: label(template), identifier: template.value(Number.id) ?? [],
             length: UInt64(application.secretBytes ?? 0), flags: flags,
-            attributes: attributes + common
+            attributes: attributes + permissions(template)
                 + (application.isImported == true ? [] : [generatedBy(application.mechanism)]),
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identity) }
@@ -59,19 +59,23 @@ extension DirectoryPublisher {
         return Directory.Key(
             number: key.publicNumber, objectClass: Number.publicKeyClass, keyType: kind.keyType,
             label: label(template), identifier: template.value(Number.id) ?? [],
-            length: bits(application.publicAttributes), flags: uses(template).union(.local),
-            attributes: attributes + common + [generatedBy(application.mechanism)], replicas: [])
+            length: bits(application.publicAttributes),
+            flags: uses(template).union(template.flag(Number.isPrivate) ? [.local, .isPrivate] : .local),
+            attributes: attributes + permissions(template) + [generatedBy(application.mechanism)],
+            replicas: [])
     }
 
     private static func object(_ object: ApplicationObject) -> Directory.Key {
         let given = object.attributes
         let objectClass = given.number(Number.objectClass) ?? 0
         let isCertificate = objectClass == Number.certificateClass
+        let isPrivate = objectClass == Number.dataClass && given.value(Number.sealedValue) != nil
         return Directory.Key(
             number: object.number, objectClass: objectClass,
             keyType: given.number(isCertificate ? Number.certificateType : Number.keyType) ?? 0,
             label: label(given), identifier: given.value(Number.id) ?? [], length: bits(given),
-            flags: uses(given), attributes: further(given, beyond: managed) + common, replicas: [])
+            flags: uses(given).union(isPrivate ? .isPrivate : []),
+            attributes: further(given, beyond: managed) + permissions(given), replicas: [])
     }
 
     /// What the fields of an entry or its flags say, or what is so for all objects of applications.
@@ -84,10 +88,12 @@ extension DirectoryPublisher {
         Number.alwaysAuthenticate, Number.generationMechanism,
     ]
 
-    /// They can be renamed and destroyed, but not copied.
-    private static let common: [Directory.Attribute] = [
-        .init(type: Number.modifiable, value: [1]), .init(type: Number.destroyable, value: [1]),
-    ]
+    /// CKA_MODIFIABLE, CKA_COPYABLE and CKA_DESTROYABLE, which default to true.
+    private static func permissions(_ template: [ObjectAttribute]) -> [Directory.Attribute] {
+        [Number.modifiable, Number.copyable, Number.destroyable].map {
+            .init(type: $0, value: template.value($0) ?? [1])
+        }
+    }
 
     private static func generatedBy(_ mechanism: UInt64) -> Directory.Attribute {
         .init(type: Number.generationMechanism, value: ByteOrder.bigEndian(mechanism).reversed())

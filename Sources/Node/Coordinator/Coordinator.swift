@@ -115,7 +115,8 @@ package final class Coordinator: Sendable {
             onState: { endpoint, state in loop.take(state, of: endpoint) },
             onObjects: { endpoint in
                 { id, request, user, done in
-                    loop.askForObjects(id, request, of: user, through: endpoint, done)
+                    loop.askForObjects(
+                        id, request, of: user, importers: configuration.importers, through: endpoint, done)
                 }
             })
         publisher = try DirectoryPublisher(configuration: configuration, logger: logger)

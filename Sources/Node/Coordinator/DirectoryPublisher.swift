@@ -35,6 +35,7 @@ final class DirectoryPublisher: @unchecked Sendable {
 
     private let configuration: NodeConfiguration
     private let logger: Logger
+    private let policy: KeyPolicyPublisher
     private let writing = DispatchQueue(label: "hsmcluster.directory")
     private let runDirectory: String
     /// Where the node itself looks.
@@ -47,6 +48,7 @@ final class DirectoryPublisher: @unchecked Sendable {
     init(configuration: NodeConfiguration, logger: Logger) throws(CoordinatorError) {
         self.configuration = configuration
         self.logger = logger
+        policy = KeyPolicyPublisher(configuration: configuration, queue: writing, logger: logger)
         runDirectory = configuration.stateDirectory + "/run"
         try StateDirectory.make(runDirectory, isShared: true)
         let pulse = try PulseFile(path: runDirectory + "/" + PulsePage.fileName)
@@ -56,6 +58,7 @@ final class DirectoryPublisher: @unchecked Sendable {
 
     /// Publishes a new directory if something in it has changed.
     func consider(_ node: Node) {
+        policy.consider(node)
         let now = Inputs(node)
         guard now != inputs else { return }
         inputs = now
@@ -238,11 +241,8 @@ extension DirectoryPublisher {
         else { return nil }
         let identifier = generated.identity.bytes
         // An application that made the key reads back what it asked for, and is held to it.
-        let asked =
-            key.template
-            ?? KeyUsage.attributes.filter { key.usage.contains($0.use) }
-            .flatMap { $0.types.map { ObjectAttribute($0, true) } }
-        var attributes = further(asked, beyond: managed)
+        let asked = key.requestedAttributes
+        var attributes = further(asked, beyond: managed) + [.init(type: ObjectNumbers.copyable, value: [0])]
         if let checkValue = Hex.decode(generated.proof.keyCheckValue) {
             attributes.append(.init(type: ObjectNumbers.checkValue, value: checkValue))
         }

@@ -14,13 +14,16 @@ extension NodeLoop {
     /// Asks the cluster for an application; `done` is called once. May be called from any thread.
     /// - Parameters:
     ///   - user: whom the application has logged in as, where there are users.
+    ///   - importers: the users who may import master keys; nil for all.
     ///   - endpoint: the one whose token host passes the request on, and has the object that it may name.
     func askForObjects(
-        _ id: RequestID, _ request: ObjectRequest, of user: String?, through endpoint: EndpointName,
+        _ id: RequestID, _ request: ObjectRequest, of user: String?, importers: [String]?,
+        through endpoint: EndpointName,
         _ done: @escaping @Sendable (ObjectOutcome) -> Void
     ) {
+        guard !id.generatesStorageKey else { return queue.async { self.generateStorageKey(done) } }
         // That name is the cluster's own.
-        guard !id.signsAudit else {
+        guard !id.isReserved else {
             return done(.refused(returnValue: 0x06, reason: "the request id is not free"))
         }
         let origin = RequestOrigin(
@@ -33,6 +36,7 @@ extension NodeLoop {
             }
             done(outcome)
         }
+        if let rejection = request.rejection(for: user, importers: importers) { return finish(rejection) }
         queue.async {
             guard case .keep(let key, let object) = request else {
                 let asked = ClientRequest.objects(request, requestID: id)
@@ -48,11 +52,30 @@ extension NodeLoop {
         }
     }
 
+    private func generateStorageKey(_ done: @escaping @Sendable (ObjectOutcome) -> Void) {
+        let request = ClientRequest.objects(.generate(.storageKey), requestID: catalog.storageKeyRequest)
+        _ = ask(request, fresh: Identifier128.fresh()) { reply in
+            let outcome = ObjectOutcome(reply)
+            if case .refused(_, let reason) = outcome {
+                self.logger.warning(
+                    "cannot generate the storage key, which private data objects and session key failover need: \(reason)"
+                )
+            }
+            done(outcome)
+        }
+    }
+
     private func ask(
         _ request: ClientRequest, _ fresh: Identifier128, _ origin: RequestOrigin,
         _ done: @escaping @Sendable (ObjectOutcome) -> Void
     ) {
-        _ = ask(request, fresh: fresh, origin: origin) { done(ObjectOutcome($0)) }
+        _ = ask(request, fresh: fresh, origin: origin) { reply in
+            // Not CKR_ATTRIBUTE_VALUE_INVALID, which would make a CMS try the same key under the next label.
+            if case .importObject = request, case .refused(.catalog(.outOfBounds(let reason))) = reply {
+                return done(.refused(returnValue: ObjectOutcome.ReturnValue.actionProhibited, reason: reason))
+            }
+            done(ObjectOutcome(reply))
+        }
     }
 
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on
@@ -109,7 +132,7 @@ extension ObjectRequest {
 
 extension ObjectOutcome {
     /// The numbers by which PKCS#11 v2.40 §5.1 tells why.
-    private enum ReturnValue {
+    enum ReturnValue {
         static let functionFailed: UInt64 = 0x06
         static let deviceError: UInt64 = 0x30
         static let deviceMemory: UInt64 = 0x31
@@ -156,6 +179,8 @@ extension ObjectOutcome {
         switch refusal {
         case .objectUnknown: ReturnValue.objectHandleInvalid
         case .tooManyObjects: ReturnValue.deviceMemory
+        // Attributes that never change are rejected before the leader is asked, so the object itself is protected.
+        case .objectRefused(.readOnly): ReturnValue.actionProhibited
         case .objectRefused(let problem): problem.returnValue
         // Whoever numbers master keys looks again, and takes the next number.
         case .labelTaken, .labelAmbiguous: ReturnValue.attributeValueInvalid

@@ -102,6 +102,9 @@ enum StateDirectory {
         "\(state)/endpoints/\(endpoint)/socket" + TokenHostConfiguration.dataSocketSuffix
     }
 
+    /// The key policy file of the token hosts.
+    static func keyPolicy(in state: String) -> String { "\(state)/run/key-policy" }
+
     /// What the token host of `endpoint` is told.
     static func tokenHost(
         _ endpoint: NodeConfiguration.Endpoint, users: [NodeConfiguration.User],
@@ -125,6 +128,7 @@ enum StateDirectory {
                     }
                 return ApplicationUser(name: user.name, role: role, passwordHash: user.passwordHash)
             })
+        configuration.keyPolicyPath = keyPolicy(in: state)
         configuration.failureVendor = routing.vendor(ofModule: endpoint.module)
         configuration.failureOverrides = routing.overrides.isEmpty ? nil : routing.overrides
         return (configuration, "\(directory)/configuration.cbor")

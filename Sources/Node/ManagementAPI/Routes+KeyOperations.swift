@@ -7,7 +7,9 @@ import ManagementModel
 extension Routes {
     func sign(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await operate(request, context) { (body: SignData, time) async throws(ManagementError) in
-            try await service.keyUse.sign(body, within: time)
+            var body = body
+            body.mayRevealDerivedKeys = mayReveal(context.caller)
+            return try await service.keyUse.sign(body, within: time)
         }
     }
 

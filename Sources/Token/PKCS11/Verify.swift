@@ -7,18 +7,25 @@ extension Session {
     package mutating func verify(
         _ signature: [UInt8], of data: [UInt8], with key: ObjectHandle, using mechanism: Mechanism
     ) throws(PKCS11Error) -> Bool {
+        do {
+            try checkSignature(signature, of: data, with: key, using: mechanism)
+        } catch  where [.signatureInvalid, .signatureLengthRange].contains(error.returnValue) {
+            return false
+        }
+        return true
+    }
+
+    /// Like `verify`, but throws the module's return value for a wrong signature.
+    package mutating func checkSignature(
+        _ signature: [UInt8], of data: [UInt8], with key: ObjectHandle, using mechanism: Mechanism
+    ) throws(PKCS11Error) {
         let handle = handle
         var (data, signature) = (data, signature)
         try module.call(.verifyInit, module.functions.pointee.C_VerifyInit) { entry in
             mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
         }
-        do {
-            try module.call(.verify, module.functions.pointee.C_Verify) { entry in
-                entry(handle, &data, CK_ULONG(data.count), &signature, CK_ULONG(signature.count))
-            }
-        } catch  where [.signatureInvalid, .signatureLengthRange].contains(error.returnValue) {
-            return false
+        try module.call(.verify, module.functions.pointee.C_Verify) { entry in
+            entry(handle, &data, CK_ULONG(data.count), &signature, CK_ULONG(signature.count))
         }
-        return true
     }
 }

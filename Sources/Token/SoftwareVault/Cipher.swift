@@ -63,7 +63,7 @@ enum Cipher {
 
     /// The plaintext, for a caller who zeroes it; nil when key, context or ciphertext are others.
     static func open(_ sealed: SealedBytes, _ key: LockedBytes, bound context: [UInt8]) -> [UInt8]? {
-        guard sealed.isWithinBounds else { return nil }
+        guard sealed.nonce.count == nonceBytes, sealed.ciphertext.count >= tagBytes else { return nil }
         let count = sealed.ciphertext.count - tagBytes
         var plaintext = [UInt8](repeating: 0, count: count)
         var tag = Array(sealed.ciphertext[count...])

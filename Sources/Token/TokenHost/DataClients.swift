@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import PKCS11
 import RingLink
@@ -29,14 +30,28 @@ enum DataLimits {
 final class DataClient: Sendable {
     /// What is known of a session object.
     struct Owned {
+        var handle: ObjectHandle
         /// The session of the application that it belongs to.
         var session: UInt64
         /// CKA_PRIVATE: it goes when the application logs out.
         var isPrivate: Bool
         /// Of a copy of a key of the cluster: what that key may do. Such a copy is for one thing, to become another key
         /// of the cluster; anything else could take it out of the token.
-        var usesOfOriginal: Set<UInt64>?
+        var rulesOfOriginal: [ObjectAttribute]?
+        /// CKA_ALWAYS_AUTHENTICATE.
+        var needsAuthentication = false
+        /// The value is too weak for a master key.
+        var isWeak = false
+        /// Read-only attributes such as CKA_LOCAL as of generation. They replace those of an unwrapped copy.
+        var history: [ObjectAttribute] = []
+        /// See `SessionKeyPackage`.
+        var sealedPackage: [UInt8]?
     }
+
+    /// Clients name objects by numbers that are never reused. Modules reuse handles, so a stale handle could select
+    /// another key.
+    private static let lastObjectNumber = Atomic<UInt>(0)
+
     private struct State {
         var owners: [UInt64: Monitor<DataSession>] = [:]
         var objects: [UInt: Owned] = [:]
@@ -45,6 +60,10 @@ final class DataClient: Sendable {
         var isGone = false
         var role: ApplicationUser.Role?
         var userName: [UInt8] = []
+        /// Sessions whose request was rejected for lack of a login.
+        var awaitingAuthentication: Set<UInt64> = []
+        /// Sessions that may use a CKA_ALWAYS_AUTHENTICATE key once.
+        var authenticated: Set<UInt64> = []
     }
     private let shared = Monitor<State>(State())
     private let requests = Atomic<UInt64>(0)
@@ -100,14 +119,15 @@ final class DataClient: Sendable {
         }
     }
 
-    /// Remembers objects; false when there are too many, or the client is gone.
-    func remember(_ objects: [(ObjectHandle, Owned)]) -> Bool {
+    /// Records objects and returns their numbers; nil if there are too many or the client is gone.
+    func remember(_ objects: [Owned]) -> [UInt64]? {
         shared.change { state in
-            guard !state.isGone, state.objects.count + objects.count <= DataLimits.objects else {
-                return false
+            guard !state.isGone, state.objects.count + objects.count <= DataLimits.objects else { return nil }
+            return objects.map { owned in
+                let number = Self.lastObjectNumber.add(1, ordering: .relaxed).newValue
+                state.objects[number] = owned
+                return UInt64(number)
             }
-            for (object, owned) in objects { state.objects[object.number] = owned }
-            return true
         }
     }
 
@@ -130,26 +150,46 @@ final class DataClient: Sendable {
 
     /// What the user may do who has logged in; nil for nobody.
     var role: ApplicationUser.Role? { shared.look { $0.role } }
-    func logIn(as role: ApplicationUser.Role, _ name: [UInt8]) {
+    func logIn(as role: ApplicationUser.Role, _ name: [UInt8], session: UInt64) {
         shared.change { state in
             state.role = role
             state.userName = name
+            if state.authenticated.count > DataLimits.sessions { state.authenticated = [] }
+            state.authenticated.formUnion(state.awaitingAuthentication)
+            state.awaitingAuthentication = []
+            if session != 0 { state.authenticated.insert(session) }
         }
+    }
+
+    /// Lets the next login count for this session. Older providers respond to CKR_USER_NOT_LOGGED_IN with a login that
+    /// names no session, and then repeat the request.
+    func awaitAuthentication(for session: UInt64) {
+        shared.change { state in
+            if state.awaitingAuthentication.count < DataLimits.sessions {
+                state.awaitingAuthentication.insert(session)
+            }
+        }
+    }
+
+    /// Whether the password was presented for this session since the last call.
+    func consumeAuthentication(of session: UInt64) -> Bool {
+        shared.change { $0.authenticated.remove(session) != nil }
     }
 
     /// Nobody is logged in any more, and what is under way has ended. Returns the private objects, which the caller
     /// destroys.
-    func logOut() -> [(ObjectHandle, Owned)] {
+    func logOut() -> [Owned] {
         let (ended, streams) = shared.change { state in
             state.role = nil
             state.userName = []
+            state.authenticated = []
             let ended = state.objects.filter(\.value.isPrivate)
             for number in ended.keys { state.objects[number] = nil }
             defer { state.streams = [:] }
             return (ended, state.streams)
         }
         withExtendedLifetime(streams) {}
-        return ended.map { (ObjectHandle(number: $0.key), $0.value) }
+        return Array(ended.values)
     }
 
     /// The token has lost all sessions, and with them all objects.
@@ -168,7 +208,10 @@ final class DataClient: Sendable {
     }
 
     func owned(_ object: UInt) -> Owned? { shared.look { $0.objects[object] } }
-    func forget(_ object: ObjectHandle) { shared.change { $0.objects[object.number] = nil } }
+    func forget(_ object: UInt) { shared.change { $0.objects[object] = nil } }
+    func setPackage(_ sealed: [UInt8], of object: UInt) {
+        shared.change { $0.objects[object]?.sealedPackage = sealed }
+    }
 
     /// Closes the session behind a session of the application; its objects are gone with it.
     func close(_ session: UInt64) {

@@ -1,19 +1,40 @@
 import ClusterModel
 import OperationWire
 import PKCS11
+import TokenOperations
 
 // Session objects that a client makes, changes and destroys, each in a session of the module that belongs to the client
 // alone.
 
 extension DataWorker {
+    /// A session object that the client may use.
     func ownObject(
         _ reference: ObjectReference, _ client: DataClient
-    ) throws -> (ObjectHandle, Monitor<DataSession>) {
-        // Keys of the cluster are changed and destroyed by the cluster.
-        guard case .hostObject = reference else { throw DataRefusal(.actionProhibited) }
-        let handle = try find(reference, client)
-        guard let owned = client.owned(handle.number) else { throw DataRefusal.objectHandle }
-        return (handle, try owner(owned.session, client))
+    ) throws(DataRefusal) -> (number: UInt, owned: DataClient.Owned) {
+        guard case .hostObject(let number, service.incarnation) = reference,
+            let owned = client.owned(UInt(number))
+        else { throw .objectHandle }
+        guard owned.rulesOfOriginal == nil else { throw DataRefusal(.actionProhibited) }
+        return (UInt(number), owned)
+    }
+
+    func setAttributes(
+        _ template: [WireAttribute], of reference: ObjectReference, _ client: DataClient
+    ) throws -> OperationReply.Body {
+        let (number, owned) = try ownObject(reference, client)
+        let requested = template.flattened
+        guard
+            requested.value(ObjectNumbers.alwaysAuthenticate) == nil
+                || requested.flag(ObjectNumbers.alwaysAuthenticate) == owned.needsAuthentication
+        else { throw DataRefusal(.attributeReadOnly) }
+        let changes = try DataTranslation.template(template)
+        // Some modules would turn the session object into a token object.
+        guard !requested.flag(ObjectNumbers.token) else { throw DataRefusal(.attributeReadOnly) }
+        let sealed = try owned.sealedPackage.map { try repackage($0, changing: template) }
+        try run(owner(owned.session, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
+        guard let sealed else { return .none }
+        client.setPackage(sealed, of: number)
+        return .bytes(sealed)
     }
 
     func owner(_ session: UInt64, _ client: DataClient) throws -> Monitor<DataSession> {
@@ -40,22 +61,42 @@ extension DataWorker {
     }
 
     /// Makes session objects, in a session that belongs to this client alone.
-    func make(_ request: OperationRequest, _ client: DataClient) throws -> OperationReply.Body {
-        let maker = try maker(request.operation, client)
-        let uses = try usesOfOriginal(request.operation, client)
-        let owner = try owner(request.session, client)
+    func make(_ operation: OperationWire.Operation, session: UInt64, _ client: DataClient) throws
+        -> OperationReply.Body
+    {
+        let maker = try maker(operation, client)
+        let rules = try rulesOfOriginal(operation, client)
+        let owner = try owner(session, client)
+        var original: DataClient.Owned?
+        if case .copyObject(let reference, _) = operation {
+            original = try? ownObject(reference, client).owned
+        }
         let made = try run(owner, maker)
-        let privacy = request.operation.privacyOfMade.map { isPrivate in
-            isPrivate ?? request.operation.objects.contains(where: client.isPrivate)
+        let records = zip(made, zip(operation.privacyOfMade, operation.templates)).map { handle, requested in
+            let template = requested.1.flattened
+            return DataClient.Owned(
+                handle: handle, session: session,
+                isPrivate: requested.0 ?? operation.objects.contains(where: client.isPrivate),
+                rulesOfOriginal: rules,
+                needsAuthentication: original?.needsAuthentication == true
+                    || template.flag(ObjectNumbers.alwaysAuthenticate),
+                isWeak: original?.isWeak ?? OfferedObject.isWeak(template), history: original?.history ?? [])
         }
-        let remembered = zip(made, privacy).map {
-            ($0, DataClient.Owned(session: request.session, isPrivate: $1, usesOfOriginal: uses))
-        }
-        guard client.remember(remembered) else {
-            owner.look { session in for object in made { try? session.session.destroyObject(object) } }
-            throw DataRefusal(.deviceMemory)
-        }
-        return .handles(made.map { UInt64($0.number) }, incarnation: service.incarnation)
+        return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
+    }
+
+    /// Hands new objects to the client and returns their numbers. Destroys them if the client cannot take them.
+    func register(_ records: [DataClient.Owned], in owner: Monitor<DataSession>, _ client: DataClient) throws
+        -> [UInt64]
+    {
+        if let numbers = client.remember(records) { return numbers }
+        destroy(records.map(\.handle), in: owner)
+        throw DataRefusal(.deviceMemory)
+    }
+
+    /// An object that cannot be destroyed now is unreachable and ends with its session.
+    func destroy(_ handles: [ObjectHandle], in owner: Monitor<DataSession>) {
+        owner.look { owner in for handle in handles { try? owner.session.destroyObject(handle) } }
     }
 
     func maker(
@@ -63,9 +104,6 @@ extension DataWorker {
     ) throws -> (DataSession) throws -> [ObjectHandle] {
         switch operation {
         case .derive(let base, let wire, let wireTemplate):
-            if case .clusterKey = base, DataTranslation.givesBaseAway(wire.type) {
-                throw DataRefusal(.keyFunctionNotPermitted)
-            }
             let (mechanism, base) = (try mechanism(wire, client), try find(base, client))
             let template = try DataTranslation.sessionObject(wireTemplate, ObjectNumbers.secretKeyClass)
             return { [try $0.session.deriveKey(from: base, using: mechanism, template: template)] }
@@ -90,11 +128,26 @@ extension DataWorker {
         case .createObject(let wireTemplate):
             let template = try DataTranslation.sessionObject(wireTemplate)
             return { [try $0.session.createObject(template)] }
-        case .copyObject(let reference, let wireTemplate):
+        case .copyObject(let reference, var wireTemplate):
             let object = try find(reference, client, .objectHandle)
+            // With a CKA_ID of the client's choice, the copy could pass for another object that it offers to the node.
+            if case .clusterKey = reference { wireTemplate.removeAll { !Self.uses.contains($0.type) } }
             let template = try DataTranslation.sessionObject(copy: wireTemplate)
             return { [try $0.session.copyObject(object, changing: template)] }
         default: throw DataRefusal(.functionNotSupported)
+        }
+    }
+}
+
+extension OperationWire.Operation {
+    /// The templates of the objects that it creates, in the order of their handles.
+    fileprivate var templates: [[WireAttribute]] {
+        switch self {
+        case .derive(_, _, let template), .unwrap(_, _, _, let template), .generateKey(_, let template),
+            .createObject(let template), .copyObject(_, let template):
+            [template]
+        case .generateKeyPair(_, let publicTemplate, let privateTemplate): [publicTemplate, privateTemplate]
+        default: []
         }
     }
 }

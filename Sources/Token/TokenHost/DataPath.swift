@@ -16,6 +16,8 @@ final class DataPath: Sendable {
     private let threads: Int
     private let users: [ApplicationUser]
     private let desk: ObjectDesk
+    private let endpoint: EndpointName
+    private let policy: KeyPolicyFile?
     private let shared = Monitor<RingServer?>(nil)
     /// The processes of the nodes that are linked, by their links.
     let nodes = Monitor<[UInt64: Int32]>([:])
@@ -27,6 +29,8 @@ final class DataPath: Sendable {
         path = configuration.dataSocketPath
         threads = configuration.sessionThreads
         users = configuration.users ?? []
+        endpoint = configuration.endpoint
+        policy = configuration.keyPolicyPath.map { KeyPolicyFile(path: $0) }
         self.custodian = custodian
         self.log = log
     }
@@ -36,7 +40,7 @@ final class DataPath: Sendable {
         let incarnation = UInt64.random(in: 1 ... .max)
         let service = DataService(
             custodian: custodian, incarnation: incarnation, login: DataLogin(users: users), desk: desk,
-            nodes: nodes)
+            nodes: nodes, endpoint: endpoint, policy: policy)
         do throws(RingServerError) {
             let server = try RingServer(
                 settings: RingServerSettings(
@@ -89,11 +93,19 @@ final class DataService: RingService {
     let clients = DataClients()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
+    let endpoint: EndpointName
+    /// Nil if an older node started this token host.
+    let policy: KeyPolicyFile?
+    /// The earliest time at which the cluster is asked for the storage key again.
+    let storageKeyRetry = Monitor(HostInstant.now)
+    let packaging = Monitor<[Int: PackagingSupport]>([:])
 
     init(
         custodian: Custodian, incarnation: UInt64, login: DataLogin, desk: ObjectDesk,
-        nodes: Monitor<[UInt64: Int32]>
+        nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, policy: KeyPolicyFile?
     ) {
+        self.endpoint = endpoint
+        self.policy = policy
         self.nodes = nodes
         self.login = login
         self.desk = desk

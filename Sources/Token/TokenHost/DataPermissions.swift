@@ -23,6 +23,7 @@ extension DataClient {
         switch operation {
         // What all applications see is changed by users only.
         case .objects, .keep: true
+        case .sealData, .openData: true
         default: operation.objects.contains(where: isPrivate) || operation.privacyOfMade.contains(true)
         }
     }

@@ -31,7 +31,7 @@ final class DataStream {
     func begin() throws {
         // Nothing of an authenticated message is given out before all of it is there: CKM_AES_GCM and CKM_AES_CCM.
         let isHeldBack = mechanism.type.rawValue == 0x1087 || mechanism.type.rawValue == 0x1088
-        if function == .decrypt, isHeldBack { return collected = [] }
+        if function == .decrypt, isHeldBack { collected = [] }
         try session.session.begin(function, with: key, using: mechanism)
     }
 

@@ -13,6 +13,7 @@ enum DataTranslation {
     static func mechanism(
         _ wire: WireMechanism, find: (ObjectReference) throws(DataRefusal) -> ObjectHandle
     ) throws(DataRefusal) -> Mechanism {
+        guard wire.hasExpectedLayout else { throw .parameter }
         let type = MechanismType(rawValue: UInt(wire.type))
         func structure(_ fields: [ParameterField]) -> Mechanism { Mechanism(type, structure: fields) }
         func bytes(_ bytes: [UInt8]) -> [ParameterField] { [.pointer(bytes), .number(UInt(bytes.count))] }
@@ -32,7 +33,6 @@ enum DataTranslation {
                 [.number(UInt(dataBytes))] + bytes(nonce) + bytes(additionalData) + [.number(UInt(macBytes))])
         case .stringData(let data): return structure(bytes(data))
         case .cbcEncryptData(let iv, let data):
-            guard iv.count == 8 || iv.count == 16 else { throw .parameter }
             return structure([.inline(iv)] + bytes(data))
         case .ecdh1(let derivation, let sharedData, let publicData):
             return structure([
@@ -49,10 +49,6 @@ enum DataTranslation {
             ])
         }
     }
-
-    /// True for derivations whose result contains the base key, or parts of it (PKCS#11 v2.40 mechanisms, §2.31): the
-    /// concatenations, CKM_XOR_BASE_AND_DATA and CKM_EXTRACT_KEY_FROM_KEY.
-    static func givesBaseAway(_ mechanism: UInt64) -> Bool { (0x360...0x365).contains(mechanism) }
 
     /// A template of a session object, which says whether that is private, since tokens complete it in different ways.
     /// - Parameter objectClass: The CKO_ number where the template need not name it.
@@ -72,12 +68,24 @@ enum DataTranslation {
 
     static func template(_ wire: [WireAttribute]) throws(DataRefusal) -> Template {
         var template = Template()
-        // CKA_ALWAYS_AUTHENTICATE is between the application and its library: the token would want the host's PIN.
+        // CKA_ALWAYS_AUTHENTICATE is enforced by the token host: the HSM would ask for its own PIN.
         for attribute in wire where attribute.type != ObjectNumbers.alwaysAuthenticate {
-            guard case .bytes(let bytes) = attribute.value else { throw .attribute }
+            // The module would read the bytes of a nested template as pointers.
+            guard case .bytes(let bytes) = attribute.value,
+                !ObjectNumbers.nestedTemplates.contains(attribute.type)
+            else { throw .attribute }
             template[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(attribute.type)))] = bytes
         }
         return template
+    }
+}
+
+extension [WireAttribute] {
+    /// The attributes as the module receives them: of several with the same type, the last one counts.
+    var flattened: [ObjectAttribute] {
+        reduce(into: []) { result, attribute in
+            if case .bytes(let bytes) = attribute.value { result.set(ObjectAttribute(attribute.type, bytes)) }
+        }
     }
 }
 

@@ -2,6 +2,7 @@ import ClusterModel
 import OperationWire
 import PKCS11
 import RingLink
+import TokenOperations
 
 // One thread of the data path: its session, the handles of the cluster's keys that it has found, and what to
 // do when one of them has gone stale. A handle is found by CKA_CLASS and CKA_ID and kept; when the module no
@@ -26,20 +27,23 @@ final class DataWorker: RingWorker {
     private(set) var lastDeed: RingDeed?
     /// The last request was a login, which another thread carries out.
     private var login:
-        (number: UInt64, user: [UInt8], password: [UInt8], client: DataClient, deadline: Int64)?
+        (
+            number: UInt64, session: UInt64, user: [UInt8], password: [UInt8], client: DataClient,
+            deadline: Int64
+        )?
 
     func rest() {}
 
     func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool {
         guard var login else { return false }
         self.login = nil
-        let (number, user, client) = (login.number, login.user, login.client)
+        let (number, session, user, client) = (login.number, login.session, login.user, login.client)
         let answer = makeAnswer()
         service.login.logIn(
             user: user, password: &login.password, from: client.account(among: service.nodes),
             until: end(login.deadline)
         ) { role in
-            if let role { client.logIn(as: role, user) }
+            if let role { client.logIn(as: role, user, session: session) }
             let value = role == nil ? ReturnValue.pinIncorrect : .ok
             let reply = OperationReply(
                 number: number, returnValue: UInt64(value.rawValue), origin: .tokenHost)
@@ -61,7 +65,7 @@ final class DataWorker: RingWorker {
         if case .logIn(let user, let password) = decoded.operation, let client = service.clients.find(client)
         {
             client.noteRequest()
-            login = (decoded.number, user, password, client, deadline)
+            login = (decoded.number, decoded.session, user, password, client, deadline)
             lastDeed = nil
             return
         }
@@ -157,7 +161,7 @@ final class DataWorker: RingWorker {
         }
     }
 
-    private func drop() {
+    func drop() {
         own = nil
         performer = nil
         handles = [:]
@@ -223,25 +227,44 @@ final class DataWorker: RingWorker {
     func find(
         _ reference: ObjectReference, _ client: DataClient, _ absent: DataRefusal = .keyHandle
     ) throws -> ObjectHandle {
-        if case .hostObject(let handle, let incarnation) = reference {
-            guard incarnation == service.incarnation, let owned = client.owned(UInt(handle)) else {
-                throw DataRefusal.objectHandle
-            }
-            guard owned.usesOfOriginal == nil else { throw DataRefusal(.actionProhibited) }
-            return ObjectHandle(number: UInt(handle))
+        guard case .clusterKey(let objectClass, let identifier) = reference else {
+            return try ownObject(reference, client).owned.handle
         }
+        guard let found = try tokenObject(objectClass, identifier) else { throw absent }
+        return found
+    }
+
+    /// Finds a token object. Session objects must not match: they belong to other clients, who choose their CKA_ID.
+    func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
+        let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
         if let known = handles[reference] { return known }
-        guard case .clusterKey(let objectClass, let identifier) = reference else { throw absent }
         let template = Template {
             $0[.objectClass] = ObjectClass(rawValue: UInt(objectClass))
+            $0[.token] = true
             $0[.id] = identifier
         }
         guard let found = try ownSession().session.findObjects(matching: template, limit: 1).first else {
-            throw absent
+            return nil
+        }
+        // Without a policy there is no list of keys that would exclude the transport key.
+        if service.policy == nil,
+            try ownSession().session.attribute(.label, of: found)?.hasPrefix(TokenOperator.transportLabel)
+                == true
+        {
+            return nil
         }
         if handles.count >= Self.keptHandles { handles = [:] }
         handles[reference] = found
         return found
+    }
+
+    /// Wraps and unwraps session keys.
+    func tokenOperator() throws -> TokenOperator {
+        performer = try performer ?? service.custodian.makePerformer()
+        guard let tokenOperator = performer as? TokenOperator else {
+            throw DataRefusal(.functionNotSupported)
+        }
+        return tokenOperator
     }
 
     func mechanism(_ wire: WireMechanism, _ client: DataClient) throws -> Mechanism {
@@ -264,9 +287,7 @@ final class DataWorker: RingWorker {
         _ request: OperationRequest, _ client: DataClient
     ) throws -> OperationReply.Body {
         client.noteRequest()
-        if service.login.isRequired, !client.isNode(among: service.nodes) {
-            try client.checkPermission(for: request.operation)
-        }
+        try authorize(request, client)
         switch request.operation {
         case .data(let function, let key, let wire, let input, let signature):
             let mechanism = try mechanism(wire, client)
@@ -277,13 +298,16 @@ final class DataWorker: RingWorker {
         case .randomBytes(let count): return .bytes(try ownSession().session.randomBytes(Int(count)))
         case .wrap(let wrappingKey, let wire, let key):
             let mechanism = try mechanism(wire, client)
-            // Copies that others are made from are extractable on the token; for applications no key of the cluster is.
-            if case .clusterKey = key { throw DataRefusal(.keyUnextractable) }
             let (wrapping, wrapped) = (try find(wrappingKey, client), try find(key, client))
             return .bytes(
                 try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism))
         case .getAttributes(let reference, let types):
-            return .attributes(try attributes(try find(reference, client, .objectHandle), types))
+            let history = (try? ownObject(reference, client))?.owned.history ?? []
+            return .attributes(
+                try attributes(try find(reference, client, .objectHandle), types).map { result in
+                    history.value(result.type).map { .init(type: result.type, value: $0, isSensitive: false) }
+                        ?? result
+                })
         case .closeSession:
             client.close(request.session)
             return .none
@@ -291,16 +315,26 @@ final class DataWorker: RingWorker {
         case .clients: return .bytes(ClientReport.encode(service.clients.reports()))
         case .objects(let id, let objects): return try ask(id, client) { objects }
         case .keep(let id, let key, let reference):
-            return try ask(id, client) { .keep(key, object: try offer(reference, as: key, client)) }
+            return try ask(id, client) { try offer(reference, as: key, client) }
         // Answered by `DataLogin`.
         case .logIn: return .none
         case .logOut:
-            for (handle, owned) in client.logOut() {
-                try? run(owner(owned.session, client)) { try $0.session.destroyObject(handle) }
+            for owned in client.logOut() {
+                try? run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
             }
             return .none
         case .derive, .unwrap, .generateKey, .generateKeyPair, .createObject, .copyObject:
-            return try make(request, client)
+            return try make(request.operation, session: request.session, client)
+        case .generatePackaged(let generation, let mayDefer):
+            return try generatePackaged(generation, mayDefer: mayDefer, session: request.session, client)
+        case .restore(let sealed): return try restore(sealed, session: request.session, client)
+        case .sealData(let value):
+            switch try prepareStorageKey() {
+            case .ready: return .bytes(try seal(value, as: .dataObject))
+            case .pending: return .none
+            case .unavailable: throw DataRefusal(.deviceError)
+            }
+        case .openData(let sealed): return .bytes(try unseal(sealed, as: .dataObject))
         case .deriveValue(let base, let wire, let template):
             let make = try maker(.derive(base: base, wire, template: template), client)
             let own = try ownSession()
@@ -308,15 +342,12 @@ final class DataWorker: RingWorker {
             defer { for object in made { try? own.session.destroyObject(object) } }
             return .attributes(try attributes(made[0], [Self.value]))
         case .destroyObject(let reference):
-            let (handle, owner) = try ownObject(reference, client)
-            try run(owner) { try $0.session.destroyObject(handle) }
-            client.forget(handle)
+            let (number, owned) = try ownObject(reference, client)
+            try run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
+            client.forget(number)
             return .none
         case .setAttributes(let reference, let template):
-            let (handle, owner) = try ownObject(reference, client)
-            let changes = try DataTranslation.template(template)
-            try run(owner) { try $0.session.setAttributes(changes, of: handle) }
-            return .none
+            return try setAttributes(template, of: reference, client)
         case .seedRandom(let seed):
             try ownSession().session.seedRandom(seed)
             return .none
@@ -343,9 +374,7 @@ final class DataWorker: RingWorker {
         switch function {
         case .sign: return try own.session.sign(input, with: key, using: mechanism)
         case .verify:
-            guard try own.session.verify(signature, of: input, with: key, using: mechanism) else {
-                throw PKCS11Error(.verify, .signatureInvalid)
-            }
+            try own.session.checkSignature(signature, of: input, with: key, using: mechanism)
             return nil
         case .encrypt: return try own.session.encrypt(input, with: key, using: mechanism)
         case .decrypt: return try own.session.decrypt(input, with: key, using: mechanism)
@@ -355,7 +384,7 @@ final class DataWorker: RingWorker {
         }
     }
 
-    private func attributes(
+    func attributes(
         _ object: ObjectHandle, _ types: [UInt64]
     ) throws -> [OperationReply.AttributeResult] {
         let asked = types.map { AttributeType(rawValue: UInt($0)) }

@@ -19,28 +19,50 @@ extension DataWorker {
         }
     }
 
-    /// Makes a session object of the client findable for the node; returns its number.
+    /// Makes a session object of the client findable for the node; returns the request for the node.
     func offer(
         _ reference: ObjectReference, as key: ApplicationKey, _ client: DataClient
-    ) throws -> UInt64 {
+    ) throws -> ObjectRequest {
         guard case .hostObject(let handle, let incarnation) = reference, incarnation == service.incarnation,
             let owned = client.owned(UInt(handle))
         else { throw DataRefusal.objectHandle }
-        if let uses = owned.usesOfOriginal, !Set(Self.uses.filter(key.template.flag)).isSubset(of: uses) {
-            throw DataRefusal(.attributeReadOnly)
+        guard !owned.isWeak || key.masterAlgorithm == nil else { throw DataRefusal(.actionProhibited) }
+        var key = key
+        if let rules = owned.rulesOfOriginal { try Self.inherit(rules, into: &key.template) }
+        if owned.needsAuthentication {
+            key.template.set(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
         }
         let number = UInt64.random(in: 1 ... .max)
         try run(try owner(owned.session, client)) {
             try $0.session.setAttributes(
-                Template { $0[.id] = OfferedObject.identity(number) }, of: ObjectHandle(number: UInt(handle)))
+                Template { $0[.id] = OfferedObject.identity(number) }, of: owned.handle)
         }
-        return number
+        return .keep(key, object: number)
+    }
+
+    /// A copy may do no more than its original. CKA_MODIFIABLE and CKA_DESTROYABLE protect the object, not the key, so
+    /// the template of a copy may change them (PKCS#11 v2.40 §5.7, C_CopyObject).
+    private static func inherit(_ rules: [ObjectAttribute], into template: inout [ObjectAttribute])
+        throws(DataRefusal)
+    {
+        for rule in rules where !uses.contains(rule.type) && template.value(rule.type) == nil {
+            template.append(rule)
+        }
+        let authentication = ObjectNumbers.storedAlwaysAuthenticate
+        guard uses.filter(template.flag).allSatisfy(rules.flag),
+            template.flag(authentication) || !rules.flag(authentication)
+        else { throw DataRefusal(.attributeReadOnly) }
+        if let allowed = rules.allowedMechanisms,
+            template.allowedMechanisms?.allSatisfy(allowed.contains) != true
+        {
+            throw DataRefusal(.attributeReadOnly)
+        }
     }
 
     /// What the key of the cluster may do that an operation copies; nil for other operations.
-    func usesOfOriginal(
+    func rulesOfOriginal(
         _ operation: OperationWire.Operation, _ client: DataClient
-    ) throws -> Set<UInt64>? {
+    ) throws -> [ObjectAttribute]? {
         guard case .copyObject(.clusterKey(let objectClass, let identifier), template: _) = operation else {
             return nil
         }
@@ -50,10 +72,11 @@ extension DataWorker {
             of: original, types.map(\.type) + [AttributeKey<Bool>.extractable.type])
         // Other endpoints may have a copy that can be wrapped.
         guard attributes[.extractable] == true else { throw DataRefusal(.keyUnextractable) }
-        return Set(types.filter { attributes[$0] == true }.map { UInt64($0.type.rawValue) })
+        return try rules(ofKey: identifier)
+            ?? types.map { ObjectAttribute(UInt64($0.type.rawValue), attributes[$0] == true) }
     }
 
-    private static let uses = [
+    static let uses = [
         ObjectNumbers.encrypt, ObjectNumbers.decrypt, ObjectNumbers.wrap, ObjectNumbers.unwrap,
         ObjectNumbers.sign, ObjectNumbers.signRecover, ObjectNumbers.verify, ObjectNumbers.derive,
     ]

@@ -61,9 +61,19 @@ extension TokenOperator {
     func export(
         _ object: ObjectHandle, _ key: ApplicationKey, for destination: TransportPublicKey
     ) throws -> WrappedKey {
-        let bytes = key.secretBytes
-        let isWhole = bytes.map { $0.isMultiple(of: 8) && $0 >= 16 } ?? false
-        let ways = bytes == nil ? KeyWrap.ofPrivateKeys : isWhole ? [.padded, .plain] : [.padded]
+        try export(object, secretBytes: key.secretBytes, for: destination)
+    }
+
+    /// The key wraps for a secret key of this length, or for a private key, in order of preference.
+    static func wraps(secretBytes: Int?) -> [KeyWrap] {
+        guard let secretBytes else { return KeyWrap.ofPrivateKeys }
+        return secretBytes.isMultiple(of: 8) && secretBytes >= 16 ? [.padded, .plain] : [.padded]
+    }
+
+    func export(_ object: ObjectHandle, secretBytes bytes: Int?, for destination: TransportPublicKey) throws
+        -> WrappedKey
+    {
+        let ways = Self.wraps(secretBytes: bytes)
         if let wrapped = try wrap(object, in: ways, for: destination) { return wrapped }
         // What fits under the smallest transport key with SHA-1: 256 - 42 bytes.
         if let bytes, bytes <= 214 { return try wrapDirectly(object, for: destination) }

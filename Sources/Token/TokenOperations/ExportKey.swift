@@ -63,7 +63,7 @@ extension TokenOperator {
             wrap: .direct)
     }
 
-    private func encrypt(_ key: ObjectHandle, for destination: TransportPublicKey) throws -> [UInt8] {
+    func encrypt(_ key: ObjectHandle, for destination: TransportPublicKey) throws -> [UInt8] {
         try wrap(key, under: destination, using: .rsaOAEP(hash: .sha1))
     }
 

@@ -4,6 +4,7 @@
 // what it signs.
 
 import ClusterModel
+import Diversification
 import PKCS11
 import SoftwareVault
 
@@ -11,6 +12,15 @@ import SoftwareVault
 package enum OfferedObject {
     /// Its CKA_ID.
     package static func identity(_ number: UInt64) -> [UInt8] { ByteOrder.bigEndian(number) }
+
+    /// Whether a template holds a triple DES key that is equivalent to single DES, which a key ceremony also rejects.
+    package static func isWeak(_ template: [ObjectAttribute]) -> Bool {
+        let kind = template.number(ObjectNumbers.keyType).flatMap { ApplicationKey.Kind(keyType: $0) }
+        guard kind == .tripleDES || kind == .twoKeyTripleDES, let value = template.value(ObjectNumbers.value),
+            [16, 24].contains(value.count)
+        else { return false }
+        return TripleDES.isDegenerate(value)
+    }
 }
 
 extension TokenOperator {

@@ -176,7 +176,7 @@ extension EndpointRequest {
     }
 
     // An RSA key that is too short, or whose exponent is 1, would give the wrapped key away.
-    private func validate(_ key: TransportPublicKey) throws(EndpointFailure) {
+    func validate(_ key: TransportPublicKey) throws(EndpointFailure) {
         let modulus = key.modulus.drop { $0 == 0 }
         let exponent = key.publicExponent.drop { $0 == 0 }
         let bits = modulus.count * 8 - (modulus.first?.leadingZeroBitCount ?? 0)

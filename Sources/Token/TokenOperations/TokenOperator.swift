@@ -19,6 +19,8 @@ package final class TokenOperator {
     private var lastDetails: (mechanisms: [MechanismType], details: [MechanismDescription])?
     /// What wraps a key in each way, as far as it was asked for; nil for what the token cannot do.
     var wrapMechanisms: [KeyWrap: Mechanism?] = [:]
+    /// Wraps session keys; generated on first use.
+    var intermediateKey: IntermediateKey?
     /// Whether the token derives from AES keys and from triple DES keys, as far as it was asked for.
     var derivations: [ApplicationKey.Kind: Bool] = [:]
     /// What the token can do for keys, once that is settled.

@@ -10,7 +10,7 @@ import PKCS11
 
 extension TokenOperator {
     /// The label of both halves.
-    static let transportLabel = "HSMCluster transport"
+    package static let transportLabel = "HSMCluster transport"
 
     /// The public half of the transport key, made on first use.
     func transportKey() throws -> TransportPublicKey {

@@ -13,7 +13,7 @@ extension KeyCustody {
             requestID: request.requestID, keyStore: request.keyStore, algorithm: request.algorithm,
             comment: request.comment, usage: request.usage)
         generate.factoryLabel = request.factoryLabel
-        startGeneration(generate, importedCheckValue: request.keyCheckValue, asking)
+        startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
     }
 
     /// A key whose value an application gave: a master key by its label, or one of the application's own.
@@ -23,7 +23,7 @@ extension KeyCustody {
         guard hold(request, for: asking.ticket) else { return }
         switch masterKey(application, request.requestID) {
         case .success(let generate)?:
-            startGeneration(generate, importedCheckValue: request.keyCheckValue, asking)
+            startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
         case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
         case nil:
             startObject(
@@ -32,6 +32,20 @@ extension KeyCustody {
                     application, objectOrder(request.requestID, asking),
                     keyCheckValue: request.keyCheckValue))
         }
+    }
+
+    /// The common path of imports through the API and through PKCS#11.
+    private mutating func startMasterKeyImport(
+        _ request: ClientRequest.GenerateKey, checkValue: String, _ asking: Asking
+    ) {
+        // Front ends that import the same key under the same label must be told that the label is taken.
+        let others = catalog.masterKeysInOrder.filter { $0.label != request.label }
+        guard catalog.key(ofRequest: request.requestID) == nil,
+            let objection = others.objection(
+                toImporting: request.algorithm, checkValue: checkValue, requestID: request.requestID)
+        else { return startGeneration(request, importedCheckValue: checkValue, asking) }
+        imports[request.requestID] = nil
+        answer(asking.ticket, .refused(.catalog(.outOfBounds(objection))))
     }
 
     /// Keeps the wrapped key until the end of the request is known; answers when there is no room.

@@ -15,6 +15,9 @@ extension KeyCustody {
                     application, requestID, for: asking.ticket,
                     .object(request, objectOrder(requestID, asking)))
             }
+        case .change(let number, _) where catalog.denies(ObjectNumbers.modifiable, ofObject: number),
+            .destroy(let number) where catalog.denies(ObjectNumbers.destroyable, ofObject: number):
+            answer(asking.ticket, .refused(.catalog(.objectRefused(.readOnly))))
         // Whoever renames a key to a master key's label would get round the numbering.
         case .change(let number, let attributes) where KeyLabel.names(attributes) && isSecretKey(number):
             answer(asking.ticket, .refused(.catalog(.objectRefused(.masterLabel))))

@@ -71,21 +71,19 @@ extension ClusterKeys {
             supplier == nil ? .importKey(imported) : .importFactoryKey(imported), requestID)
     }
 
-    /// Throws when the cluster has such a master key already: importing it again would make it the one in use, and
-    /// every card would show 'Update needed'. Two different keys have the same check value once in 16 million times.
+    /// Throws if the key must not become a master key.
     func demandNew(
         _ algorithm: KeyAlgorithm, _ checkValue: String, _ requestID: RequestID
     ) async throws(ManagementError) {
-        let known = try await catalogView().keys.first { key in
-            if case .failed = key.state { return false }
-            return key.application == nil && key.requestID != requestID && key.algorithm == algorithm
-                && key.generated?.proof.keyCheckValue == checkValue
-        }
-        guard let known else { return }
+        let keys = try await catalogView().keys
+        guard
+            let objection = keys.objection(
+                toImporting: algorithm, checkValue: checkValue, requestID: requestID)
+        else { return }
         throw ManagementError(
-            .componentRefused,
-            detail: "The cluster has this key already: \(known.label), with the check value \(checkValue).",
-            whatToDo: "Nothing was made. Use it as it is, or have the custodians look at their components.",
+            .componentRefused, detail: "\(objection).",
+            whatToDo:
+                "Nothing was made. Use an existing key, or have the custodians look at their components.",
             requestID: requestID)
     }
 

@@ -18,6 +18,14 @@ struct KeyUse: KeyService, ServicePart {
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
+        guard key.number >= ApplicationObjectLimits.firstNumber || request.mayRevealDerivedKeys else {
+            throw ManagementError(
+                .revealNotAllowed,
+                detail:
+                    "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
+                whatToDo:
+                    "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
+        }
         let outcome = await handle.calls.perform(in: view, eligible: view.holders(of: key), within: patience)
         {
             view.reference(to: key, on: $0).map {
@@ -261,7 +269,7 @@ extension Directory.Key {
         func number(_ value: UInt64) -> [UInt8] {
             (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
         }
-        let parts: Set<UInt64> = [0x120, 0x122, 0x180, 0x181]
+        let parts: Set<UInt64> = [0x120, 0x122, 0x180, 0x181, ObjectNumbers.allowedMechanisms]
         return [
             WireAttribute(0x0, bytes: number(objectClass)), WireAttribute(0x100, bytes: number(keyType)),
             WireAttribute(0x10A, bytes: [1]),

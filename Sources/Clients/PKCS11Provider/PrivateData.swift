@@ -1,0 +1,64 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import OperationWire
+
+// Private data objects. The catalog and the directory hold CKA_VALUE only in encrypted form; token hosts encrypt and
+// decrypt it for users who are logged in.
+
+extension Directory.Key {
+    /// The encrypted value of a private data object; nil for other objects.
+    var sealedValue: [UInt8]? {
+        guard objectClass == ObjectNumbers.dataClass else { return nil }
+        return attributes.first { $0.type == ObjectNumbers.sealedValue }?.value
+    }
+}
+
+extension Library {
+    /// The attributes of a private data object as the catalog stores them.
+    func sealing(
+        _ attributes: [ObjectAttribute], session: UInt64, in view: DirectoryView
+    ) throws(Refusal) -> [ObjectAttribute] {
+        let replaced = [ObjectNumbers.value, ObjectNumbers.isPrivate, ObjectNumbers.sealedValue]
+        let value = attributes.value(ObjectNumbers.value) ?? []
+        let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        while network.now().nanoseconds < end {
+            let done = try perform(session: session, in: view, sources: []) { _ in .sealData(value) }
+            if case .bytes(let sealed) = done.reply.body {
+                return attributes.filter { !replaced.contains($0.type) }
+                    + [ObjectAttribute(ObjectNumbers.sealedValue, sealed)]
+            }
+            // The cluster is generating its storage key.
+            network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
+        }
+        throw .device
+    }
+
+    /// The private data objects that match a search by CKA_VALUE, which the directory cannot answer.
+    func privateData(
+        matchingValueIn template: [WireAttribute], session: UInt64, in view: DirectoryView
+    ) throws(Refusal) -> [UInt64] {
+        guard template.bytes(CKA_VALUE) != nil, mayUsePrivate(in: view) else { return [] }
+        let others = template.filter { $0.type != ObjectNumbers.value }
+        var numbers: [UInt64] = []
+        for object in view.directory.keys
+        where object.sealedValue != nil && object.matches(others, checkValue: { [] }) {
+            if try unsealed(object, session: session, in: view).matches(template, checkValue: { [] }) {
+                numbers.append(object.number)
+            }
+        }
+        return numbers
+    }
+
+    /// The object with its CKA_VALUE decrypted. Objects other than private data are returned unchanged.
+    func unsealed(_ object: Directory.Key, session: UInt64, in view: DirectoryView) throws(Refusal)
+        -> Directory.Key
+    {
+        guard let sealed = object.sealedValue else { return object }
+        let done = try perform(session: session, in: view, sources: []) { _ in .openData(sealed) }
+        guard case .bytes(let value) = done.reply.body else { throw .device }
+        var opened = object
+        opened.attributes.removeAll { $0.type == ObjectNumbers.sealedValue }
+        opened.attributes.append(.init(type: ObjectNumbers.value, value: value))
+        return opened
+    }
+}

@@ -1,0 +1,49 @@
+import ClusterModel
+
+// Rules that the leader checks before it proposes a command. They are not part of applying the command, because logs
+// written without these rules must replay to the same state.
+
+extension Catalog {
+    /// Whether an application object has CKA_MODIFIABLE or CKA_DESTROYABLE set to false. Neither attribute can change,
+    /// so the result still holds when the command is applied.
+    package func denies(_ permission: UInt64, ofObject number: UInt64) -> Bool {
+        let attributes =
+            objects[number]?.attributes
+            ?? shownKey(number).flatMap {
+                $0.isPublicHalf ? $0.key.application?.publicTemplate : $0.key.application?.template
+            } ?? []
+        return attributes.value(permission) != nil && !attributes.flag(permission)
+    }
+}
+
+extension Sequence<MasterKey> {
+    /// Why a key must not be imported as a master key next to these keys, or nil if it may be. Importing an old key
+    /// again would make it the active one. Different keys have the same check value once in 16 million cases.
+    package func objection(
+        toImporting algorithm: KeyAlgorithm, checkValue: String, requestID: RequestID
+    ) -> String? {
+        if checkValue == algorithm.checkValueOfZeroKey { return "The key consists of zeros" }
+        let known = first { key in
+            if case .failed = key.state { return false }
+            // A two-key triple DES key can also be written with three keys.
+            let isSameCipher =
+                key.algorithm == algorithm || key.algorithm.isTripleDES && algorithm.isTripleDES
+            return key.application == nil && key.requestID != requestID && isSameCipher
+                && key.generated?.proof.keyCheckValue == checkValue
+        }
+        return known.map {
+            "The cluster has this key already: \($0.label), with the check value \(checkValue)"
+        }
+    }
+}
+
+extension KeyAlgorithm {
+    fileprivate var checkValueOfZeroKey: String {
+        switch self {
+        case .aes128: "66E94B"
+        case .aes192: "AAE069"
+        case .aes256: "DC95C0"
+        case .desEDE2, .desEDE3: "8CA64D"
+        }
+    }
+}

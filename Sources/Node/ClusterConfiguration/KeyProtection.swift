@@ -1,0 +1,51 @@
+/// The `keyProtection` section of node.yaml.
+package struct KeyProtection: Hashable, Sendable {
+    /// CKM_ numbers of derivation mechanisms that are allowed with cluster keys in addition to the built-in ones.
+    package var allowedDerivations: [UInt64] = []
+    /// Whether generated session keys are wrapped for the other endpoints.
+    package var sessionKeyFailover = true
+
+    /// Concatenation, XOR and extraction: the derived key contains the input key or a part of it.
+    private static let revealingDerivations: ClosedRange<UInt64> = 0x360...0x365
+    private static let derivationLimit = 256
+
+    package init() {}
+
+    init(_ root: inout MappingReader) throws(ConfigurationError) {
+        guard let value = root.optional("keyProtection") else { return }
+        var section = try MappingReader(
+            value, file: root.file, key: "keyProtection",
+            expected: "'keyProtection: { allowDerivations: [0x393] }'")
+        allowedDerivations = try Self.derivations(&section)
+        if let text = try section.optionalText("sessionKeyFailover", example: "false") {
+            guard let isEnabled = Bool(text) else {
+                throw section.failure(
+                    "sessionKeyFailover", at: nil, "it is neither true nor false",
+                    "Write 'sessionKeyFailover: false'.")
+            }
+            sessionKeyFailover = isEnabled
+        }
+        try section.finish()
+    }
+
+    private static func derivations(_ section: inout MappingReader) throws(ConfigurationError) -> [UInt64] {
+        let (key, example) = ("allowDerivations", "[0x393]")
+        guard section.optional(key) != nil else { return [] }
+        var mechanisms: [UInt64] = []
+        for element in try section.list(key, upTo: derivationLimit, example: example) {
+            let text = try section.text(of: element, key, example: example)
+            guard text.hasPrefix("0x"), let mechanism = UInt64(text.dropFirst(2), radix: 16) else {
+                throw section.failure(
+                    key, at: element.line, "this is not a mechanism number",
+                    "Write the CKM_ number in hexadecimal, such as 0x393 for CKM_SHA256_KEY_DERIVATION.")
+            }
+            guard !revealingDerivations.contains(mechanism) else {
+                throw section.failure(
+                    key, at: element.line, "this mechanism would let applications extract keys",
+                    "Remove it. Concatenation, XOR and extraction are available for session keys only.")
+            }
+            mechanisms.append(mechanism)
+        }
+        return mechanisms
+    }
+}

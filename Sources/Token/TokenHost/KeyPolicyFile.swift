@@ -1,0 +1,54 @@
+import Glibc
+import OperationWire
+import RingLink
+import Synchronization
+import TokenHostLink
+
+/// The key policy that the node has published. Until the file is readable, no key is usable.
+final class KeyPolicyFile: Sendable {
+    private struct State {
+        var policy = KeyPolicy()
+        var fingerprint: [UInt64]?
+    }
+
+    private static let refreshNanoseconds: Int64 = 100_000_000
+    /// How long to wait for a key that the caller may have learned of from a node that is ahead of this one.
+    private static let lagNanoseconds: Int64 = 100_000_000
+    private static let pollMicroseconds: UInt32 = 5_000
+
+    private let path: String
+    private let state = Mutex(State())
+    private let reloading = Mutex(())
+    private let nextRefresh = Atomic<Int64>(.min)
+
+    init(path: String) { self.path = path }
+
+    /// The policy, at most `refreshNanoseconds` old. A key's rules never change, so only its removal can be late.
+    var current: KeyPolicy {
+        RingClock.now() < nextRefresh.load(ordering: .relaxed) ? state.withLock { $0.policy } : reload()
+    }
+
+    /// Looks a value up, and waits briefly for a newer policy if it is missing.
+    func wait<Value>(for value: (KeyPolicy) -> Value?) -> Value? {
+        if let found = value(current) { return found }
+        let end = RingClock.now() + Self.lagNanoseconds
+        while true {
+            if let found = value(reload()) { return found }
+            guard RingClock.now() < end else { return nil }
+            usleep(Self.pollMicroseconds)
+        }
+    }
+
+    /// Reads the file if it has changed. Other threads keep using the previous policy meanwhile.
+    func reload() -> KeyPolicy {
+        nextRefresh.store(RingClock.now() + Self.refreshNanoseconds, ordering: .relaxed)
+        reloading.withLock { _ in
+            let fingerprint = SystemFile.fingerprint(path)
+            guard state.withLock({ $0.fingerprint != fingerprint }),
+                let policy = try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))
+            else { return }
+            state.withLock { $0 = State(policy: policy, fingerprint: fingerprint) }
+        }
+        return state.withLock { $0.policy }
+    }
+}

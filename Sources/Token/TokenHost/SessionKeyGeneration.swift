@@ -1,0 +1,193 @@
+import ClusterModel
+import OperationWire
+import PKCS11
+import TokenOperations
+
+// Generates a session key together with its package. The key is generated as extractable, wrapped, and given the
+// requested attributes before the client receives a handle. If the HSM rejects any step, that key is destroyed and a new
+// one is generated exactly as requested, without a package.
+
+/// What is known about packaging keys of one mechanism and template on this HSM.
+struct PackagingSupport {
+    /// The HSM's default for CKA_EXTRACTABLE.
+    var isExtractableByDefault: Bool?
+    /// The HSM has restored such a package.
+    var isVerified = false
+    /// Packaging failed and is not attempted until then.
+    var retryAt: HostInstant?
+}
+
+extension DataWorker {
+    private typealias Number = ObjectNumbers
+
+    private static let destinationLimit = 8
+    private static let supportEntries = 1_024
+    private static let packagingRetryMilliseconds: Int64 = 10_000
+    /// Attributes that would prevent the steps after generation if they were false.
+    private static let locks = [Number.modifiable, Number.destroyable]
+    /// Attributes whose defaults differ between HSMs, so the package records them.
+    private static let defaulted =
+        [Number.objectClass, Number.keyType, Number.isPrivate, Number.sensitive, Number.modifiable]
+        + Array(Number.encrypt...Number.derive)
+    /// Attributes that unwrapping loses or changes.
+    private static let historical = [
+        Number.local, Number.alwaysSensitive, Number.generationMechanism, Number.valueLength,
+        Number.modulusBits,
+        Number.checkValue,
+    ]
+    /// The components of a public key, including CKA_PRIME, CKA_SUBPRIME and CKA_BASE.
+    private static let publicComponents = [
+        Number.value, Number.modulus, Number.publicExponent, Number.ecParameters, Number.ecPoint, 0x130,
+        0x131, 0x132,
+    ]
+    /// Not allowed in a template for unwrapping, including CKA_PRIME_BITS, CKA_SUBPRIME_BITS and CKA_VALUE_BITS.
+    private static let generationOnly = Set(historical + publicComponents + [0x133, 0x134, 0x160])
+
+    func generatePackaged(
+        _ generation: KeyGeneration, mayDefer: Bool, session: UInt64, _ client: DataClient
+    ) throws -> OperationReply.Body {
+        let destinations = destinations()
+        let kind = generation.kind
+        var support = service.packaging.look { $0[kind] } ?? PackagingSupport()
+        let isPossible = !destinations.isEmpty && support.retryAt.map { $0 <= HostInstant.now } != false
+        switch isPossible ? try prepareStorageKey() : .unavailable {
+        case .pending where mayDefer: return .none
+        case .pending, .unavailable: return try make(generation.operation, session: session, client)
+        case .ready: break
+        }
+        defer {
+            service.packaging.change { known in
+                if known.count >= Self.supportEntries { known = [:] }
+                known[kind] = support
+            }
+        }
+        // A kind that has worked before gets a second attempt: the failure may be transient or due to a stale handle.
+        for _ in 0..<(support.isVerified ? 2 : 1) {
+            do {
+                return try generate(generation, for: destinations, &support, session: session, client)
+            } catch {
+                guard !isRecoverable(error) else { throw error }
+                drop()
+            }
+        }
+        let body = try make(generation.operation, session: session, client)
+        support.retryAt = HostInstant.now.adding(milliseconds: Self.packagingRetryMilliseconds)
+        return body
+    }
+
+    /// This endpoint and the first others by name, so that any two packages have destinations in common.
+    private func destinations() -> [String: TransportPublicKey] {
+        let name = service.endpoint.rawValue
+        guard let file = service.policy else { return [:] }
+        var all = file.current.transportKeys
+        if all[name] == nil { all = file.reload().transportKeys }
+        guard all[name] != nil else { return [:] }
+        let first = all.keys.sorted().prefix(Self.destinationLimit - 1)
+        return all.filter { $0.key == name || first.contains($0.key) }
+    }
+
+    private func generate(
+        _ generation: KeyGeneration, for destinations: [String: TransportPublicKey],
+        _ support: inout PackagingSupport, session: UInt64, _ client: DataClient
+    ) throws -> OperationReply.Body {
+        let owner = try owner(session, client)
+        var handles: [ObjectHandle] = []
+        func discard() {
+            destroy(handles, in: owner)
+            handles = []
+        }
+        defer { discard() }
+
+        var unlocked = generation
+        unlocked.template.removeAll { Self.locks.contains($0.type) }
+        unlocked.publicTemplate?.removeAll { Self.locks.contains($0.type) }
+        let last = generation.templates.count - 1
+        let requested = try DataTranslation.template(generation.template)[.extractable]
+        if requested == nil, support.isExtractableByDefault == nil {
+            handles = try run(owner, maker(unlocked.operation, client))
+            support.isExtractableByDefault =
+                try ownSession().session.attribute(.extractable, of: handles[last]) == true
+            if support.isExtractableByDefault == false { discard() }
+        }
+        let isExtractable = requested ?? support.isExtractableByDefault ?? false
+        if handles.isEmpty {
+            unlocked.template.removeAll { $0.type == Number.extractable }
+            unlocked.template.append(WireAttribute(Number.extractable, bytes: [1]))
+            handles = try run(owner, maker(unlocked.operation, client))
+        }
+
+        var contents = try generation.templates.enumerated().map { index, template in
+            try describe(handles[index], requested: template.flattened, isPublicKey: index < last, client)
+        }
+        contents[last].template.set(ObjectAttribute(Number.extractable, isExtractable))
+        contents[last].history.append(ObjectAttribute(Number.neverExtractable, !isExtractable))
+        contents[last].publicHalf = contents[0].template.filter { $0.type == Number.ecPoint }
+        contents[last].wrapped = try tokenOperator().wrapSessionKey(
+            handles[last], secretBytes: contents[last].secretBytes, for: destinations,
+            login: service.custodian.login().number)
+        let sealed = try contents.map { try seal($0) }
+
+        let isLocked = contents.contains { content in
+            Self.locks.contains { content.template.value($0) == [0] }
+        }
+        if isLocked || !support.isVerified {
+            // The provider gives up the original after an error, so restoring must be known to work.
+            discard()
+            for content in contents { handles.append(try instantiate(content, in: owner)) }
+            support.isVerified = true
+        } else if !isExtractable {
+            try run(owner) {
+                try $0.session.setAttributes(Template { $0[.extractable] = false }, of: handles[last])
+            }
+        }
+        guard try isExtractable || ownSession().session.attribute(.extractable, of: handles[last]) == false
+        else {
+            throw DataRefusal(.functionFailed)
+        }
+        let records = contents.indices.map {
+            contents[$0].record(handles[$0], session: session, sealed: sealed[$0])
+        }
+        handles = []
+        return .packaged(
+            try register(records, in: owner, client), incarnation: service.incarnation, packages: sealed)
+    }
+
+    /// The package of a new object, without the wrapped key.
+    private func describe(
+        _ handle: ObjectHandle, requested: [ObjectAttribute], isPublicKey: Bool, _ client: DataClient
+    ) throws -> SessionKeyPackage {
+        let types = Self.defaulted + Self.historical + (isPublicKey ? Self.publicComponents : [])
+        let actual = try attributes(handle, types).compactMap { result in
+            result.value.map { ObjectAttribute(result.type, $0) }
+        }
+        var content = SessionKeyPackage(
+            user: client.user, template: requested.filter { !Self.generationOnly.contains($0.type) },
+            history: actual.filter { Self.historical.contains($0.type) })
+        for attribute in actual where !Self.historical.contains(attribute.type) && !attribute.value.isEmpty {
+            // The HSM's policy can override the template, but the locks were not part of it.
+            if Self.locks.contains(attribute.type), requested.value(attribute.type) != nil { continue }
+            content.template.set(attribute)
+        }
+        if actual.number(Number.objectClass) == Number.secretKeyClass {
+            content.secretBytes =
+                switch actual.number(Number.keyType).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
+                case .tripleDES: KeyAlgorithm.desEDE3.keyBytes
+                case .twoKeyTripleDES: KeyAlgorithm.desEDE2.keyBytes
+                default: Int(clamping: actual.number(Number.valueLength) ?? 0)
+                }
+        }
+        return content
+    }
+}
+
+extension KeyGeneration {
+    /// Equal for generations that differ only in the names of the keys.
+    fileprivate var kind: Int {
+        var hasher = Hasher()
+        hasher.combine(mechanism)
+        for template in templates {
+            hasher.combine(template.filter { $0.type != ObjectNumbers.label && $0.type != ObjectNumbers.id })
+        }
+        return hasher.finalize()
+    }
+}

@@ -1,0 +1,100 @@
+import ClusterModel
+import OperationWire
+import PKCS11
+import TokenOperations
+import WireFormat
+
+// A package lets any token host restore a generated session key. The application stores it, sealed under the storage
+// key, so it can neither change the attributes nor submit other wrapped keys to a transport key.
+
+/// Everything needed to restore one session object.
+struct SessionKeyPackage: Codable {
+    /// The user who generated the key. Only that user can restore a private object.
+    var user: String?
+    /// The complete template. For a public key it includes the value.
+    var template: [ObjectAttribute]
+    /// See `DataClient.Owned.history`.
+    var history: [ObjectAttribute]
+    /// A secret or private key, wrapped for the transport key of each endpoint. Nil for a public key.
+    var wrapped: [String: WrappedKey]?
+    var secretBytes: Int?
+    /// Some tokens need the public key to unwrap the private key.
+    var publicHalf: [ObjectAttribute] = []
+
+    func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8]) -> DataClient.Owned {
+        DataClient.Owned(
+            handle: handle, session: session, isPrivate: template.flag(ObjectNumbers.isPrivate),
+            needsAuthentication: template.flag(ObjectNumbers.alwaysAuthenticate), history: history,
+            sealedPackage: sealed)
+    }
+}
+
+extension DataWorker {
+    /// Restores a session object from its package.
+    func restore(_ sealed: [UInt8], session: UInt64, _ client: DataClient) throws -> OperationReply.Body {
+        let content = try unsealPackage(sealed)
+        if service.login.isRequired, content.template.flag(ObjectNumbers.isPrivate) {
+            guard client.role != nil else { throw DataRefusal(.userNotLoggedIn) }
+            guard client.role == .user, client.user == content.user else {
+                throw DataRefusal(.keyFunctionNotPermitted)
+            }
+        }
+        let owner = try owner(session, client)
+        let handle: ObjectHandle
+        do {
+            handle = try instantiate(content, in: owner)
+        } catch {
+            // The package is authentic, so another HSM may accept it.
+            throw isRecoverable(error) ? error : DataRefusal(.functionNotSupported)
+        }
+        let numbers = try register(
+            [content.record(handle, session: session, sealed: sealed)], in: owner, client)
+        return .handles(numbers, incarnation: service.incarnation)
+    }
+
+    /// The package with changed attributes. It must be released only after the HSM has accepted the changes.
+    func repackage(_ sealed: [UInt8], changing changes: [WireAttribute]) throws -> [UInt8] {
+        var content = try unsealPackage(sealed)
+        for attribute in changes.flattened { content.template.set(attribute) }
+        return try seal(content)
+    }
+
+    func seal(_ content: SessionKeyPackage) throws -> [UInt8] {
+        let sealed = try seal(try CBOREncoder.encode(content), as: .sessionKey)
+        guard sealed.count <= OperationLimits.packageBytes else { throw DataRefusal.attribute }
+        return sealed
+    }
+
+    private func unsealPackage(_ sealed: [UInt8]) throws -> SessionKeyPackage {
+        try CBORDecoder.decode(SessionKeyPackage.self, from: try unseal(sealed, as: .sessionKey))
+    }
+
+    /// Creates the object on this HSM.
+    func instantiate(_ content: SessionKeyPackage, in owner: Monitor<DataSession>) throws -> ObjectHandle {
+        var template = try DataTranslation.sessionObject(
+            copy: content.template.map { WireAttribute($0.type, bytes: $0.value) })
+        // When unwrapping, SoftHSM rejects every attribute that follows CKA_MODIFIABLE false.
+        let isModifiable = template[.modifiable]
+        template[.modifiable] = nil
+        template[.modifiable] = isModifiable
+        guard let all = content.wrapped else {
+            return try run(owner) { try $0.session.createObject(template) }
+        }
+        guard let wrapped = all[service.endpoint.rawValue] else { throw DataRefusal(.functionNotSupported) }
+        let transfer = try tokenOperator()
+        return try run(owner) {
+            try transfer.unwrapSessionKey(
+                wrapped, template: template, secretBytes: content.secretBytes, publicHalf: content.publicHalf,
+                in: &$0.session)
+        }
+    }
+
+    /// Whether the error concerns the session or the token, so that the request should be retried.
+    func isRecoverable(_ error: any Error) -> Bool {
+        switch (error as? PKCS11Error)?.returnValue {
+        case .sessionHandleInvalid?, .sessionClosed?, .userNotLoggedIn?, .deviceRemoved?, .tokenNotPresent?:
+            true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,79 @@
+import ClusterModel
+import OperationWire
+import PKCS11
+import SoftwareVault
+
+// Authenticated encryption of data that is kept outside the token hosts. Each message has its own AES-256-GCM key: the
+// encryption of a random salt under the storage key, computed by the HSM. This needs only CKM_AES_ECB of the HSM, whereas
+// vendors disagree about GCM. The format is version (1 byte), salt (32), nonce (12), ciphertext, tag (16).
+
+/// What a message contains. It is authenticated, so a message cannot be opened as another kind.
+enum SealedContent: UInt8 {
+    case dataObject = 1
+    case sessionKey
+}
+
+/// Whether this token host can use the storage key.
+enum StorageKeyState {
+    case ready
+    /// It is being generated or replicated.
+    case pending
+    case unavailable
+}
+
+extension DataWorker {
+    private static let sealVersion: UInt8 = 1
+    private static let saltBytes = 32
+    /// How long after a rejection the cluster is not asked for the storage key again.
+    private static let storageKeyRetryMilliseconds: Int64 = 5_000
+
+    /// Asks the cluster to generate the storage key if there is none yet.
+    func prepareStorageKey() throws -> StorageKeyState {
+        guard let file = service.policy else { return .unavailable }
+        if let identifier = file.current.storageKey ?? file.reload().storageKey {
+            if try tokenObject(ObjectNumbers.secretKeyClass, identifier) != nil { return .ready }
+            // A token that has lost its login hides its keys.
+            guard try ownSession().session.info().loggedIn == .user else {
+                throw PKCS11Error(.findObjects, .userNotLoggedIn)
+            }
+            return .pending
+        }
+        guard let id = file.current.storageKeyRequest, service.storageKeyRetry.look({ $0 <= HostInstant.now })
+        else { return .unavailable }
+        // The node recognizes the request by its ID and supplies the template.
+        guard case .refused = service.desk.outcome(of: id, for: nil, { .create([]) }) else { return .pending }
+        service.storageKeyRetry.change {
+            $0 = HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds)
+        }
+        return .unavailable
+    }
+
+    func seal(_ plaintext: [UInt8], as content: SealedContent) throws -> [UInt8] {
+        let salt = (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max))
+        }
+        var key = try messageKey(salt)
+        defer { key.zero() }
+        return try [Self.sealVersion] + salt
+            + SoftwareVault.seal(plaintext, under: key, bound: [content.rawValue])
+    }
+
+    func unseal(_ message: [UInt8], as content: SealedContent) throws -> [UInt8] {
+        guard message.first == Self.sealVersion, message.count > Self.saltBytes else {
+            throw DataRefusal(.encryptedDataInvalid)
+        }
+        var key = try messageKey(Array(message[1...Self.saltBytes]))
+        defer { key.zero() }
+        let sealed = Array(message.dropFirst(1 + Self.saltBytes))
+        guard let plaintext = SoftwareVault.open(sealed, under: key, bound: [content.rawValue]) else {
+            throw DataRefusal(.encryptedDataInvalid)
+        }
+        return plaintext
+    }
+
+    private func messageKey(_ salt: [UInt8]) throws -> [UInt8] {
+        guard let identifier = service.policy?.wait(for: \.storageKey),
+            let key = try tokenObject(ObjectNumbers.secretKeyClass, identifier)
+        else { throw DataRefusal.keyHandle }
+        return try ownSession().session.encrypt(salt, with: key, using: .aesECB)
+    }
+}

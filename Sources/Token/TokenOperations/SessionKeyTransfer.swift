@@ -1,0 +1,69 @@
+// Wraps generated session keys for other endpoints in the format used for replication. An application waits for this,
+// so the intermediate AES key is generated and wrapped for each transport key once per session, not once per key.
+
+import ClusterModel
+import PKCS11
+
+/// An AES session key that wraps other keys, and its own wrapped form for each transport key.
+struct IntermediateKey {
+    var handle: ObjectHandle
+    /// The login under which the handle is valid.
+    var login: Int
+    var wrapped: [TransportPublicKey: [UInt8]] = [:]
+}
+
+extension TokenOperator {
+    /// Wraps an extractable session key for each destination that has a key wrap in common with this token.
+    /// - Parameters:
+    ///   - secretBytes: The length of a secret key; nil for a private key.
+    ///   - login: Changes whenever the token may have lost its session objects.
+    package func wrapSessionKey(
+        _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey], login: Int
+    ) throws -> [String: WrappedKey] {
+        if intermediateKey?.login != login { intermediateKey = nil }
+        var encrypted: [KeyWrap: [UInt8]] = [:]
+        return try destinations.compactMapValues { destination in
+            try EndpointRequest.transportKey.validate(destination)
+            guard
+                let (way, mechanism) = try commonWrap(
+                    Self.wraps(secretBytes: secretBytes), with: destination),
+                mechanism.type != .rsaAESKeyWrap
+            else {
+                do {
+                    return try export(key, secretBytes: secretBytes, for: destination)
+                } catch let failure as EndpointFailure where failure.kind == .mechanismMissing {
+                    return nil
+                }
+            }
+            let (handle, wrappedIntermediate) = try intermediate(for: destination, login: login)
+            let bytes = try encrypted[way] ?? session.wrapKey(key, under: handle, using: mechanism)
+            encrypted[way] = bytes
+            return WrappedKey(
+                encryptedWrappingKey: wrappedIntermediate, encryptedKey: bytes, usesSHA256: false, wrap: way)
+        }
+    }
+
+    /// Unwraps a session key in `owner`, the session whose lifetime it shares.
+    package func unwrapSessionKey(
+        _ wrapped: WrappedKey, template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute],
+        in owner: inout Session
+    ) throws -> ObjectHandle {
+        swap(&session, &owner)
+        defer { swap(&session, &owner) }
+        return try unwrap(wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf)
+    }
+
+    private func intermediate(for destination: TransportPublicKey, login: Int) throws -> (
+        ObjectHandle, [UInt8]
+    ) {
+        let key =
+            try intermediateKey
+            ?? IntermediateKey(
+                handle: session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source),
+                login: login)
+        intermediateKey = key
+        let wrapped = try key.wrapped[destination] ?? encrypt(key.handle, for: destination)
+        intermediateKey?.wrapped[destination] = wrapped
+        return (key.handle, wrapped)
+    }
+}

@@ -75,7 +75,7 @@ import Testing
 
     @Test func aKeyWithAGivenValueBecomesACopiedMasterKeyOnAllEndpoints() throws {
         let cluster = TestCluster.ready()
-        cluster.checkValueOf = { _ in "424242" }
+        cluster.checkValueOf = { $0 == 77 ? "424242" : "171717" }
         let generated = try key(cluster.generate(1, of: NodeID(1)))
         var application = wanted("CMS MK 00")
         application.isImported = true

@@ -4,8 +4,8 @@ import PKCS11
 import TokenOperations
 
 // Generates a session key together with its package. The key is generated as extractable, wrapped, and given the
-// requested attributes before the client receives a handle. If the HSM rejects any step, that key is destroyed and a new
-// one is generated exactly as requested, without a package.
+// requested attributes before the client receives a handle. If the HSM rejects any step, that key is destroyed and a
+// new one is generated exactly as requested, without a package.
 
 /// What is known about packaging keys of one mechanism and template on this HSM.
 struct PackagingSupport {

@@ -4,7 +4,7 @@ import PKCS11
 import SoftwareVault
 
 // Authenticated encryption of data that is kept outside the token hosts. Each message has its own AES-256-GCM key: the
-// encryption of a random salt under the storage key, computed by the HSM. This needs only CKM_AES_ECB of the HSM, whereas
+// encryption of a random salt under the storage key, computed by the HSM. This needs only CKM_AES_ECB of the HSM;
 // vendors disagree about GCM. The format is version (1 byte), salt (32), nonce (12), ciphertext, tag (16).
 
 /// What a message contains. It is authenticated, so a message cannot be opened as another kind.

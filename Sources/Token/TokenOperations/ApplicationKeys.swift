@@ -64,9 +64,14 @@ extension TokenOperator {
         try export(object, secretBytes: key.secretBytes, for: destination)
     }
 
+    /// What fits under the smallest transport key with SHA-1: 256 - 42 bytes.
+    static let directWrapBytes = 214
+
     /// The key wraps for a secret key of this length, or for a private key, in order of preference.
     static func wraps(secretBytes: Int?) -> [KeyWrap] {
         guard let secretBytes else { return KeyWrap.ofPrivateKeys }
+        // SoftHSM 2.6 pads a key with zeros even for RFC 5649, which changes its value. RSA-OAEP keeps the length.
+        if !secretBytes.isMultiple(of: 8), secretBytes <= directWrapBytes { return [] }
         return secretBytes.isMultiple(of: 8) && secretBytes >= 16 ? [.padded, .plain] : [.padded]
     }
 
@@ -75,8 +80,7 @@ extension TokenOperator {
     {
         let ways = Self.wraps(secretBytes: bytes)
         if let wrapped = try wrap(object, in: ways, for: destination) { return wrapped }
-        // What fits under the smallest transport key with SHA-1: 256 - 42 bytes.
-        if let bytes, bytes <= 214 { return try wrapDirectly(object, for: destination) }
+        if let bytes, bytes <= Self.directWrapBytes { return try wrapDirectly(object, for: destination) }
         guard let wrapped = try wrap(object, in: [.cbc], for: destination) else {
             throw EndpointFailure(
                 .mechanismMissing,

@@ -20,6 +20,10 @@ extension TokenOperator {
     package func wrapSessionKey(
         _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey], login: Int
     ) throws -> [String: WrappedKey] {
+        // Unlike a replica, a restored key is not compared with the original, so padding would go unnoticed.
+        if let bytes = secretBytes, bytes == 0 || bytes > Self.directWrapBytes && !bytes.isMultiple(of: 8) {
+            return [:]
+        }
         if intermediateKey?.login != login { intermediateKey = nil }
         var encrypted: [KeyWrap: [UInt8]] = [:]
         return try destinations.compactMapValues { destination in

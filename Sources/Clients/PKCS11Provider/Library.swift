@@ -138,9 +138,9 @@ final class Library: Sendable {
     private func discard(_ session: Session, tellHosts: Bool) {
         if objects.count > 0 {
             for (handle, object) in objects.all() where object.owner == session.handle {
-                object.recipe.withLock { $0.wipe() }
                 _ = objects.remove(handle)
             }
+            retainSources(ofClosedSession: session.handle)
         }
         session.state.withLock { $0 = SessionState() }
         let touched = session.touched.withLock { $0 }

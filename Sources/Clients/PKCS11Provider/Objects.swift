@@ -183,6 +183,7 @@ extension Library {
                 references in
                 .setAttributes(references[0], template: template)
             }
+            self.detachDependents(of: object)
             object.recipe.withLock { recipe in
                 recipe.template = recipe.template.changed(by: template)
                 if case .bytes(let sealed) = done.reply.body {

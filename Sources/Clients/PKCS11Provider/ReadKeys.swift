@@ -61,6 +61,8 @@ extension Library {
         guard readKeys.areExpected, case .derive(_, let mechanism, let template) = recipe,
             SessionObject.maybeRead(template)
         else { return nil }
+        // A base key that exists on one token host only may be gone by the time the derived key is used.
+        for case .session(let base) in recipe.sources where !base.canBeRemade { return nil }
         let done: Performed
         do throws(Refusal) {
             done = try perform(

@@ -1,0 +1,56 @@
+internal import Synchronization
+
+// On a token, a derived, unwrapped or copied key is independent of its source. Here the source is needed again whenever
+// the key is recreated on another token host, so later changes to the source must not reach the key's recipe.
+
+extension Library {
+    /// Call before changing an object's attributes. Recipes that use it get a snapshot of it instead.
+    func detachDependents(of object: SessionObject) {
+        guard object.canBeRemade else { return }
+        let snapshot = SessionObject(
+            handle: object.handle, owner: object.owner, recipe: object.recipe.withLock { $0 })
+        forEachReachableObject { $0.recipe.withLock { $0.replace(object, with: snapshot) } }
+    }
+
+    /// Call after removing the objects of a closed session. Those that recipes still use are recreated on demand.
+    func retainSources(ofClosedSession session: UInt64) {
+        forEachReachableObject { dependent in
+            for case .session(let source) in dependent.recipe.withLock({ $0.sources })
+            where source.owner == session {
+                let retained = SessionObject(
+                    handle: source.handle, owner: dependent.owner, recipe: source.recipe.withLock { $0 })
+                dependent.recipe.withLock { $0.replace(source, with: retained) }
+            }
+        }
+    }
+
+    /// Visits the application's objects, and after each one the sources of its recipe.
+    private func forEachReachableObject(_ visit: (SessionObject) -> Void) {
+        var pending = objects.all().map { $0.1 }
+        // Holds the objects, so that no identifier is reused meanwhile.
+        var visited: [ObjectIdentifier: SessionObject] = [:]
+        while let object = pending.popLast() {
+            guard visited.updateValue(object, forKey: ObjectIdentifier(object)) == nil else { continue }
+            visit(object)
+            for case .session(let source) in object.recipe.withLock({ $0.sources }) { pending.append(source) }
+        }
+    }
+}
+
+extension Recipe {
+    fileprivate mutating func replace(_ old: SessionObject, with new: SessionObject) {
+        func replaced(_ source: KeySource) -> KeySource {
+            guard case .session(let object) = source, object === old else { return source }
+            return .session(new)
+        }
+        switch self {
+        case .derive(let base, var mechanism, let template):
+            mechanism.key = mechanism.key.map(replaced)
+            self = .derive(base: replaced(base), mechanism, template: template)
+        case .unwrap(let key, let mechanism, let wrapped, let template):
+            self = .unwrap(unwrappingKey: replaced(key), mechanism, wrapped: wrapped, template: template)
+        case .copy(let source, let template): self = .copy(replaced(source), template: template)
+        case .create, .restore, .generated: break
+        }
+    }
+}

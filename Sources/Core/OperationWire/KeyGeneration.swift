@@ -1,3 +1,5 @@
+// Secret keys and key pairs are packaged in the same way, so one value describes the generation of both.
+
 /// The arguments of C_GenerateKey or C_GenerateKeyPair for session objects.
 package struct KeyGeneration: Hashable, Sendable {
     package var mechanism: WireMechanism

@@ -1,3 +1,5 @@
+// Settings that the node passes to its token hosts in the key policy. They apply to this node's token hosts only.
+
 /// The `keyProtection` section of node.yaml.
 package struct KeyProtection: Hashable, Sendable {
     /// CKM_ numbers of derivation mechanisms that are allowed with cluster keys in addition to the built-in ones.

@@ -8,6 +8,9 @@ import OperationWire
 import Synchronization
 import TokenHostLink
 
+// The key policy is separate from the directory because applications read the directory, and the policy names keys
+// that they must not see.
+
 /// Writes the key policy for this node's token hosts whenever keys or endpoints change.
 final class KeyPolicyPublisher: Sendable {
     private struct Inputs: Equatable {

@@ -4,6 +4,8 @@ import RingLink
 import Synchronization
 import TokenHostLink
 
+// The node replaces the file by renaming, so a reader sees a complete policy and detects a new one with stat(2).
+
 /// The key policy that the node has published. Until the file is readable, no key is usable.
 final class KeyPolicyFile: Sendable {
     private struct State {

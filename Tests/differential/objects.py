@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from cryptoki import Buffer, Mechanism, Query, Words
+from cryptoki import UNAVAILABLE, Buffer, Mechanism, Query, Words
 from lockstep import Both, exact, ignored, length
 from materials import DERIVATIONS, P256, SECRET_LENGTHS, USES, WRAPS, mechanism, pair_values, secret_value
 
@@ -146,6 +146,9 @@ def read(actor, item, names, size=1024):
         values = Both(*(output[name] for output in outputs))
         if not item.is_same and name in ("VALUE", "MODULUS", "EC_POINT"):
             values = values.map(length)
+            if item.role == "PRIVATE" and name == "VALUE":
+                # A generated scalar loses its leading zeros.
+                values = values.map(lambda size: size != UNAVAILABLE)
         actor.pair.compare("C_GetAttributeValue", f"{item} {name}", values)
     actor.pair.compare("C_GetAttributeValue", str(item), codes)
 

@@ -72,6 +72,7 @@ final class DataLogin: Sendable {
     }
 
     private let users: [ApplicationUser]
+    private let accepted = AcceptedPasswords()
     private let shared = Monitor<State>(State())
 
     init(users: [ApplicationUser]) { self.users = users }
@@ -111,7 +112,9 @@ final class DataLogin: Sendable {
         while let attempt = next() {
             guard HostInstant.now < attempt.deadline else { continue }
             let user = users.first { $0.name == attempt.sender.user }
-            let isRight = PasswordHash.matches(attempt.password, (user ?? users[0]).passwordHash)
+            let isRight =
+                user.map { accepted.matches(attempt.password, $0.passwordHash) }
+                ?? PasswordHash.matches(attempt.password, users[0].passwordHash)
             let role = isRight ? user?.role : nil
             shared.change { state in
                 if role == nil {

@@ -171,7 +171,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "NodeCore", "Raft", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
                 "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
-                "Diversification", "Failover", "RingLink", "TransportSecurity",
+                "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
                 logging,
             ], path: "Sources/Node/Coordinator"),
         // Floor 3, interfaces.
@@ -211,7 +211,7 @@ let package = Package(
         .executableTarget(
             name: "hsmclusterd",
             dependencies: [
-                "ApplicationGateway", "ClusterModel", "ClusterConfiguration", "Coordinator", "ManagementAPI",
+                "ClusterModel", "ClusterConfiguration", "Coordinator", "ManagementAPI",
                 "ManagementModel", "SystemdNotify", "TransportSecurity",
                 arguments, logging, lifecycle, nioCore,
             ], path: "Sources/Programs/hsmclusterd"),
@@ -275,7 +275,7 @@ let package = Package(
         .testTarget(
             name: "RaftTests", dependencies: ["ClusterModel", "Raft", "WireFormat"], exclude: ["Scenarios"]),
         .testTarget(name: "GossipTests", dependencies: ["ClusterModel", "WireFormat", "Gossip"]),
-        .testTarget(name: "FailoverTests", dependencies: ["ClusterModel", "Failover"]),
+        .testTarget(name: "FailoverTests", dependencies: ["ClusterModel", "Failover", "OperationWire"]),
         .testTarget(name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"]),
         .testTarget(
             name: "NodeCoreTests",
@@ -337,7 +337,9 @@ let package = Package(
             ]),
         .testTarget(
             name: "PKCS11ProviderTests",
-            dependencies: ["CCryptoki", "ClusterModel", "OperationWire", "PKCS11Provider", "RingLink"]),
+            dependencies: [
+                "CCryptoki", "ClusterModel", "Failover", "OperationWire", "PKCS11Provider", "RingLink",
+            ]),
         .testTarget(
             name: "CommandLineTests",
             dependencies: [

@@ -28,7 +28,7 @@ final class EchoService: RingService {
     let origins = Mutex<[RingClientNotes]>([])
     let present = Atomic<Int>(0)
     func mayConnect(_ peer: RingPeer) -> Bool { true }
-    func connectionLimit(of peer: RingPeer) -> Int { 64 }
+    func connectionLimit(of peer: RingPeer) -> Int { 1_024 }
     func connected(_ client: UInt64, _ peer: RingPeer, _ notes: RingClientNotes) {
         present.add(1, ordering: .relaxed)
         origins.withLock { $0.append(notes) }
@@ -55,10 +55,45 @@ final class EchoService: RingService {
     }
 }
 
+/// The links between the gateways of a test, and the cluster's answer to a read.
+final class TestPeers: Sendable {
+    struct Member: GatewayCluster {
+        let node: NodeID
+        let peers: TestPeers
+
+        func send(_ message: [UInt8], to other: NodeID) -> Bool {
+            guard let gateway = peers.gateways.withLock({ $0[other] }) else { return false }
+            if peers.silent.withLock({ $0.isDisjoint(with: [node, other]) }) {
+                gateway.receive(message, from: node)
+            }
+            return true
+        }
+
+        func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
+            completion(peers.onRead.withLock { $0 }(node))
+        }
+    }
+
+    let gateways = Mutex<[NodeID: ApplicationGateway]>([:])
+    let silent = Mutex<Set<NodeID>>([])
+    let onRead = Mutex<@Sendable (NodeID) -> Bool>({ _ in true })
+
+    func add(_ gateway: ApplicationGateway, as node: NodeID) {
+        gateways.withLock { gateways in
+            for (id, other) in gateways {
+                other.linkChanged(node, isUp: true)
+                gateway.linkChanged(id, isUp: true)
+            }
+            gateways[node] = gateway
+        }
+    }
+}
+
 /// Gateways of some nodes in front of the same two token hosts, and what applications need.
 final class GatewayStage {
     let authority: TestAuthority
     let folder: String
+    let peers = TestPeers()
     let services = [EchoService(), EchoService()]
     private(set) var servers: [RingServer] = []
     private(set) var gateways: [ApplicationGateway] = []
@@ -97,15 +132,17 @@ final class GatewayStage {
             node: NodeID(node), runDirectory: folder)
         settings.limits = limits
         let made = try ApplicationGateway(settings: settings, logger: Logger(label: "gateway"))
-        try made.start()
+        try made.start(in: TestPeers.Member(node: NodeID(node), peers: peers))
+        peers.add(made, as: NodeID(node))
         return made
     }
 
     /// Publishes a directory with so many keys.
-    func publish(keys: Int = 3) throws {
+    func publish(keys: Int = 3, loginRequired: Bool = true) throws {
         epoch += 1
         let directory = Directory(
             epoch: epoch, clusterName: "test", tokenLabel: "test", tokenSerialNumber: "0123456789abcdef",
+            loginRequired: loginRequired,
             endpoints: [0, 1].map { .init(name: "hsm-\($0)", service: .inService, socketPath: socket($0)) },
             mechanisms: [],
             keys: (1...keys).map { number in
@@ -140,10 +177,28 @@ func eventually(_ condition: () -> Bool) -> Bool {
 }
 
 extension NodeLinks {
+    /// Waits until a node is connected; false if `end` comes first.
+    func waitUntilReady(_ end: Int64) -> Bool {
+        while RingClock.now() < end {
+            step()
+            if isReady { return true }
+            usleep(200)
+        }
+        return false
+    }
+
+    /// Waits until the path to a route is in this state.
+    func finds(_ route: String, ready: Bool = true) -> Bool {
+        eventually {
+            step()
+            return path(to: RouteName(parsing: route))?.isReady == ready
+        }
+    }
+
     /// One whole call.
     func call(_ endpoint: String, _ request: [UInt8], milliseconds: Int64 = 5_000) throws -> LinkAnswer {
         let end = soon(milliseconds)
-        let call = try begin(endpoint, request, replyBytes: 1 << 20, deadline: end)
+        let call = try begin(RouteName(parsing: endpoint), request, replyBytes: 1 << 20, deadline: end)
         guard wait(for: [call], until: end) != nil else {
             abandon(call)
             return .lost
@@ -151,12 +206,15 @@ extension NodeLinks {
         return take(call)
     }
 
-    /// As `call`, waiting for a node where there is none just now.
+    /// As `call`, repeated as the router would if no node is connected or the link is lost.
     func persist(_ endpoint: String, _ request: [UInt8]) throws -> LinkAnswer {
         let end = soon()
         while true {
             _ = waitUntilReady(end)
-            do { return try call(endpoint, request) } catch {
+            do {
+                let answer = try call(endpoint, request)
+                if answer != .lost || RingClock.now() >= end { return answer }
+            } catch {
                 guard RingClock.now() < end else { throw error }
                 usleep(1_000)
             }

@@ -23,10 +23,7 @@ import TransportSecurity
         let order = [Order.produce] + withUnsafeBytes(of: large.littleEndian) { Array($0) }
         #expect(try links.call("hsm-0", order) == .reply([UInt8](repeating: 7, count: Int(large))))
         #expect(
-            eventually {
-                links.step()
-                return links.status(of: "hsm-1")?.isReady == true
-            })
+            links.finds("hsm-1", ready: true))
     }
 
     @Test func renewedFilesAreUsedByTheNextConnectionOfBothSides() throws {
@@ -87,7 +84,8 @@ import TransportSecurity
         let links = try stage.links()
         defer { links.close() }
         #expect(links.waitUntilReady(soon()))
-        let slow = try links.begin("hsm-0", [Order.sleep, 100], replyBytes: 16, deadline: soon())
+        let slow = try links.begin(
+            RouteName(parsing: "hsm-0"), [Order.sleep, 100], replyBytes: 16, deadline: soon())
         for number in 0..<50 {
             let request = [Order.echo, UInt8(number)]
             #expect(try links.call("hsm-1", request) == .reply(request))
@@ -126,7 +124,7 @@ import TransportSecurity
         let numbers = [try one.persist("hsm-0", [Order.whoAmI]), try other.persist("hsm-0", [Order.whoAmI])]
         #expect(numbers[0] != numbers[1])
         #expect(try one.persist("hsm-0", [Order.whoAmI]) == numbers[0])
-        one.note(failovers: 5, from: "hsm-0")
+        one.note(failovers: 5, from: RouteName(parsing: "hsm-0"))
         #expect(
             eventually {
                 one.step()
@@ -196,10 +194,7 @@ import TransportSecurity
         #expect(try links.call("hsm-0", [Order.echo]) == .reply([Order.echo]))
         stage.servers[0].stop()
         #expect(
-            eventually {
-                links.step()
-                return links.status(of: "hsm-0")?.isReady == false
-            })
+            links.finds("hsm-0", ready: false))
         #expect(try links.call("hsm-0", [Order.echo]) == .failed(.unreachable))
         #expect(try links.call("hsm-1", [Order.echo]) == .reply([Order.echo]))
         _ = stage.servers[0].waitUntilStopped(until: soon())

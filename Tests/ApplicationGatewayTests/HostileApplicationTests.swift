@@ -166,7 +166,12 @@ import TransportSecurity
         }
         let fifth = try stage.links()
         all.append(fifth)
-        #expect(!fifth.waitUntilReady(soon(400)))
+        #expect(
+            eventually {
+                fifth.step()
+                return fifth.troubles.contains("limit of 4 connections for this client")
+            })
+        #expect(!fifth.isReady)
         let other = try stage.links(stage.authority.client("other"))
         all.append(other)
         #expect(serves(other))
@@ -176,7 +181,9 @@ import TransportSecurity
         for _ in 0..<80 {
             do {
                 calls.append(
-                    try other.begin("hsm-0", [Order.sleep, 10], replyBytes: 16, deadline: soon(5_000)))
+                    try other.begin(
+                        RouteName(parsing: "hsm-0"), [Order.sleep, 10], replyBytes: 16, deadline: soon(5_000))
+                )
             } catch { refused += 1 }
         }
         #expect(refused == 80 - ApplicationLinkLimits.calls)

@@ -68,21 +68,29 @@ extension ClusterScenarios {
                         "--pin-file", cluster.applicationPINFile.path, "--until", end.path, "--report",
                         report.path,
                     ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))
-                let run = cluster.folder(ofNode: 1).appending(path: "run").path
-                try await eventually("the application is seen on node 1") {
-                    let sessions = try await cluster.use(["sessions", "--run-directory", run])
-                    return sessions.output.contains("client application, process ") ? true : nil
+                func servingNode() async throws -> Int {
+                    try await eventually("the application is seen on a node") { () -> Int? in
+                        for node in 1...3 {
+                            let run = cluster.folder(ofNode: node).appending(path: "run").path
+                            let sessions = try await cluster.use(["sessions", "--run-directory", run])
+                            if sessions.output.contains("client application, process ") { return node }
+                        }
+                        return nil
+                    }
                 }
+                let node = try await servingNode()
                 try await Task.sleep(for: .seconds(2))
-                try await cluster.kill("node", "1")
+                try await cluster.kill("node", "\(node)")
                 try await Task.sleep(for: .seconds(3))
-                try await cluster.start("node", "1")
-                try await cluster.newLeader(at: 1)
-                try await Task.sleep(for: .seconds(2))
-                try await cluster.pause("node", "2")
+                #expect(try await servingNode() != node)
+                // The application returns to this node, so the next faults hit it as well.
+                try await cluster.start("node", "\(node)")
+                try await cluster.newLeader(at: node)
+                try await Task.sleep(for: .seconds(5))
+                try await cluster.pause("node", "\(node)")
                 try await Task.sleep(for: .seconds(3))
-                try await cluster.resume("node", "2")
-                try await cluster.kill("node", "2", "--process-only")
+                try await cluster.resume("node", "\(node)")
+                try await cluster.kill("node", "\(node)", "--process-only")
                 try await Task.sleep(for: .seconds(3))
                 try Data().write(to: end)
                 let outcome = try await load

@@ -12,6 +12,13 @@ enum ApplicationFramesTarget: FuzzTarget {
         var reader = InputReader(input)
         let cuts = (0..<4).map { _ in 1 + reader.number(below: 64) }
         let stream = reader.remainder()
+        // Between nodes a frame follows a header; the first byte chooses the client's privilege.
+        for bytes in [
+            stream, [0, 0, 0, 0, 0] + stream, input.prefix(1) + [UInt8](repeating: 0, count: 12) + stream,
+        ] {
+            guard let message = try? RelayMessage(decoding: bytes) else { continue }
+            hold((try? message.encode()) == bytes, "a relayed frame is not what was in the message")
+        }
         let whole = parse([stream[...]])
         hold(parse(pieces(of: stream, cuts)) == whole, "the frames depend on where the stream is cut")
         var written: [UInt8] = []
@@ -64,6 +71,10 @@ enum ApplicationFramesTarget: FuzzTarget {
             ])
         ),
         ("directory", .directory(total: 300, offset: 100, piece: [9, 9, 9])),
+        ("identify", .identify(secret: Array(1...16))), ("synchronize", .synchronize(number: 9)),
+        ("ping", .ping),
+        ("retain", .retain(endpoint: "hsm-a@2")), ("goodbye", .goodbye(isFinal: true)),
+        ("rejected", .rejected(reason: "full")),
     ]
 
     static func seeds() throws -> [Seed] {

@@ -3,6 +3,7 @@
 
 import CCryptoki
 import ClusterModel
+import Failover
 import Foundation
 import OperationWire
 import Synchronization
@@ -35,8 +36,10 @@ final class FakeNetwork: HostNetwork {
         init(_ name: String) { self.name = name }
     }
 
-    func route(to endpoint: Directory.Endpoint) -> any HostRoute { Route(endpoint.name) }
-    func condition(of route: any HostRoute) -> HostCondition { HostCondition(isReady: true) }
+    func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
+        Route(endpoint.name)
+    }
+    func condition(of route: any HostRoute) -> RouteCondition { RouteCondition(isReady: true) }
     func poll(_ pending: any PendingReply) -> HostAnswer? { (pending as? Sent)?.answer }
 
     func begin(

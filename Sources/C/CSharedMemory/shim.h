@@ -151,6 +151,24 @@ static inline int CSharedMemory_epoll_wait(int set, int milliseconds) {
     return epoll_wait(set, &event, 1, milliseconds);
 }
 
+// Adds a descriptor to a level-triggered set, or changes its events.
+static inline int CSharedMemory_epoll_watch(int set, int descriptor, int for_data, int for_room) {
+    struct epoll_event event = {
+        .events = (for_data ? EPOLLIN : 0) | (for_room ? EPOLLOUT : 0), .data.fd = descriptor};
+    if (epoll_ctl(set, EPOLL_CTL_MOD, descriptor, &event) == 0) return 0;
+    return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
+}
+enum { CSharedMemory_most_ready = 128 };
+// Stores the ready descriptors of such a set and returns their number. ppoll(2) provides the fine timeout.
+static inline int CSharedMemory_epoll_ready(int set, int64_t nanoseconds, int *descriptors) {
+    struct pollfd entry = {.fd = set, .events = POLLIN};
+    if (CSharedMemory_poll(&entry, 1, nanoseconds) <= 0) return 0;
+    struct epoll_event events[CSharedMemory_most_ready];
+    int count = epoll_wait(set, events, CSharedMemory_most_ready, 0);
+    for (int i = 0; i < count; i++) descriptors[i] = events[i].data.fd;
+    return count < 0 ? 0 : count;
+}
+
 enum { CSharedMemory_most_descriptors = 3 };
 
 // Sends bytes and descriptors in one message. Returns what sendmsg(2) does.

@@ -17,12 +17,7 @@ extension Library {
             view.attendedAt.compareExchange(expected: last, desired: now.nanoseconds, ordering: .relaxed)
                 .exchanged
         else { return }
-        for position in view.usable {
-            let condition = network.condition(of: view.routes[position])
-            view.router.setCondition(
-                isReady: condition.isReady, outstanding: condition.outstanding,
-                isComputing: condition.isComputing, at: position)
-        }
+        view.table.update { network.condition(of: view.routes[$0]) }
         tidy(view, at: now)
         guard view.router.hasEjected else { return }
         for position in view.usable { takeProbe(position, of: view, at: now) }

@@ -79,70 +79,23 @@ extension Library {
     }
 
     /// Shows the password to a token host that does not know this client yet.
-    /// - Parameter session: The session that is about to use a key with CKA_ALWAYS_AUTHENTICATE.
-    func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64, session: UInt64 = 0) -> Bool {
+    func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64) -> Bool {
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
         let left = end - network.now().nanoseconds
         guard left > 0,
             var request = login.request(
-                number: number, session: session, deadlineMilliseconds: milliseconds(left))
+                number: number, session: 0, deadlineMilliseconds: milliseconds(left))
         else { return false }
         defer { request.wipe() }
+        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
         let reply = try? exchange(
             request, with: endpoint, of: view, replyBytes: 1_024, nanoseconds: left)
         return reply.map { CK_RV(clamping: $0.returnValue) == CKR_OK } ?? false
     }
 
-    /// What a source is called on an endpoint; a session object is made there first if it does not stand
-    /// there.
-    func reference(
-        to source: KeySource, on endpoint: Int, of view: DirectoryView, until end: Int64
-    ) throws(Refusal) -> ObjectReference {
-        switch source {
-        case .token(let number):
-            guard let reference = view.reference(to: number, on: endpoint) else { throw .keyHandle }
-            return reference
-        case .session(let object):
-            let name = view.endpoints[endpoint].name
-            if let reference = object.placements.withLock({ $0[name] }) { return reference }
-            let recipe = object.recipe.withLock { $0 }
-            var references: [ObjectReference] = []
-            for source in recipe.sources {
-                references.append(try reference(to: source, on: endpoint, of: view, until: end))
-            }
-            guard let operation = recipe.operation(references) else { throw .keyHandle }
-            readKeys.noteUse(of: object)
-            noteTouch(endpoint, of: view, by: object.owner)
-            var end = end
-            if case .restore = recipe {
-                // Unwrapping takes a dozen calls, which a distant HSM cannot finish within the hedge time.
-                end = max(
-                    end, network.now().nanoseconds + Int64(view.directory.deadlineMilliseconds) * 500_000)
-            }
-            var reply = try exchange(
-                operation, session: object.owner, with: endpoint, of: view, until: end)
-            if CK_RV(clamping: reply.returnValue) == CKR_USER_NOT_LOGGED_IN,
-                logInAgain(on: endpoint, of: view, until: end)
-            {
-                reply = try exchange(
-                    operation, session: object.owner, with: endpoint, of: view, until: end)
-            }
-            // An older token host cannot decode the request.
-            guard reply.number != 0 else { throw .unsupported }
-            guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
-                throw Refusal(CK_RV(clamping: reply.returnValue))
-            }
-            guard case .handles(let handles, let incarnation) = reply.body, let handle = handles.first else {
-                throw .device
-            }
-            let made = ObjectReference.hostObject(handle: handle, incarnation: incarnation)
-            object.placements.withLock { $0[name] = made }
-            return made
-        }
-    }
-
     /// Remembers that an endpoint holds something of a session.
     func noteTouch(_ endpoint: Int, of view: DirectoryView, by session: UInt64) {
+        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
         _ = sessions[session]?.touched.withLock { $0.insert(view.endpoints[endpoint].name) }
     }
 

@@ -96,6 +96,8 @@ struct ProviderConfiguration: Hashable {
     /// Nodes that serve applications over the network, for when this machine has no token hosts (`nodes`, `ca`,
     /// `certificate`, `key`).
     var nodes: NodeLinkConfiguration?
+    /// The site whose nodes are preferred (`site`).
+    var site: String?
     /// Where messages go, too (`log-file`).
     var logFile: String?
     /// All other keys.
@@ -104,7 +106,7 @@ struct ProviderConfiguration: Hashable {
     private static let failurePrefix = "failures."
     private static let logKey = "log-file"
     private static let keys =
-        "run-directory, nodes, ca, certificate, key, default-user, deadline-milliseconds, hedge-milliseconds, log-file, failures.VENDOR.VALUE"
+        "run-directory, nodes, ca, certificate, key, site, default-user, deadline-milliseconds, hedge-milliseconds, log-file, failures.VENDOR.VALUE"
 
     /// Reads settings. `PlainText` has made the line ends one.
     init(text: String) throws(ConfigurationProblem) {
@@ -143,6 +145,7 @@ struct ProviderConfiguration: Hashable {
     private mutating func set(_ key: String, _ value: String, line: Int) throws(ConfigurationProblem) {
         switch key {
         case "run-directory": runDirectory = value
+        case "site": site = value
         case Self.logKey: logFile = try absolute(value, line: line)
         case "default-user": settings.defaultUser = Array(value.utf8)
         case "deadline-milliseconds": settings.deadlineMilliseconds = try milliseconds(value, line)

@@ -9,11 +9,13 @@ internal import Synchronization
 // used last and asks for another one only when the epoch has moved, so that threads do not meet at a common
 // lock.
 
-/// What the provider keeps of an endpoint beside the router's knowledge; lives across directories.
+/// What the provider keeps of a route beside the router's knowledge; lives across directories.
 final class Endpoint: Sendable {
     let name: String
     /// How often an operation went elsewhere after it had been tried here.
     let failovers = Atomic<UInt64>(0)
+    /// It may hold a login or private objects of the application.
+    let needsLogout = Atomic<Bool>(false)
     /// What it still has to be told.
     let untold = Mutex<[Untold]>([])
     /// The probe that is under way.
@@ -30,10 +32,11 @@ struct Probe {
     var deadline: Instant
 }
 
-/// One directory, ready for look-ups.
+/// One directory, ready for look-ups. Positions are those of `table.routes`: an HSM has one for each of its nodes.
 final class DirectoryView: Sendable {
     let directory: Directory
     let endpoints: [Endpoint]
+    let table: RouteTable
     let router: Router
     let routes: [any HostRoute]
     /// Endpoints that a call may go to at all.
@@ -52,22 +55,22 @@ final class DirectoryView: Sendable {
     private let offering: [UInt64: EndpointSet]
 
     init(
-        _ directory: Directory, endpoints: [Endpoint], routes: [any HostRoute], failures: [String: String],
-        after former: DirectoryView?
+        _ directory: Directory, table: RouteTable, endpoints: [Endpoint], routes: [any HostRoute],
+        failures: [String: String]
     ) {
         self.directory = directory
+        self.table = table
         self.endpoints = endpoints
         self.routes = routes
-        router = Router(
-            directory, processors: Processors.count, inheriting: former?.router,
-            firstTurn: UInt64(UInt32(bitPattern: getpid())))
-        usable = router.inService
-        failureTables = directory.endpoints.map { entry in
+        router = table.router
+        usable = table.inService
+        let byEndpoint: [FailureTable] = directory.endpoints.map { entry in
             let agreed = try? FailureTable(vendor: entry.failureVendor, overrides: entry.failureOverrides)
             let table = agreed ?? .standard
             // What this machine says wins.
             return (try? table.overridden(by: failures[entry.failureVendor] ?? "")) ?? table
         }
+        failureTables = table.routes.map { byEndpoint[$0.endpoint] }
         var byNumber: [UInt64: Int] = [:]
         var holders: [EndpointSet] = []
         holders.reserveCapacity(directory.keys.count)
@@ -75,9 +78,7 @@ final class DirectoryView: Sendable {
         var byIdentifier: [[UInt8]: [Int]] = [:]
         for (index, key) in directory.keys.enumerated() {
             byNumber[key.number] = index
-            var set = EndpointSet()
-            for replica in key.replicas { set.insert(Int(replica.endpoint)) }
-            holders.append(set)
+            holders.append(table.routes(to: key))
             byLabel[key.labelBytes, default: []].append(index)
             byIdentifier[key.identifier, default: []].append(index)
         }
@@ -92,9 +93,9 @@ final class DirectoryView: Sendable {
         self.mechanisms = mechanisms
         var offering: [UInt64: EndpointSet] = [:]
         for offer in directory.offers where offering[offer.mechanism.type] == nil {
-            var endpoints = EndpointSet()
-            for position in offer.endpoints { endpoints.insert(Int(position)) }
-            offering[offer.mechanism.type] = endpoints
+            offering[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {
+                $0.union(table.routes(to: $1))
+            }
         }
         self.offering = offering
     }
@@ -112,10 +113,7 @@ final class DirectoryView: Sendable {
 
     /// What a token key is called on an endpoint; nil when no verified replica stands there.
     func reference(to number: UInt64, on endpoint: Int) -> ObjectReference? {
-        guard let key = key(number: number),
-            let replica = key.replicas.first(where: { $0.endpoint == UInt32(endpoint) })
-        else { return nil }
-        return .clusterKey(objectClass: key.objectClass, identifier: replica.identifier)
+        key(number: number).flatMap { table.reference(to: $0, on: endpoint) }
     }
 }
 
@@ -134,6 +132,8 @@ final class DirectoryKeeper: Sendable {
     private let network: any HostNetwork
     private let settings: LibrarySettings
     private let state = Mutex(State())
+    /// Spreads processes over equal nodes.
+    private let seed = UInt64.random(in: 0 ... .max)
     /// The latest view, kept alive by this word: a forked child reads it, and may not touch `state`, whose lock may be
     /// held by a thread that the child does not have.
     private let latest = Atomic<UInt>(0)
@@ -169,15 +169,20 @@ final class DirectoryKeeper: Sendable {
             guard var directory = network.directory() else { return state.view }
             directory.deadlineMilliseconds = settings.deadlineMilliseconds ?? directory.deadlineMilliseconds
             directory.hedgeMilliseconds = settings.hedgeMilliseconds ?? directory.hedgeMilliseconds
-            let endpoints = directory.endpoints.map { entry in
-                if let known = state.endpoints[entry.name] { return known }
-                let endpoint = Endpoint(name: entry.name)
-                state.endpoints[entry.name] = endpoint
+            let table = RouteTable(
+                directory, localNode: network.localNode, seed: seed, processors: Processors.count,
+                after: state.view?.table)
+            let endpoints = table.routes.map { route in
+                let name = route.name.description
+                if let known = state.endpoints[name] { return known }
+                let endpoint = Endpoint(name: name)
+                state.endpoints[name] = endpoint
                 return endpoint
             }
             let view = DirectoryView(
-                directory, endpoints: endpoints, routes: directory.endpoints.map { network.route(to: $0) },
-                failures: settings.failures, after: state.view)
+                directory, table: table, endpoints: endpoints,
+                routes: table.routes.map { network.route($0, to: directory.endpoints[$0.endpoint]) },
+                failures: settings.failures)
             state.view = view
             state.epoch = epoch
             publish(view)

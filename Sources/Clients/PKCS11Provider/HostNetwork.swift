@@ -1,4 +1,5 @@
 package import ClusterModel
+package import Failover
 package import OperationWire
 
 // The seam between the C functions and whatever carries their requests: shared-memory rings to the token
@@ -28,27 +29,14 @@ package struct HostUnreachable: Error, Hashable, Sendable {
 /// The way to one token host, for good: asked for once and kept.
 package protocol HostRoute: AnyObject, Sendable {}
 
-/// What is known of a token host without asking it.
-package struct HostCondition: Hashable, Sendable {
-    /// It can be reached and serves.
-    package var isReady: Bool
-    /// Operations that it carries out, whoever sent them; 0 when unknown.
-    package var outstanding: Int
-    /// Its operations are computed by the processors of this machine.
-    package var isComputing: Bool
-    package init(isReady: Bool, outstanding: Int = 0, isComputing: Bool = false) {
-        self.isReady = isReady
-        self.outstanding = outstanding
-        self.isComputing = isComputing
-    }
-}
-
 /// The way to the token hosts. Safe to use from any number of threads at once.
 package protocol HostNetwork: AnyObject, Sendable {
-    /// The way to an endpoint; the same for the same endpoint.
-    func route(to endpoint: Directory.Endpoint) -> any HostRoute
+    /// The way to a token host; the same for the same route.
+    func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute
+    /// The node of this machine, if its directory names it.
+    var localNode: UInt64? { get }
     /// How a host is. Goes on connecting where there is no connection, but never waits.
-    func condition(of route: any HostRoute) -> HostCondition
+    func condition(of route: any HostRoute) -> RouteCondition
     /// Sends a request, connecting first where there is no connection.
     /// - Parameters:
     ///   - replyBytes: The most bytes of the reply that is expected.
@@ -72,6 +60,11 @@ package protocol HostNetwork: AnyObject, Sendable {
     func directory() -> Directory?
     /// Looks for a newer directory than this machine's, whose node may be gone. Never waits.
     func seekNewerDirectory()
+    /// Brings the directory up to date with the cluster, as far as nodes can be reached.
+    /// - Returns: False if the cluster is unreachable, so that the directory may be arbitrarily old.
+    func synchronize(until end: Instant) -> Bool
+    /// Keeps the application's objects on a token host when the connection to it is lost.
+    func retain(_ route: any HostRoute)
     /// A monotonic clock.
     func now() -> Instant
     /// Passes on, for people to read, how often the application has turned away from an endpoint so far.
@@ -83,7 +76,10 @@ package protocol HostNetwork: AnyObject, Sendable {
 }
 
 extension HostNetwork {
+    package var localNode: UInt64? { nil }
     package func seekNewerDirectory() {}
+    package func synchronize(until end: Instant) -> Bool { true }
+    package func retain(_ route: any HostRoute) {}
 
     /// Tells nobody.
     package func note(failovers: UInt64, from route: any HostRoute) {}

@@ -8,13 +8,13 @@ internal import TransportSecurity
 func initializeWithConfiguration() throws(Refusal) {
     let configuration = try ProviderConfiguration.load()
     try Library.start(configuration.settings) { () throws(Refusal) in
-        guard let nodes = configuration.nodes else {
-            return LocalNetwork(runDirectory: configuration.runDirectory)
-        }
+        let local = LocalNetwork(
+            runDirectory: configuration.runDirectory, isQuiet: configuration.nodes != nil)
         do throws(TransportSetupError) {
-            return FallbackNetwork(
-                local: LocalNetwork(runDirectory: configuration.runDirectory, isQuiet: true),
-                links: try NodeLinks(nodes), inherited: Library.inheritedDirectory)
+            return ClusterNetwork(
+                local: local, links: try NodeLinks(configuration.nodes, local: local.gateway),
+                site: configuration.site,
+                inherited: configuration.nodes == nil ? nil : Library.inheritedDirectory)
         } catch {
             Notice.failure("\(error). C_Initialize fails until this is corrected.")
             throw Refusal(CKR_GENERAL_ERROR)

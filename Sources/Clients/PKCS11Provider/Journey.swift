@@ -6,10 +6,19 @@ internal import Synchronization
 
 // How an application's thread drives an operation: it sends where the router says, waits, and reads. What is special to
 // applications is what goes before a request: a session object that does not stand on the endpoint yet, or a login that
-// the token host has forgotten.
+// the token host has forgotten. These steps are part of the attempt, so they are hedged like the operation itself.
 
 /// A request that was sent for an operation.
 struct Flight {
+    enum Step {
+        case login
+        case placement(SessionObject)
+        /// The login that a key with CKA_ALWAYS_AUTHENTICATE needs directly before each use.
+        case authentication
+        case operation
+    }
+
+    var step: Step
     var pending: any PendingReply
     var number: UInt64
     /// It makes an object there, which is to be destroyed again when another endpoint was quicker.
@@ -53,9 +62,10 @@ struct Journey {
             library.attend(view, at: now)
             switch way.next(at: now) {
             case .send(let endpoint, let isReopened):
-                if !isReopened || reopen(endpoint) { try launch(endpoint, operation) }
+                if isReopened { forgetPlacements(on: endpoint) }
+                try launch(endpoint, operation)
             case .wait(let until):
-                if let done = try linger(until: until) { return done }
+                if let done = try linger(until: until, operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
             case .fail(let failure): throw refusal(failure)
             }
@@ -77,7 +87,9 @@ struct Journey {
     }
 
     /// Waits for whatever is under way, or for better times when nothing is.
-    private mutating func linger(until: Instant) throws(Refusal) -> Performed? {
+    private mutating func linger(until: Instant, _ operation: ([ObjectReference]) -> Operation)
+        throws(Refusal) -> Performed?
+    {
         let left = until.nanoseconds - library.network.now().nanoseconds
         guard left > 0 else { return nil }
         guard !way.flights.isEmpty else {
@@ -89,10 +101,22 @@ struct Journey {
             return nil
         }
         let (endpoint, flight) = way.land(position)
-        return try land(flight, from: endpoint, answer)
+        guard let reply = try land(flight, from: endpoint, answer) else { return nil }
+        switch flight.step {
+        case .operation:
+            ended(endpoint, .success)
+            noteFailovers(to: endpoint)
+            return Performed(reply: reply, endpoint: endpoint)
+        case .placement(let object):
+            try library.record(reply, as: object, on: endpoint, of: view)
+            try launch(endpoint, operation)
+        case .login: try launch(endpoint, operation)
+        case .authentication: try launch(endpoint, isAuthenticated: true, operation)
+        }
+        return nil
     }
 
-    /// How long preparing may take on one endpoint, so that others get their turn.
+    /// How long connecting may take on one endpoint, so that others get their turn.
     private func share() -> Int64 {
         let end = way.deadline.nanoseconds
         return hasChoice ? min(end, library.network.now().nanoseconds + hedge) : end
@@ -102,54 +126,76 @@ struct Journey {
         way.ended(on: endpoint, outcome, at: library.network.now())
     }
 
-    /// Prepares an endpoint on which a session, the login or an object was lost.
-    private mutating func reopen(_ endpoint: Int) -> Bool {
-        forgetPlacements(on: endpoint)
-        guard strangers.contains(endpoint) else { return true }
-        strangers.remove(endpoint)
-        guard !library.logInAgain(on: endpoint, of: view, until: share()) else { return true }
-        ended(
-            endpoint,
-            .failure(Classification(returnValue: UInt(CKR_USER_NOT_LOGGED_IN), failureClass: .staleSession)))
-        return false
+    /// Sends the next step of an attempt.
+    private mutating func launch(
+        _ endpoint: Int, isAuthenticated: Bool = false, _ operation: ([ObjectReference]) -> Operation
+    ) throws(Refusal) {
+        if strangers.contains(endpoint) {
+            strangers.remove(endpoint)
+            if sendLogin(.login, session: 0, to: endpoint) { return }
+        }
+        let placement: Placement
+        do throws(Refusal) {
+            placement = try library.placement(of: sources, on: endpoint, of: view)
+        } catch { return try failed(error, on: endpoint, origin: .module) }
+        switch placement {
+        case .missing(let object, let creation):
+            try send(creation, as: .placement(object), session: object.owner, to: endpoint)
+        case .complete(let references):
+            let operation = operation(references)
+            if !isAuthenticated, operation.startsDataFunction, library.asksForLogin(sources[0], in: view),
+                sendLogin(.authentication, session: session, to: endpoint)
+            {
+                return
+            }
+            if operation.takesLong {
+                way.allow(
+                    silence: ProviderLimits.primePatience,
+                    inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
+            }
+            try send(operation, as: .operation, session: session, to: endpoint)
+        }
     }
 
-    private mutating func launch(
-        _ endpoint: Int, _ operation: ([ObjectReference]) -> Operation
-    ) throws(Refusal) {
-        // Making a session object anew may not use up the time that the other endpoints need.
-        let share = share()
-        var references: [ObjectReference] = []
-        for source in sources {
-            do throws(Refusal) {
-                references.append(try library.reference(to: source, on: endpoint, of: view, until: share))
-            } catch {
-                guard error != .unsupported else { return ended(endpoint, .unsuitable) }
-                return try failed(error, on: endpoint, origin: .module)
-            }
-        }
+    /// False if the application has no password to send.
+    private mutating func sendLogin(_ step: Flight.Step, session: UInt64, to endpoint: Int) -> Bool {
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
-        let operation = operation(references)
-        if operation.startsDataFunction, library.asksForLogin(sources[0], in: view) {
-            // If this fails, the token host rejects the operation.
-            _ = library.logInAgain(on: endpoint, of: view, until: self.share(), session: session)
+        let left = UInt32(clamping: max(1, (way.deadline - library.network.now()).wholeMilliseconds))
+        guard
+            var request = library.login.request(number: number, session: session, deadlineMilliseconds: left)
+        else {
+            return false
         }
-        if operation.takesLong {
-            way.allow(
-                silence: ProviderLimits.primePatience, inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
-        }
+        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
+        send(&request, number, as: step, to: endpoint, replyBytes: 1_024, makesObjects: false)
+        return true
+    }
+
+    private mutating func send(
+        _ operation: Operation, as step: Flight.Step, session: UInt64, to endpoint: Int
+    ) throws(Refusal) {
+        let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
         var request = try library.encode(
             operation, number: number, session: session,
             nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds)
+        send(
+            &request, number, as: step, to: endpoint, replyBytes: operation.replyEstimate,
+            makesObjects: operation.makesObjects)
+    }
+
+    private mutating func send(
+        _ request: inout [UInt8], _ number: UInt64, as step: Flight.Step, to endpoint: Int, replyBytes: Int,
+        makesObjects: Bool
+    ) {
         defer { request.wipe() }
         do throws(HostUnreachable) {
             let pending = try library.network.begin(
-                request, over: view.routes[endpoint], replyBytes: operation.replyEstimate,
-                connectBy: Instant(nanoseconds: share), deadline: way.deadline)
+                request, over: view.routes[endpoint], replyBytes: replyBytes,
+                connectBy: Instant(nanoseconds: share()), deadline: way.deadline)
             tried.insert(endpoint)
             way.sent(
-                Flight(
-                    pending: pending, number: number, makesObjects: operation.makesObjects), to: endpoint)
+                Flight(step: step, pending: pending, number: number, makesObjects: makesObjects), to: endpoint
+            )
         } catch {
             let isBusy = error.isBusy
             tried.insert(endpoint)
@@ -168,8 +214,9 @@ struct Journey {
         }
     }
 
+    /// The reply if the step has succeeded. Otherwise the attempt ends.
     private mutating func land(_ flight: Flight, from endpoint: Int, _ answer: HostAnswer) throws(Refusal)
-        -> Performed?
+        -> OperationReply?
     {
         if case .refused(let isBusy) = answer {
             ended(
@@ -194,13 +241,17 @@ struct Journey {
         // C_GetAttributeValue succeeds in part.
         var isAnswer = CK_RV(clamping: reply.returnValue) == CKR_OK
         if case .attributes = reply.body { isAnswer = true }
-        guard isAnswer else {
+        guard !isAnswer else { return reply }
+        let isWrongPassword = CK_RV(clamping: reply.returnValue) == CKR_PIN_INCORRECT
+        switch flight.step {
+        case .login where isWrongPassword, .authentication where isWrongPassword:
+            // A password that this token host has rejected is not sent to it again in this call.
+            unsuitable = .notLoggedIn
+            ended(endpoint, .unsuitable)
+        default:
             try failed(Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin)
-            return nil
         }
-        ended(endpoint, .success)
-        noteFailovers(to: endpoint)
-        return Performed(reply: reply, endpoint: endpoint)
+        return nil
     }
 
     private mutating func failed(

@@ -155,9 +155,8 @@ extension Library {
 
     /// The token hosts that may pass a request on, best first; those that can have the value where one goes with it.
     func hosts(for value: SessionObject?, in view: DirectoryView) -> [Int] {
-        let all = view.directory.endpoints.indices.filter {
-            !view.directory.endpoints[$0].socketPath.isEmpty
-        }
+        attend(view, at: network.now())
+        let all = view.router.ranked(EndpointSet(first: view.routes.count))
         guard let value else { return all }
         let able = view.able(.session(value)).intersection(view.usable)
         let placed = value.placements.withLock { $0 }

@@ -1,10 +1,12 @@
 internal import ApplicationLink
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import Glibc
 internal import OperationWire
 internal import RingLink
 internal import Synchronization
+internal import TransportSecurity
 
 // The network of a real application: rings to the token hosts, and the directory that the node of this
 // machine publishes. The pulse page is mapped and its counter read at every use; the directory file itself is
@@ -12,6 +14,8 @@ internal import Synchronization
 
 /// The token hosts of this machine.
 final class LocalNetwork: HostNetwork {
+    /// The Unix socket of this machine's node.
+    let gateway: SocketAddress?
     private let directoryPath: String
     private let pulse: PulseReader
     private let connections = RingConnections()
@@ -24,15 +28,20 @@ final class LocalNetwork: HostNetwork {
     init(runDirectory: String, isQuiet: Bool = false) {
         self.isQuiet = isQuiet
         directoryPath = runDirectory + "/" + PulsePage.directoryFileName
+        gateway = SocketAddress(path: runDirectory + "/" + PulsePage.gatewayFileName)
         pulse = PulseReader(path: runDirectory + "/" + PulsePage.fileName)
     }
 
-    func route(to endpoint: Directory.Endpoint) -> any HostRoute {
+    func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
+        ring(to: endpoint)
+    }
+
+    func ring(to endpoint: Directory.Endpoint) -> RingConnection {
         connections.connection(endpoint.socketPath)
     }
 
-    func condition(of route: any HostRoute) -> HostCondition {
-        (route as? RingConnection)?.condition() ?? HostCondition(isReady: false)
+    func condition(of route: any HostRoute) -> RouteCondition {
+        (route as? RingConnection)?.condition() ?? RouteCondition(isReady: false)
     }
 
     func begin(
@@ -74,17 +83,19 @@ final class LocalNetwork: HostNetwork {
         if now - polled >= ProviderLimits.directoryPollNanoseconds,
             polledAt.compareExchange(expected: polled, desired: now, ordering: .relaxed).exchanged
         {
-            var status = stat()
-            if stat(directoryPath, &status) == 0 {
-                // Another file, or another time of writing, is another epoch.
-                let seconds = UInt64(bitPattern: Int64(status.st_mtim.tv_sec))
-                let nanoseconds = UInt64(bitPattern: Int64(status.st_mtim.tv_nsec))
-                polledEpoch.store(
-                    UInt64(status.st_ino) &* 31 &+ nanoseconds &+ seconds &* 1_000_000_007,
-                    ordering: .relaxed)
-            }
+            checkDirectory()
         }
         return polledEpoch.load(ordering: .relaxed) &+ (pulse.epoch() ?? 0) &* 0x9E37_79B9_7F4A_7C15
+    }
+
+    /// Another file, or another time of writing, is another epoch.
+    func checkDirectory() {
+        var status = stat()
+        guard stat(directoryPath, &status) == 0 else { return }
+        let seconds = UInt64(bitPattern: Int64(status.st_mtim.tv_sec))
+        let nanoseconds = UInt64(bitPattern: Int64(status.st_mtim.tv_nsec))
+        polledEpoch.store(
+            UInt64(status.st_ino) &* 31 &+ nanoseconds &+ seconds &* 1_000_000_007, ordering: .relaxed)
     }
 
     func directory() -> Directory? {

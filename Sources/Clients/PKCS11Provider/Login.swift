@@ -139,26 +139,37 @@ extension Library {
     private func askAll(_ request: [UInt8], of view: DirectoryView, deadline: UInt32) -> CK_RV {
         let end = network.now().nanoseconds + ProviderLimits.directoryLagNanoseconds
         while true {
-            let pending = send(request, to: directories.view() ?? view, deadline: deadline)
-            if let verdict = verdict(of: pending, deadline: deadline) { return verdict }
+            if let verdict = verdict(on: request, in: directories.view() ?? view, deadline: deadline) {
+                return verdict
+            }
             guard network.now().nanoseconds < end else { return CKR_DEVICE_ERROR }
-            network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
+            network.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
         }
     }
 
-    /// What the endpoints say together; nil when none has said anything.
-    private func verdict(of sent: [any PendingReply], deadline: UInt32) -> CK_RV? {
-        var pending = sent
+    /// What the token hosts say together; nil when none has said anything. The nearest routes are asked first, and
+    /// the others if those fail or stay silent.
+    private func verdict(on request: [UInt8], in view: DirectoryView, deadline: UInt32) -> CK_RV? {
+        attend(view, at: network.now())
+        let nearest = view.router.nearest(view.usable)
+        var others = view.usable.subtracting(nearest)
+        let hedgeAt = network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds
+        var pending = send(request, to: nearest, of: view, deadline: deadline)
         let end = network.now().nanoseconds + Int64(deadline) * 1_000_000
         var hasAccepted = false
         var other: CK_RV?
-        while !pending.isEmpty {
+        while true {
+            if !hasAccepted, !others.isEmpty, pending.isEmpty || network.now().nanoseconds >= hedgeAt {
+                pending += send(request, to: others, of: view, deadline: deadline)
+                others = EndpointSet()
+            }
             // Once one endpoint has accepted, the others get a moment only: they are asked again when used.
-            let left =
-                hasAccepted
-                ? min(end - network.now().nanoseconds, 50_000_000) : end - network.now().nanoseconds
-            guard left > 0, let (position, answer) = network.wait(for: pending, nanoseconds: left) else {
-                break
+            let now = network.now().nanoseconds
+            let until = min(end, hasAccepted ? now + 50_000_000 : others.isEmpty ? end : hedgeAt)
+            guard !pending.isEmpty, now < end else { break }
+            guard let (position, answer) = network.wait(for: pending, nanoseconds: max(1, until - now)) else {
+                if hasAccepted || others.isEmpty { break }
+                continue
             }
             pending.remove(at: position)
             guard case .reply(let bytes) = answer, let reply = try? OperationReply(decoding: bytes) else {
@@ -178,14 +189,17 @@ extension Library {
         return hasAccepted ? CKR_OK : other
     }
 
-    /// Sends the request to every endpoint that can be reached.
-    private func send(_ request: [UInt8], to view: DirectoryView, deadline: UInt32) -> [any PendingReply] {
-        view.usable.compactMap { position in
-            // Hosts that are frozen must not keep the others waiting.
-            let now = network.now()
+    /// Sends the request over those of the routes that can be reached.
+    private func send(
+        _ request: [UInt8], to positions: EndpointSet, of view: DirectoryView, deadline: UInt32
+    ) -> [any PendingReply] {
+        // Hosts that are frozen must not keep the others waiting.
+        let now = network.now()
+        let connectBy = now + Duration.milliseconds(Int64(view.directory.hedgeMilliseconds))
+        return positions.compactMap { position in
+            view.endpoints[position].needsLogout.store(true, ordering: .relaxed)
             return try? network.begin(
-                request, over: view.routes[position], replyBytes: 1_024,
-                connectBy: now + Duration.milliseconds(Int64(view.directory.hedgeMilliseconds)),
+                request, over: view.routes[position], replyBytes: 1_024, connectBy: connectBy,
                 deadline: now + Duration.milliseconds(Int64(deadline)))
         }
     }
@@ -203,8 +217,9 @@ extension Library {
             _ = objects.remove(handle)
         }
         guard let view = directories.view() else { return }
-        for (index, entry) in view.directory.endpoints.enumerated() where entry.service != .out {
-            tellAndWait(.logOut, to: index, of: view)
+        let hosts = view.endpoints.indices.filter { position in
+            view.endpoints[position].needsLogout.exchange(false, ordering: .relaxed)
         }
+        tellAndWait(.logOut, to: hosts, of: view)
     }
 }

@@ -24,7 +24,16 @@ struct NewestDirectory {
 
     /// Looks at what there is now. Of two that know the same, this machine's is used.
     mutating func consider(local: Directory?, remote: Directory?, at now: Instant) {
-        guard let candidate = Self.newer(local, remote) else { return }
+        guard var candidate = Self.newer(local, remote) else { return }
+        // During an upgrade only some nodes publish a topology. Route names must not change back and forth, and an
+        // older local node does not say which of the routes are its own.
+        if let local {
+            candidate.topology = local.topology == nil ? nil : candidate.topology ?? local.topology
+        } else if candidate.topology == nil,
+            candidate.endpoints.map({ $0.name }) == directory?.endpoints.map({ $0.name })
+        {
+            candidate.topology = directory?.topology
+        }
         guard let directory, candidate.applied < directory.applied else { return take(candidate) }
         // A node that is cut off learns nothing, and one that lags has soon caught up. Who does neither belongs to a
         // cluster that was set up anew from a backup.

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 internal import Synchronization
 
@@ -11,6 +12,7 @@ extension Library {
     func findObjectsInit(_ session: Session, template: [WireAttribute]) throws(Refusal) {
         try session.with { state throws(Refusal) in
             guard state.search == nil else { throw .operationActive }
+            let isCurrent = self.refreshDirectory(for: template, try self.view(&state))
             let view = try self.view(&state)
             var handles = self.tokenObjects(
                 matching: template, session: session.handle, in: view)
@@ -21,8 +23,26 @@ extension Library {
                     handles.append(handle)
                 }
             }
+            // An unreachable cluster must not look like a missing key.
+            guard isCurrent || !handles.isEmpty else { throw .device }
             state.search = Search(handles: handles)
         }
+    }
+
+    /// Makes sure that a search sees every object that was acknowledged before it; false if no node is reachable.
+    private func refreshDirectory(for template: [WireAttribute], _ view: DirectoryView) -> Bool {
+        if template.bytes(CKA_TOKEN) == [0] { return true }
+        // A master key's label is unique and never changes, so a known one needs no round trip.
+        let isMasterKey = template.bytes(CKA_LABEL).map { label in
+            label.starts(with: KeyLabel.prefix.utf8)
+                && view.positions(label: label).contains { position in
+                    let key = view.directory.keys[position]
+                    return key.number < ApplicationObjectLimits.firstNumber && !key.replicas.isEmpty
+                }
+        }
+        return isMasterKey == true
+            || network.synchronize(
+                until: network.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
     }
 
     private func tokenObjects(

@@ -1,3 +1,4 @@
+internal import Failover
 internal import Glibc
 internal import RingLink
 internal import Synchronization
@@ -30,16 +31,16 @@ final class RingConnection: HostRoute {
     init(path: String) { ring = Mutex(StandingRing(path: path)) }
 
     /// How the host is, and a step towards a connection where there is none.
-    func condition() -> HostCondition {
+    func condition() -> RouteCondition {
         let client = ring.withLockIfAvailable { ring in ring.step() }
         // Another thread is at it: nobody waits for that.
-        guard let client else { return HostCondition(isReady: true) }
-        guard let client else { return HostCondition(isReady: false) }
+        guard let client else { return RouteCondition(isReady: true) }
+        guard let client else { return RouteCondition(isReady: false) }
         // A host that was started again has to be told, too.
         let count = failovers.load(ordering: .relaxed)
         if count != 0 { client.note(failovers: count) }
         let health = client.health
-        return HostCondition(
+        return RouteCondition(
             isReady: health.state == .serving, outstanding: Int(health.outstanding),
             isComputing: health.isComputing)
     }

@@ -38,6 +38,7 @@ extension Library {
                 }
             } else {
                 generations.withLock { $0.preferredHost = view.endpoints[done.endpoint].name }
+                network.retain(view.routes[done.endpoint])
             }
             return made
         } catch {

@@ -38,26 +38,40 @@ extension Library {
     }
 
     /// As `tell`, and waits a moment for the answer: what follows must not overtake it.
-    func tellAndWait(_ operation: Operation, to endpoint: Int, of view: DirectoryView) {
-        guard view.usable.contains(endpoint) else { return }
+    func tellAndWait(_ operation: Operation, to endpoints: [Int], of view: DirectoryView) {
         let end = network.now() + ProviderLimits.tellPatience
-        _ = try? exchange(operation, session: 0, with: endpoint, of: view, until: end.nanoseconds)
+        var pending = endpoints.compactMap { try? post(operation, 0, to: $0, of: view, until: end) }
+        while !pending.isEmpty,
+            let (position, _) = network.wait(
+                for: pending, nanoseconds: max(0, (end - network.now()).wholeNanoseconds))
+        {
+            pending.remove(at: position)
+        }
+        for one in pending { network.abandon(one) }
+    }
+
+    /// Sends a request without waiting for a connection.
+    private func post(
+        _ operation: Operation, _ session: UInt64, to endpoint: Int, of view: DirectoryView,
+        until end: Instant
+    ) throws(HostUnreachable) -> any PendingReply {
+        let now = network.now()
+        let number = requestNumbers.add(1, ordering: .relaxed).oldValue
+        guard
+            let bytes = try? encode(
+                operation, number: number, session: session, nanoseconds: (end - now).wholeNanoseconds)
+        else { throw HostUnreachable() }
+        return try network.begin(
+            bytes, over: view.routes[endpoint], replyBytes: 1_024, connectBy: now, deadline: end)
     }
 
     /// False when there is no room.
     private func hand(
         _ operation: Operation, _ session: UInt64, to endpoint: Int, of view: DirectoryView
     ) -> Bool {
-        let now = network.now()
-        let request = OperationRequest(
-            number: requestNumbers.add(1, ordering: .relaxed).oldValue, session: session,
-            deadlineMilliseconds: view.directory.deadlineMilliseconds, operation: operation)
-        guard let bytes = try? request.encode() else { return true }
+        let end = network.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds))
         do throws(HostUnreachable) {
-            network.abandon(
-                try network.begin(
-                    bytes, over: view.routes[endpoint], replyBytes: 1_024, connectBy: now,
-                    deadline: now + .milliseconds(Int64(view.directory.deadlineMilliseconds))))
+            network.abandon(try post(operation, session, to: endpoint, of: view, until: end))
             return true
         } catch { return !error.isBusy }
     }

@@ -18,7 +18,7 @@ struct EndpointScore {
     /// The most of them that may be outstanding.
     var limit: Int
     var weight: Int
-    /// Priority, standby ones behind all others.
+    /// Priority, standby ones behind all others; then distance.
     var rank: Int
     /// A typical time to its answer, in nanoseconds; 0 when unknown.
     var response: Int64

@@ -53,6 +53,7 @@ extension EndpointBoard {
     private func preference(
         _ call: RoutedCall, _ candidates: EndpointSet, _ age: Int64, at now: Instant
     ) -> Choice {
+        let candidates = age >= settings.hedgeNanoseconds ? independent(candidates, of: call) : candidates
         let near = candidates.intersection(call.preferred)
         let nearest = near.isEmpty ? .none : choose(among: near, at: now.nanoseconds, turn: call.turn)
         if case .endpoint(_, isLastResort: false) = nearest { return nearest }
@@ -101,7 +102,8 @@ extension EndpointBoard {
         // life.
         let isStuck = inFlightAreEjected(call)
         let choice = choose(
-            among: candidates, at: now.nanoseconds, turn: call.turn, spills: isStuck,
+            among: independent(candidates.subtracting(routesToSlowDevices(of: call, at: now)), of: call),
+            at: now.nanoseconds, turn: call.turn, spills: isStuck,
             maximumDelay: isStuck ? .max : settings.hedgeNanoseconds)
         guard case .endpoint(let position, let isLastResort) = choice, isStuck || !isLastResort else {
             return postponeHedge(&call, at: now)
@@ -149,7 +151,7 @@ extension EndpointBoard {
     /// endpoints would otherwise not get their turn before the deadline.
     private func added(_ call: inout RoutedCall, _ attempt: Attempt, at now: Instant) -> Instant {
         call.add(attempt)
-        let untried = able(call).subtracting(call.failed).subtracting(call.inFlight).count
+        let untried = deviceCount(able(call).subtracting(call.failed).subtracting(call.inFlight))
         let remaining = call.deadline.nanoseconds - now.nanoseconds
         let silence = max(settings.hedgeNanoseconds, call.patience)
         call.hedgeAt = now.nanoseconds + min(silence, remaining / Int64(untried + 1))
@@ -181,6 +183,8 @@ extension EndpointBoard {
         case .failure(let classification):
             follow(&call, attempt, classification, hasRetried: hasRetried)
         }
+        // What remains in flight is known to be stuck, so the next copy need not wait.
+        if call.isWaiting, inFlightAreEjected(call) { call.hedgeAt = now.nanoseconds }
         return .goOn
     }
 
@@ -205,8 +209,11 @@ extension EndpointBoard {
         case .retryOnceHere, .reopenSession:
             call.repeated.insert(attempt.endpoint)
             // With another one under way there is nothing to gain from a second try here.
-            guard !call.isWaiting else { return call.failed.insert(attempt.endpoint) }
+            // The exception is a session that was never set up: a route's first use always needs a login.
             let isStale = disposition == .reopenSession
+            guard !call.isWaiting || isStale && attempt.isHedge else {
+                return call.failed.insert(attempt.endpoint)
+            }
             call.pending = isStale ? .reopen(attempt.endpoint) : .retry(attempt.endpoint)
         case .reject:
             call.pending = .fail(.rejected(classification))

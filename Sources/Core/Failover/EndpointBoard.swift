@@ -30,8 +30,8 @@ struct EndpointBoard: Sendable {
         let own = cell.outstanding.load(ordering: .relaxed)
         return EndpointScore(
             outstanding: max(own, cell.elsewhere.load(ordering: .relaxed)), own: own,
-            limit: min(cell.limit.load(ordering: .relaxed), endpoint.concurrencyLimit),
-            weight: endpoint.weight, rank: endpoint.rank,
+            limit: min(cell.limit.load(ordering: .relaxed), remainingConcurrency(endpoint)),
+            weight: endpoint.weight, rank: endpoint.rank << 16 + distance(of: position),
             response: cell.response.load(ordering: .relaxed),
             occupancy256: cell.occupancy.load(ordering: .relaxed),
             measuredAt: cell.measuredAt.load(ordering: .relaxed),
@@ -40,6 +40,19 @@ struct EndpointBoard: Sendable {
             outSince: cell.outSince.load(ordering: .relaxed), isInService: endpoint.isInService,
             isReady: cell.isReady.load(ordering: .relaxed),
             isComputing: cell.isComputing.load(ordering: .relaxed))
+    }
+
+    func distance(of position: Int) -> Int { cells[position].distance.load(ordering: .relaxed) }
+
+    /// A configured limit applies to the HSM, over all routes. Calls stuck on an ejected route do not count, or they
+    /// would prevent their own failover.
+    private func remainingConcurrency(_ endpoint: RouterEndpoint) -> Int {
+        var limit = endpoint.concurrencyLimit
+        guard limit < RouterLimits.outstanding else { return limit }
+        for other in endpoint.sameDevice where !isEjected(other) {
+            limit -= cells[other].outstanding.load(ordering: .relaxed)
+        }
+        return limit
     }
 
     /// Counts one more outstanding operation and returns how many that makes; nil when that is more than `limit`.
@@ -74,7 +87,10 @@ struct EndpointBoard: Sendable {
         var ratios = Median()
         for other in cells.indices where other != position && endpoints[other].isInService {
             let state = cells[other].change { $0 }
-            if state.responseNanoseconds > 0 { responses.add(state.responseNanoseconds) }
+            // A longer route is expected to be slower.
+            if state.responseNanoseconds > 0, distance(of: other) == distance(of: position) {
+                responses.add(state.responseNanoseconds)
+            }
             ratios.add(Int64(state.failureRatio(volume: settings.smallestVolume) ?? 0))
         }
         return (responses.value, Int(ratios.value ?? 0))
@@ -89,6 +105,7 @@ final class EndpointCell: Sendable {
     let elsewhere = Atomic<Int>(0)
     let isReady = Atomic<Bool>(true)
     let isComputing = Atomic<Bool>(false)
+    let distance = Atomic<Int>(0)
     // What a choice reads, written after every change of the state.
     let limit: Atomic<Int>
     let response = Atomic<Int64>(0)

@@ -54,8 +54,9 @@ package final class Router: Sendable {
     ///   - isReady: Whether it can be reached and serves, as far as anybody knows without asking it.
     ///   - outstanding: Operations that it carries out, whoever sent them; 0 when unknown.
     ///   - isComputing: Its operations are computed by the processors of this machine.
+    ///   - distance: Of endpoints with the same priority, those with the lowest distance are used; below 65,536.
     package func setCondition(
-        isReady: Bool, outstanding: Int, isComputing: Bool = false, at position: Int
+        isReady: Bool, outstanding: Int, isComputing: Bool = false, distance: Int = 0, at position: Int
     ) {
         guard board.cells.indices.contains(position) else { return }
         let cell = board.cells[position]
@@ -68,6 +69,26 @@ package final class Router: Sendable {
         if cell.isComputing.load(ordering: .relaxed) != isComputing {
             cell.isComputing.store(isComputing, ordering: .relaxed)
         }
+        if cell.distance.load(ordering: .relaxed) != distance {
+            cell.distance.store(distance, ordering: .relaxed)
+        }
+    }
+
+    /// The positions by condition and distance, best first, for requests that are not routed as calls.
+    package func ranked(_ positions: EndpointSet) -> [Int] {
+        positions.map { (cost(of: $0), $0) }.sorted { $0 < $1 }.map { $0.1 }
+    }
+
+    /// The positions that are tied for the first place in `ranked`.
+    package func nearest(_ positions: EndpointSet) -> EndpointSet {
+        let costs: [(cost: Int, position: Int)] = positions.map { (cost(of: $0), $0) }
+        let lowest: Int? = costs.map { $0.cost }.min()
+        return costs.reduce(EndpointSet()) { $1.cost == lowest ? $0.union(EndpointSet($1.position)) : $0 }
+    }
+
+    private func cost(of position: Int) -> Int {
+        let score = board.score(of: position)
+        return (score.isWell ? 0 : score.isReady ? 1 : 2) << 16 + board.distance(of: position)
     }
 
     /// Begins a call that has no lasting effect, so that a copy of it may go to another endpoint.

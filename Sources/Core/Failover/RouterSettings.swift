@@ -29,6 +29,10 @@ package struct RouterEndpoint: Hashable, Sendable {
     package var concurrencyLimit: Int
     /// False while the view has it out of service: then it is never used, not even as the last resort.
     package var isInService: Bool
+    /// The other positions that lead to the same HSM.
+    package var sameDevice = EndpointSet()
+    /// The other positions that lead through the same node.
+    package var sameNode = EndpointSet()
 
     /// Puts a description together; numbers out of bounds are moved to the bound.
     package init(

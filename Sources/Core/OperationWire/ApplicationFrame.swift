@@ -7,6 +7,11 @@
 package enum ApplicationLinkLimits {
     /// The version that both sides have to speak.
     package static let version: UInt32 = 1
+    /// A node whose status has an entry with this name understands `identify`, `synchronize`, `ping`, `retain` and
+    /// `goodbye`. Older nodes reject any other version number, and older providers ignore unknown entries.
+    package static let extensions = "@extensions"
+    /// The length of the random value that identifies an application across its connections.
+    package static let secretBytes = 16
     /// The most bytes of a frame after its length: the largest message and what goes with it.
     package static let frameBytes = OperationLimits.messageBytes + 4_096
     /// The most bytes of an endpoint's name.
@@ -60,7 +65,20 @@ package enum ApplicationFrame: Hashable, Sendable {
     case cancel(number: UInt64)
     /// From the application: how often it has turned away from an endpoint so far.
     case failovers(endpoint: String, count: UInt64)
+    /// From the application, before its first call: connections with the same secret share a login and objects.
+    case identify(secret: [UInt8])
+    /// From the application: bring the directory up to date. The reply follows the directory, and is the byte 1 if a
+    /// quorum confirmed it, otherwise 0.
+    case synchronize(number: UInt64)
+    /// From the application: answer with a status.
+    case ping
+    /// From the application: its objects on this token host cannot be recreated and must outlive the connection.
+    case retain(endpoint: String)
+    /// From the application: it disconnects. If that is final, retained objects are released as well.
+    case goodbye(isFinal: Bool)
 
+    /// From the node, instead of `welcome`: why the connection is rejected.
+    case rejected(reason: String)
     /// From the node, first.
     case welcome(version: UInt32, node: UInt64)
     /// From the node: the reply (`OperationReply`) to a call.
@@ -75,9 +93,9 @@ package enum ApplicationFrame: Hashable, Sendable {
     /// What a frame is, by its number on the wire.
     fileprivate enum Kind: UInt8 {
         case hello = 1
-        case call, cancel, failovers
+        case call, cancel, failovers, identify, synchronize, ping, retain, goodbye
         case welcome = 65
-        case reply, failed, status, directory
+        case reply, failed, status, directory, rejected
     }
 
     private var kind: Kind {
@@ -86,6 +104,12 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .call: .call
         case .cancel: .cancel
         case .failovers: .failovers
+        case .identify: .identify
+        case .synchronize: .synchronize
+        case .ping: .ping
+        case .retain: .retain
+        case .goodbye: .goodbye
+        case .rejected: .rejected
         case .welcome: .welcome
         case .reply: .reply
         case .failed: .failed
@@ -111,7 +135,13 @@ package enum ApplicationFrame: Hashable, Sendable {
             writer.write(replyBytes)
             try writer.writeName(endpoint)
             writer.write(request)
-        case .cancel(let number): writer.write(number)
+        case .cancel(let number), .synchronize(let number): writer.write(number)
+        case .identify(let secret):
+            guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
+            writer.write(secret)
+        case .ping: break
+        case .retain(let text), .rejected(let text): try writer.writeName(text)
+        case .goodbye(let isFinal): writer.write(isFinal)
         case .failovers(let endpoint, let count):
             try writer.writeName(endpoint)
             writer.write(count)
@@ -158,6 +188,15 @@ package enum ApplicationFrame: Hashable, Sendable {
                 request: try reader.bytes(limit: OperationLimits.messageBytes))
         case .cancel: self = .cancel(number: try reader.uint64())
         case .failovers: self = .failovers(endpoint: try reader.name(), count: try reader.uint64())
+        case .identify:
+            let secret = try reader.bytes(limit: ApplicationLinkLimits.secretBytes)
+            guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
+            self = .identify(secret: secret)
+        case .synchronize: self = .synchronize(number: try reader.uint64())
+        case .ping: self = .ping
+        case .retain: self = .retain(endpoint: try reader.name())
+        case .goodbye: self = .goodbye(isFinal: try reader.bool())
+        case .rejected: self = .rejected(reason: try reader.name())
         case .welcome: self = .welcome(version: try reader.uint32(), node: try reader.uint64())
         case .reply:
             self = .reply(
@@ -187,11 +226,14 @@ package enum ApplicationFrame: Hashable, Sendable {
         try reader.end()
     }
 
-    /// Overwrites a request with zeros, as far as this value is its only holder: it may hold a password.
+    /// Overwrites a request or reply with zeros, as far as this value is its only holder: it may hold a secret.
     package mutating func wipe() {
-        guard case .call(let number, _, _, _, var request) = self else { return }
-        self = .cancel(number: number)
-        request.wipe()
+        switch self {
+        case .call(let number, _, _, _, var bytes), .reply(let number, var bytes):
+            self = .cancel(number: number)
+            bytes.wipe()
+        default: break
+        }
     }
 
     private var payloadBytes: Int {

@@ -28,7 +28,9 @@ extension Directory {
             body.write(mechanism.maximumKeySize)
             body.write(mechanism.flags)
         }
-        let keys = keys + (offers.isEmpty ? [] : [try Key(carrying: offers)])
+        var keys = keys
+        if let topology { keys.append(Key(carrying: topology)) }
+        if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
         body.write(UInt32(keys.count))
         for key in keys { try key.encode(into: &body, endpointCount: endpoints.count) }
         guard body.bytes.count <= DirectoryLimits.fileBytes else { throw .tooLarge }
@@ -84,6 +86,16 @@ extension Directory {
             offers = try last.offers(endpointCount: endpointCount)
             keys.removeLast()
         }
+        if let last = keys.last, last.carriesTopology {
+            topology = try last.topology()
+            keys.removeLast()
+        }
+    }
+
+    /// The epoch of an encoded directory, without decoding the rest; 0 if the bytes are too few.
+    package static func epoch(ofEncoded bytes: [UInt8]) -> UInt64 {
+        guard bytes.count >= 32 else { return 0 }
+        return bytes[24..<32].reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     /// Reads a directory from an array.

@@ -29,6 +29,8 @@ package struct Directory: Hashable, Sendable {
     package var offers: [Offer]
     /// In the order of their numbers.
     package var keys: [Key]
+    /// Nil in the directory of a node that does not relay calls.
+    package var topology: RouteTopology?
 
     /// A mechanism that some endpoints have, with the widest key sizes and all flags.
     package struct Offer: Hashable, Sendable {
@@ -244,6 +246,8 @@ package enum PulsePage {
     package static let fileName = "pulse"
     /// The directory's file name in the run directory.
     package static let directoryFileName = "directory"
+    /// The name of the gateway's Unix socket in the run directory.
+    package static let gatewayFileName = "gateway"
     /// The file's length.
     package static let bytes = 4_096
     /// The first eight bytes.

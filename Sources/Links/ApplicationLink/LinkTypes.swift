@@ -43,6 +43,8 @@ package enum NodeLinkLimits {
     package static let nodes = 16
     /// How long connecting, TLS and the greeting may take together, in nanoseconds.
     package static let setupNanoseconds: Int64 = 2_000_000_000
+    /// How long an application without a directory waits for one while nodes make progress, in nanoseconds.
+    static let startNanoseconds: Int64 = 10_000_000_000
     /// The pauses between attempts to reach a node, in nanoseconds: the first one, doubled up to the last.
     package static let firstPause: Int64 = 50_000_000
     package static let longestPause: Int64 = 5_000_000_000
@@ -58,10 +60,8 @@ package enum NodeLinkLimits {
     static let unsentBytes = 2 << 20
     /// How long a sleeping thread goes without a look, in nanoseconds.
     static let sliceNanoseconds: Int64 = 50_000_000
-    /// How many links are kept up: the one in use, and one to go on with.
-    static let standing = 2
-    /// How often one call is sent again because its link was lost.
-    static let resends = 3
+    /// The longest pause between attempts while no node is connected, in nanoseconds.
+    static let urgentPause: Int64 = 250_000_000
 }
 
 /// One request on one link.

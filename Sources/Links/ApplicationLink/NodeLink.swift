@@ -11,7 +11,7 @@ import TransportSecurity
 /// A link to one node. Safe to use from any thread.
 final class NodeLink: Sendable {
     private enum Phase {
-        case down(retryAt: Int64)
+        case down(since: Int64)
         case connecting(Int32, until: Int64)
         case greeting(SecureStream, until: Int64)
         case up(SecureStream)
@@ -23,9 +23,17 @@ final class NodeLink: Sendable {
     }
 
     private struct State {
-        var phase = Phase.down(retryAt: .min)
-        var pause = NodeLinkLimits.firstPause
+        var phase = Phase.down(since: 0)
+        /// The delay before the next attempt to connect.
+        var pause: Int64 = 0
+        /// The node has announced `ApplicationLinkLimits.extensions`.
+        var hasExtensions = false
+        /// The node's number, from its welcome.
+        var node: UInt64?
+        /// Since when the node has owed an answer, once that is suspiciously long. It outlasts abandoned calls.
+        var silentSince: Int64?
         var turn = 0
+        var dialedAt: Int64 = 0
         var calls: [UInt64: LinkCall] = [:]
         var nextNumber: UInt64 = 1
         var waiters: [Waiter] = []
@@ -39,104 +47,105 @@ final class NodeLink: Sendable {
         var incoming: [UInt8] = []
         var incomingTotal = 0
         var directory: [UInt8]?
-        var directories: UInt64 = 0
         var lastFailure: LinkFailure?
         var isClosed = false
     }
 
-    /// Where the node is.
-    let address: NodeAddress
-    private let candidates: [SocketAddress]
-    private let identity: ClientIdentity
-    private let cluster: String
+    let dialer: NodeDialer
+    private let secret: [UInt8]
     private let state = Mutex(State())
-    private let version = Atomic<UInt64>(0)
+    private let epoch = Atomic<UInt64>(0)
     private let upFlag = Atomic<Bool>(false)
 
-    init(_ address: NodeAddress, _ candidates: [SocketAddress], _ identity: ClientIdentity, cluster: String) {
-        self.address = address
-        self.candidates = candidates
-        self.identity = identity
-        self.cluster = cluster
+    init(_ dialer: NodeDialer, secret: [UInt8]) {
+        self.dialer = dialer
+        self.secret = secret
     }
 
     /// It was up a moment ago.
     var isUp: Bool { upFlag.load(ordering: .relaxed) }
-    /// Counts the directories that came whole; 0 before the first one.
-    var directoryVersion: UInt64 { version.load(ordering: .acquiring) }
-    /// The last directory.
+    /// The epoch of `directory`; 0 while there is none.
+    var directoryEpoch: UInt64 { epoch.load(ordering: .acquiring) }
+    /// The last directory of this connection.
     var directory: [UInt8]? { state.withLock { $0.directory } }
-    /// Why the last attempt failed.
+    /// Why the last attempt failed; nil while the link is up.
     var lastFailure: LinkFailure? { state.withLock { $0.lastFailure } }
+    /// It is up and not suspiciously silent.
+    var isResponsive: Bool { isUp && state.withLock { $0.silentSince == nil } }
+    /// The node understands the protocol extensions.
+    var hasExtensions: Bool { state.withLock { $0.hasExtensions } }
 
-    /// It is up, or about to be.
-    var isStanding: Bool {
+    /// An attempt to connect is in progress or due.
+    var isConnecting: Bool {
         state.withLock { state in
-            if case .down = state.phase { return false }
-            return true
+            switch state.phase {
+            case .down: state.pause == 0 && !state.isClosed
+            case .connecting, .greeting: true
+            case .up: false
+            }
         }
     }
 
-    /// How an endpoint's token host is, as the node last said; nil when it has not.
-    func status(of endpoint: String) -> ApplicationHostStatus? { state.withLock { $0.hosts[endpoint] } }
+    /// The path to a token host over this link; nil if there is none.
+    func path(to route: RouteName) -> LinkPath? {
+        guard isUp else { return nil }
+        return state.withLock { state in
+            let isRelayed = route.node != nil && route.node != state.node
+            let status = state.hosts[isRelayed ? route.description : route.endpoint]
+            guard status != nil || !isRelayed else { return nil }
+            return LinkPath(
+                link: self, isRelayed: isRelayed,
+                isReady: status?.isReady == true && state.silentSince == nil,
+                outstanding: Int(status?.outstanding ?? 0))
+        }
+    }
 
     // MARK: - Steps
 
     /// Takes in what has come and goes on connecting, where `connects` says so, without waiting.
-    /// - Returns: True when it is up and not suspect.
-    @discardableResult func step(connects: Bool) -> Bool {
+    /// - Parameter isUrgent: Shortens the pause between attempts.
+    func step(connects: Bool, isUrgent: Bool = false) {
         state.withLock { state in
             let now = RingClock.now()
-            advance(&state, now, connects: connects)
-            guard case .up = state.phase else { return false }
-            return !isSuspect(state, now)
+            do throws(LinkFailure) {
+                if case .down(let since) = state.phase {
+                    let pause = isUrgent ? min(state.pause, NodeLinkLimits.urgentPause) : state.pause
+                    guard connects, now - since >= pause, !state.isClosed else { return }
+                    state.dialedAt = now
+                    defer { state.turn += 1 }
+                    state.phase = .connecting(
+                        try dialer.connect(attempt: state.turn), until: now + NodeLinkLimits.setupNanoseconds)
+                }
+                try advance(&state, now)
+            } catch { fail(&state, error, now) }
         }
     }
 
-    private func advance(_ state: inout State, _ now: Int64, connects: Bool) {
+    private func advance(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         switch state.phase {
-        case .down(let retryAt):
-            guard connects, now >= retryAt, !state.isClosed, !state.isWatched else { return }
-            connect(&state, now)
+        case .down: break
         case .connecting(let socket, let until):
             var entry = pollfd(fd: socket, events: Int16(POLLOUT), revents: 0)
             guard poll(&entry, 1, 0) > 0 else {
-                if now >= until { fail(&state, .connectTimedOut, now) }
+                if now >= until { throw .connectTimedOut }
                 return
             }
             let problem = SystemCalls.pendingError(of: socket)
-            guard problem == 0 else { return fail(&state, .connectFailed(errno: problem), now) }
-            do throws(LinkFailure) {
-                // The stream owns the socket, whatever comes of this.
-                state.phase = .down(retryAt: now)
-                let stream = try SecureStream(
-                    socket: socket, context: identity.latestContext(), role: .client)
-                state.phase = .greeting(stream, until: until)
-                try stream.begin()
-            } catch { fail(&state, error, now) }
-        case .greeting(let stream, let until):
-            guard now < until else { return fail(&state, .handshakeTimedOut, now) }
+            guard problem == 0 else { throw .connectFailed(errno: problem) }
+            // The stream owns the socket, whatever comes of this.
+            state.phase = .down(since: now)
+            let stream = try dialer.stream(on: socket)
+            state.phase = .greeting(stream, until: now + NodeLinkLimits.setupNanoseconds)
+            if stream.isSecure { try greet(stream, &state, now) } else { try stream.begin() }
+        case .greeting(let stream, _):
+            // Read first: the delay may be the application's, which has not called for a while.
             pump(stream, &state, now)
-        case .up(let stream): pump(stream, &state, now)
+            if case .greeting(_, let until) = state.phase, now >= until { throw .handshakeTimedOut }
+        case .up(let stream):
+            // Reading under a thread that polls the socket would leave it asleep with its reply delivered.
+            if !state.isWatched { pump(stream, &state, now) } else if !state.isDoomed { try stream.flush() }
         }
     }
-
-    private func connect(_ state: inout State, _ now: Int64) {
-        guard !candidates.isEmpty else {
-            return fail(&state, .addressUnresolvable(host: address.host), now)
-        }
-        let candidate = candidates[state.turn % candidates.count]
-        state.turn += 1
-        switch SystemCalls.beginConnect(to: candidate, options: Self.options) {
-        case .success(let socket):
-            state.phase = .connecting(socket, until: now + NodeLinkLimits.setupNanoseconds)
-        case .failure(let problem): fail(&state, .connectFailed(errno: problem.number), now)
-        }
-    }
-
-    private static let options = SocketOptions(
-        keepaliveIdleSeconds: 20, keepaliveIntervalSeconds: 5, keepaliveProbes: 3,
-        userTimeoutMilliseconds: 10_000)
 
     /// Reads what is there, until there is no more.
     private func pump(_ stream: SecureStream, _ state: inout State, _ now: Int64) {
@@ -144,47 +153,73 @@ final class NodeLink: Sendable {
             var wasSecure = stream.isSecure
             while try stream.receive() {
                 state.heardAt = now
+                state.silentSince = nil
+                state.wasIdle = false
                 if !wasSecure, stream.isSecure {
                     wasSecure = true
-                    try greet(stream, &state)
+                    try greet(stream, &state, now)
                 }
                 do throws(WireError) {
-                    while let frame = try stream.next() { try take(frame, &state) }
+                    while let frame = try stream.next() {
+                        if case .rejected(let reason) = frame {
+                            return fail(&state, .refusedByPeer(reason), now)
+                        }
+                        try take(frame, &state)
+                    }
                 } catch { throw .tlsFailed("the node says what is no frame") }
+                // Sending has failed, and the socket is closed.
+                if case .down = state.phase { return }
             }
             try stream.flush()
             // What had come was read first, so this is silence and not a process that slept.
-            if let oldest = oldestCall(state) {
-                let patience =
-                    state.wasIdle ? NodeLinkLimits.suspectNanoseconds : NodeLinkLimits.lostNanoseconds
-                if now - max(oldest, state.heardAt) > patience { throw .connectionLost(errno: ETIMEDOUT) }
-            }
+            try checkSilence(&state, now)
         } catch { fail(&state, error, now) }
     }
 
-    private func greet(_ stream: SecureStream, _ state: inout State) throws(LinkFailure) {
-        guard case .node = try stream.peerName(in: cluster) else { throw .nodeIdentityMissing }
+    private func checkSilence(_ state: inout State, _ now: Int64) throws(LinkFailure) {
+        if let since = state.silentSince {
+            if now - since > NodeLinkLimits.lostNanoseconds { throw .connectionLost(errno: ETIMEDOUT) }
+        } else if let oldest = state.calls.values.lazy.map({ $0.sentAt }).min(),
+            now - max(oldest, state.heardAt) > NodeLinkLimits.suspectNanoseconds
+        {
+            if state.wasIdle { throw .connectionLost(errno: ETIMEDOUT) }
+            state.silentSince = max(oldest, state.heardAt)
+            if state.hasExtensions { send(.ping, &state) }
+        }
+    }
+
+    private func greet(_ stream: SecureStream, _ state: inout State, _ now: Int64) throws(LinkFailure) {
+        try dialer.authenticate(stream)
+        state.phase = .greeting(stream, until: now + NodeLinkLimits.setupNanoseconds)
         let hello = ApplicationFrame.hello(
             version: ApplicationLinkLimits.version, process: UInt32(bitPattern: getpid()))
         guard let bytes = try? hello.encode() else { throw .helloMalformed }
         try stream.send(bytes)
     }
 
+    /// The first status completes the greeting.
+    private func open(_ stream: SecureStream, _ state: inout State) {
+        state.phase = .up(stream)
+        state.lastFailure = nil
+        state.hasExtensions = state.hosts[ApplicationLinkLimits.extensions] != nil
+        upFlag.store(true, ordering: .relaxed)
+        if state.hasExtensions { send(.identify(secret: secret), &state) }
+    }
+
     private func take(_ frame: ApplicationFrame, _ state: inout State) throws(WireError) {
         switch frame {
-        case .welcome(ApplicationLinkLimits.version, _):
-            guard case .greeting(let stream, _) = state.phase else { throw .wrongFormat }
-            state.phase = .up(stream)
-            state.pause = NodeLinkLimits.firstPause
-            upFlag.store(true, ordering: .relaxed)
+        case .welcome(ApplicationLinkLimits.version, let node):
+            guard state.node == nil else { throw .wrongFormat }
+            state.node = node
         case .reply(let number, let reply): end(number, .reply(reply), &state)
         case .failed(let number, let failure): end(number, .failed(failure), &state)
         case .status(let hosts):
             state.hosts = [:]
             for host in hosts { state.hosts[host.endpoint] = host }
+            if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
             try take(directory: piece, offset: Int(offset), total: Int(total), &state)
-        case .welcome, .hello, .call, .cancel, .failovers: throw .wrongFormat
+        default: throw .wrongFormat
         }
     }
 
@@ -201,9 +236,8 @@ final class NodeLink: Sendable {
         state.incoming += piece
         guard state.incoming.count == total else { return }
         state.directory = state.incoming
+        epoch.store(Directory.epoch(ofEncoded: state.incoming), ordering: .releasing)
         state.incoming = []
-        state.directories += 1
-        version.store(state.directories, ordering: .releasing)
     }
 
     private func end(_ number: UInt64, _ answer: LinkAnswer, _ state: inout State) {
@@ -216,6 +250,7 @@ final class NodeLink: Sendable {
     private func fail(_ state: inout State, _ failure: LinkFailure, _ now: Int64) {
         upFlag.store(false, ordering: .relaxed)
         state.lastFailure = failure
+        scheduleRetry(&state, failure, now)
         switch state.phase {
         case .down: break
         case .connecting(let socket, _): Glibc.close(socket)
@@ -232,28 +267,32 @@ final class NodeLink: Sendable {
         state.calls = [:]
         state.incoming = []
         state.hosts = [:]
+        state.silentSince = nil
+        state.directory = nil
+        state.node = nil
+        epoch.store(0, ordering: .releasing)
         for waiter in state.waiters { waiter.word.wake() }
     }
 
     private func settle(_ state: inout State, _ now: Int64) {
         state.isDoomed = false
-        state.phase = .down(retryAt: now + state.pause)
-        state.pause = min(state.pause * 2, NodeLinkLimits.longestPause)
+        state.phase = .down(since: now)
     }
 
-    private func oldestCall(_ state: State) -> Int64? { state.calls.values.map { $0.sentAt }.min() }
-
-    private func isSuspect(_ state: State, _ now: Int64) -> Bool {
-        guard let oldest = oldestCall(state) else { return false }
-        return now - max(oldest, state.heardAt) > NodeLinkLimits.suspectNanoseconds
+    /// Attempts that fail in quick succession back off. The end of an old connection is retried at once.
+    private func scheduleRetry(_ state: inout State, _ failure: LinkFailure, _ now: Int64) {
+        if case .up = state.phase, now - state.dialedAt > NodeLinkLimits.urgentPause {
+            state.pause = 0
+        } else {
+            state.pause = min(max(state.pause * 2, NodeLinkLimits.firstPause), NodeLinkLimits.longestPause)
+        }
+        if failure == .stopped { state.pause = 0 }
     }
 
     // MARK: - Calls
 
-    /// Sends a request.
-    func begin(
-        _ endpoint: String, _ request: [UInt8], replyBytes: Int, deadline: Int64
-    ) throws(LinkRefusal) -> LinkCall {
+    /// Sends the frame that is built for the next call number.
+    func begin(_ makeFrame: (UInt64) -> ApplicationFrame) throws(LinkRefusal) -> LinkCall {
         let result = state.withLock { state -> Result<LinkCall, LinkRefusal> in
             guard case .up(let stream) = state.phase, !state.isDoomed else { return .failure(.unreachable) }
             guard state.calls.count < ApplicationLinkLimits.calls,
@@ -262,9 +301,7 @@ final class NodeLink: Sendable {
             let now = RingClock.now()
             let number = state.nextNumber
             state.nextNumber += 1
-            var frame = ApplicationFrame.call(
-                number: number, deadlineMilliseconds: UInt32(clamping: max(1, (deadline - now) / 1_000_000)),
-                replyBytes: UInt32(clamping: replyBytes), endpoint: endpoint, request: request)
+            var frame = makeFrame(number)
             guard var bytes = try? frame.encode() else { return .failure(.tooLarge) }
             frame.wipe()
             defer { bytes.wipe() }
@@ -355,17 +392,13 @@ final class NodeLink: Sendable {
     }
 
     /// Closes the link, until a step connects it again.
-    func rest() {
-        state.withLock { state in
-            state.pause = NodeLinkLimits.firstPause
-            fail(&state, .stopped, RingClock.now())
-        }
-    }
+    func rest() { state.withLock { fail(&$0, .stopped, RingClock.now()) } }
 
     /// Closes the link for good.
     func close() {
         state.withLock { state in
             state.isClosed = true
+            if state.hasExtensions { send(.goodbye(isFinal: true), &state) }
             fail(&state, .stopped, RingClock.now())
         }
     }

@@ -5,14 +5,12 @@ import RingLink
 import Synchronization
 import TransportSecurity
 
-// The nodes of an application's list: one link is in use, another one stands ready, so that nobody waits for a
-// connection when a node dies. The one in use is kept for as long as it is well, since another node's token
-// hosts do not know this application's login and objects yet. A call whose link is lost is sent again over the
-// next: everything that goes this way may be repeated (docs/design/applications.md).
+// An application's links to the nodes. It connects to all of them at once, so that a silent node delays nothing and
+// a failover needs no handshake. The router chooses the token host; this type only finds the shortest path to it.
+// It never repeats a call, because a token host may be reachable over several links and would execute it twice.
 
 /// What a list of nodes is made of.
 package struct NodeLinkConfiguration: Hashable, Sendable {
-    /// The nodes, in the order in which they are used.
     package var nodes: [NodeAddress]
     /// Certificate, key and authority of the application.
     package var identity: TransportIdentity
@@ -23,256 +21,206 @@ package struct NodeLinkConfiguration: Hashable, Sendable {
     }
 }
 
-/// A request on its way through the nodes. Used by one thread at a time.
-package final class NodeCall: Sendable {
-    fileprivate struct State {
-        /// Nil while no link is to be had.
-        var link: NodeLink?
-        var call: LinkCall?
-        var request: [UInt8]
-        var resends = 0
-        var answer: LinkAnswer?
-    }
-    fileprivate let endpoint: String
-    fileprivate let replyBytes: Int
-    fileprivate let deadline: Int64
-    fileprivate let state: Mutex<State>
+/// A path to a token host.
+package struct LinkPath: Sendable {
+    let link: NodeLink
+    /// The node at the end of the link passes calls on to another node.
+    package let isRelayed: Bool
+    package let isReady: Bool
+    package let outstanding: Int
 
-    fileprivate init(
-        endpoint: String, request: [UInt8], replyBytes: Int, deadline: Int64, link: NodeLink, call: LinkCall
-    ) {
-        self.endpoint = endpoint
-        self.replyBytes = replyBytes
-        self.deadline = deadline
-        state = Mutex(State(link: link, call: call, request: request))
-    }
+    /// Lower is better.
+    fileprivate var cost: Int { (isReady ? 0 : 2) + (isRelayed ? 1 : 0) }
 
-    deinit { state.withLock { $0.request.wipe() } }
+    fileprivate func name(of route: RouteName) -> String { isRelayed ? route.description : route.endpoint }
 }
 
-/// All nodes of an application's list. Safe to use from any thread.
-package final class NodeLinks: Sendable {
-    private let links: [NodeLink]
-    private let current = Atomic<Int>(0)
-    private let steppedAt = Atomic<Int64>(.min)
-    private let told = Mutex<[String: UInt64]>([:])
-    private let toldAt = Atomic<Int64>(.min)
+/// A request in flight.
+package struct NodeCall: Sendable {
+    let link: NodeLink
+    let call: LinkCall
+}
 
-    /// How often the links are looked after at most, in nanoseconds.
+/// All links of an application. Safe to use from any thread.
+package final class NodeLinks: Sendable {
+    /// The local node first.
+    let links: [NodeLink]
+    private let steppedAt = Atomic<Int64>(.min)
+    private let failovers = Mutex<[RouteName: UInt64]>([:])
+    private let reportedAt = Atomic<Int64>(.min)
+    private let hasRetained = Atomic<Bool>(false)
+
+    /// The shortest interval between two steps.
     private static let stepNanoseconds: Int64 = 1_000_000
     private static let reportNanoseconds: Int64 = 500_000_000
-    private static let napNanoseconds: Int64 = 200_000
+    /// How long a start waits for the other nodes after the first one has answered.
+    private static let settleNanoseconds: Int64 = 50_000_000
+    static let pollMicroseconds: UInt32 = 200
 
-    /// Reads the application's certificate and resolves the nodes' names, which may take a while where they
-    /// are not numeric. Connects nowhere yet.
+    /// Reads the application's certificate and resolves the nodes' names. Does not connect.
+    /// - Parameter local: The Unix socket of this machine's node.
     /// - Throws: what is wrong with a file.
-    package init(_ configuration: NodeLinkConfiguration) throws(TransportSetupError) {
-        GuestOpenSSL.prepare()
-        let identity = try ClientIdentity(configuration.identity)
-        links = configuration.nodes.prefix(NodeLinkLimits.nodes).map { node in
-            let numeric = SystemCalls.numericAddresses(host: node.host, port: node.port)
-            let candidates =
-                numeric.isEmpty
-                ? SystemCalls.addresses(host: node.host, port: node.port, passive: false) : numeric
-            return NodeLink(node, candidates, identity, cluster: identity.name.clusterName)
+    package init(_ configuration: NodeLinkConfiguration?, local: SocketAddress? = nil)
+        throws(TransportSetupError)
+    {
+        var dialers: [NodeDialer] = local.map { [NodeDialer(local: $0)] } ?? []
+        if let configuration {
+            GuestOpenSSL.prepare()
+            let identity = try ClientIdentity(configuration.identity)
+            // Shuffled, because the order decides which of two equal nodes relays or confirms a search.
+            dialers += configuration.nodes.prefix(NodeLinkLimits.nodes).shuffled().map {
+                NodeDialer($0, identity)
+            }
         }
+        var generator = SystemRandomNumberGenerator()
+        let secret = GatewayClient.secret(using: &generator)
+        links = dialers.map { NodeLink($0, secret: secret) }
     }
 
-    // MARK: - Looking after the links
+    // MARK: - Connections
 
-    /// Goes on connecting, unless `connects` says no, and takes in what has come, without waiting; unless
-    /// somebody did a moment ago.
-    package func step(connects: Bool = true) {
+    /// Continues to connect and reads what has arrived, without waiting. Does nothing if it ran a moment ago.
+    package func step() {
         let now = RingClock.now()
         let last = steppedAt.load(ordering: .relaxed)
         guard last == .min || now - last >= Self.stepNanoseconds,
             steppedAt.compareExchange(expected: last, desired: now, ordering: .relaxed).exchanged
         else { return }
-        var standing = 0
-        let first = current.load(ordering: .relaxed)
-        for offset in links.indices {
-            let link = links[(first + offset) % links.count]
-            link.step(connects: connects && standing < NodeLinkLimits.standing)
-            if link.isStanding { standing += 1 }
-        }
-        // Also where nobody has anything to send yet: the directory is the one of the node in use.
-        // One that is still connecting is waited for, so that the order of the list counts.
-        if !using.isStanding { _ = choose() }
-        report(now)
+        let isUrgent = !isReady
+        for link in links { link.step(connects: true, isUrgent: isUrgent) }
+        reportFailovers(now)
     }
 
-    /// The link to use: the present one while it is well, else the next that is.
-    private func choose() -> NodeLink? {
-        let first = current.load(ordering: .relaxed)
-        var suspect: NodeLink?
-        for offset in links.indices {
-            let index = (first + offset) % links.count
-            let link = links[index]
-            guard link.isUp else { continue }
-            if link.step(connects: false) {
-                if offset > 0 { current.store(index, ordering: .relaxed) }
-                return link
-            }
-            if link.isUp { suspect = suspect ?? link }
-        }
-        return suspect
-    }
-
-    /// True when a node can be asked now.
+    /// Some node is connected.
     package var isReady: Bool { links.contains { $0.isUp } }
 
-    /// Waits until a node can be asked; false when `end` comes first.
-    package func waitUntilReady(_ end: Int64) -> Bool {
-        while true {
+    /// Some node may be connected in a moment.
+    package var isConnecting: Bool { links.contains { $0.isConnecting } }
+
+    /// Nodes on other machines are configured.
+    package var hasRemoteNodes: Bool { links.contains { !$0.dialer.isLocal } }
+
+    /// Waits for a directory, and briefly for the remaining links so that the first calls use the best route.
+    package func waitForDirectory() {
+        var end = RingClock.now() + NodeLinkLimits.startNanoseconds
+        while RingClock.now() < end {
             step()
-            if isReady { return true }
-            guard RingClock.now() < end else { return false }
-            usleep(UInt32(Self.napNanoseconds / 1_000))
+            if directoryVersion != 0 {
+                guard isConnecting else { return }
+                end = min(end, RingClock.now() + Self.settleNanoseconds)
+            } else if !links.contains(where: { !$0.dialer.isLocal && ($0.isUp || $0.isConnecting) }) {
+                return
+            }
+            usleep(Self.pollMicroseconds)
         }
     }
 
-    /// True when a node can be asked now, or may be in a moment.
-    package var isConnecting: Bool { links.contains { $0.isStanding } }
-
-    /// Closes the links until `step` connects again.
-    package func rest() { for link in links where link.isStanding { link.rest() } }
-
-    /// How an endpoint's token host is at the node in use.
-    package func status(of endpoint: String) -> ApplicationHostStatus? { using.status(of: endpoint) }
-
-    private var using: NodeLink { links[current.load(ordering: .relaxed)] }
-
-    /// Another number for every directory; 0 while there is none.
-    package var directoryVersion: UInt64 {
-        let index = current.load(ordering: .relaxed)
-        let version = links[index].directoryVersion
-        return version == 0 ? 0 : UInt64(index + 1) << 48 | version
+    /// Closes the links until the next `step`, unless objects depend on them.
+    package func rest() {
+        guard !hasRetained.load(ordering: .relaxed) else { return }
+        for link in links { link.rest() }
     }
 
-    /// The directory of the node in use, as bytes; nil while there is none.
-    package var directory: [UInt8]? { using.directory }
-
-    /// Why each node cannot be reached, for people.
-    package var troubles: String {
-        links.map { link in
-            "\(link.address): " + (link.lastFailure.map { $0.description } ?? "no answer yet")
-        }.joined(separator: "; ")
-    }
-
-    /// Says how often the application has turned away from an endpoint so far; passed on now and then.
-    package func note(failovers: UInt64, from endpoint: String) {
-        told.withLock { $0[endpoint] = failovers }
-    }
-
-    private func report(_ now: Int64) {
-        let last = toldAt.load(ordering: .relaxed)
-        guard last == .min || now - last >= Self.reportNanoseconds else { return }
-        toldAt.store(now, ordering: .relaxed)
-        let counts = told.withLock { told in
-            defer { told = [:] }
-            return told
-        }
-        for (endpoint, count) in counts.sorted(by: { $0.key < $1.key }) {
-            for link in links where link.isUp { link.tell(.failovers(endpoint: endpoint, count: count)) }
-        }
-    }
-
-    /// Closes all links for good.
+    /// Closes all links permanently.
     package func close() { for link in links { link.close() } }
+
+    /// Why each configured node is unreachable.
+    package var troubles: String {
+        links.filter { !$0.dialer.isLocal }.map { link in
+            "\(link.dialer.name): " + (link.lastFailure.map { $0.description } ?? "no answer yet")
+        }.sorted().joined(separator: "; ")
+    }
+
+    // MARK: - Directory
+
+    /// The epoch of the newest directory of any connected node; 0 if there is none.
+    package var directoryVersion: UInt64 { links.reduce(0) { max($0, $1.directoryEpoch) } }
+
+    /// That directory, encoded.
+    package var directory: [UInt8]? { links.max { $0.directoryEpoch < $1.directoryEpoch }?.directory }
+
+    // MARK: - Routes
+
+    /// The best path to a token host; nil if no connected node has one.
+    package func path(to route: RouteName) -> LinkPath? {
+        var best: LinkPath?
+        for link in links {
+            guard let path = link.path(to: route), path.cost < best?.cost ?? .max else { continue }
+            if path.cost == 0 { return path }
+            best = path
+        }
+        return best
+    }
+
+    /// Asks that the application's objects on a token host outlive a lost connection.
+    package func retain(_ route: RouteName) {
+        guard let path = path(to: route), path.link.hasExtensions else { return }
+        hasRetained.store(true, ordering: .relaxed)
+        path.link.tell(.retain(endpoint: path.name(of: route)))
+    }
+
+    /// Records how often the application has failed over from a route; reported periodically.
+    package func note(failovers count: UInt64, from route: RouteName) {
+        failovers.withLock { $0[route] = count }
+    }
+
+    private func reportFailovers(_ now: Int64) {
+        let last = reportedAt.load(ordering: .relaxed)
+        guard last == .min || now - last >= Self.reportNanoseconds else { return }
+        reportedAt.store(now, ordering: .relaxed)
+        let counts: [RouteName: UInt64] = failovers.withLock { counts in
+            defer { counts = [:] }
+            return counts
+        }
+        for (route, count) in counts {
+            if let path = path(to: route) {
+                path.link.tell(.failovers(endpoint: path.name(of: route), count: count))
+            }
+        }
+    }
 
     // MARK: - Calls
 
-    /// Sends a request to an endpoint's token host, through the node in use.
+    /// Sends a request to a token host.
     /// - Parameters:
-    ///   - replyBytes: The most bytes of the reply that is expected.
-    ///   - deadline: When nobody waits any more, in nanoseconds of `RingClock`.
+    ///   - replyBytes: The largest expected reply.
+    ///   - deadline: In nanoseconds of `RingClock`.
     package func begin(
-        _ endpoint: String, _ request: [UInt8], replyBytes: Int, deadline: Int64
+        _ route: RouteName, _ request: [UInt8], replyBytes: Int, deadline: Int64
     ) throws(LinkRefusal) -> NodeCall {
-        guard let link = choose() else { throw .unreachable }
-        let call = try link.begin(endpoint, request, replyBytes: replyBytes, deadline: deadline)
-        return NodeCall(
-            endpoint: endpoint, request: request, replyBytes: replyBytes, deadline: deadline, link: link,
-            call: call)
+        guard let path = path(to: route) else { throw .unreachable }
+        let milliseconds = UInt32(clamping: max(1, (deadline - RingClock.now()) / 1_000_000))
+        let call = try path.link.begin { number in
+            .call(
+                number: number, deadlineMilliseconds: milliseconds, replyBytes: UInt32(clamping: replyBytes),
+                endpoint: path.name(of: route), request: request)
+        }
+        return NodeCall(link: path.link, call: call)
     }
 
     /// Waits until one of the calls is over.
-    /// - Returns: Its position; nil when `end` comes first (nanoseconds of `RingClock`).
+    /// - Returns: Its position; nil if `end` comes first (nanoseconds of `RingClock`).
     package func wait(for calls: [NodeCall], until end: Int64) -> Int? {
+        if let link = calls.first?.link, calls.allSatisfy({ $0.link === link }) {
+            return link.wait(for: calls.map { $0.call }, until: end)
+        }
+        // Only logins and hedged calls use several links at once, so polling is good enough.
         while true {
-            if let position = calls.firstIndex(where: { isOver($0) }) { return position }
+            if let position = calls.firstIndex(where: { poll($0) }) { return position }
             guard RingClock.now() < end else { return nil }
-            let places = calls.map { call in call.state.withLock { ($0.link, $0.call) } }
-            if let link = places.first?.0, places.allSatisfy({ $0.0 === link }) {
-                _ = link.wait(for: places.compactMap { $0.1 }, until: end)
-            } else {
-                // Two links at once are rare (a node was slow or died), so a coarse sleep does.
-                step()
-                for link in links where link.isUp { link.step(connects: false) }
-                usleep(UInt32(Self.napNanoseconds / 1_000))
-            }
+            usleep(Self.pollMicroseconds)
         }
     }
 
-    /// True when an answer is there. A call whose link was lost is sent again, and is not over.
-    package func isOver(_ call: NodeCall) -> Bool {
-        let answer = call.state.withLock { state -> LinkAnswer? in
-            guard state.answer == nil else { return nil }
-            guard let present = state.call else { return .lost }
-            guard present.isOver else { return nil }
-            let answer = present.take()
-            state.call = nil
-            if answer != .lost { state.answer = answer }
-            return answer
-        }
-        if answer == .lost { resend(call) }
-        return call.state.withLock { $0.answer != nil }
-    }
-
-    private func resend(_ call: NodeCall) {
-        let resends = call.state.withLock { state in
-            state.link = nil
-            return state.resends
-        }
-        guard resends < NodeLinkLimits.resends, RingClock.now() < call.deadline else {
-            return call.state.withLock { $0.answer = .lost }
-        }
-        step()
-        guard let link = choose() else { return }
-        let request = call.state.withLock { $0.request }
-        let sent = try? link.begin(
-            call.endpoint, request, replyBytes: call.replyBytes, deadline: call.deadline)
-        guard let sent else { return }
-        call.state.withLock { state in
-            state.link = link
-            state.call = sent
-            state.resends += 1
-        }
-    }
-
-    /// Takes in what has come, then as `isOver`.
+    /// Reads what has arrived; true if the call is over.
     package func poll(_ call: NodeCall) -> Bool {
-        if let link = call.state.withLock({ $0.link }) { link.step(connects: false) }
-        return isOver(call)
+        if !call.call.isOver { call.link.step(connects: false) }
+        return call.call.isOver
     }
 
-    /// The answer of a call that is over.
-    package func take(_ call: NodeCall) -> LinkAnswer {
-        call.state.withLock { state in
-            defer { state.answer = .lost }
-            return state.answer ?? .lost
-        }
-    }
+    /// The result of a call that is over.
+    package func take(_ call: NodeCall) -> LinkAnswer { call.call.take() }
 
     /// The reply is no longer wanted.
-    package func abandon(_ call: NodeCall) {
-        let (link, present) = call.state.withLock { state in
-            defer {
-                state.call = nil
-                state.answer = .lost
-            }
-            return (state.link, state.call)
-        }
-        if let link, let present { link.abandon(present) }
-    }
+    package func abandon(_ call: NodeCall) { call.link.abandon(call.call) }
 }

@@ -10,7 +10,8 @@ import TransportSecurity
 /// One end of a link. Used by one thread at a time; its owner closes it.
 package final class SecureStream {
     private let socket: Int32
-    private let engine: TLSEngine
+    /// Nil on a Unix socket, which the kernel protects and authenticates.
+    private let engine: TLSEngine?
     private var parser = ApplicationFrameParser()
     private var unsent: [UInt8] = []
     private var sent = 0
@@ -30,25 +31,32 @@ package final class SecureStream {
         }
     }
 
+    /// Frames without TLS on a connected Unix socket, which belongs to the stream from now on.
+    package init(unixSocket: Int32) {
+        socket = unixSocket
+        engine = nil
+    }
+
     deinit { close() }
 
     /// The descriptor, for poll(2).
     package var descriptor: Int32 { socket }
     /// True once both sides' keys stand.
-    package var isSecure: Bool { engine.isHandshakeComplete }
+    package var isSecure: Bool { engine?.isHandshakeComplete ?? true }
     /// Bytes that wait until the socket takes them.
-    package var unsentBytes: Int { unsent.count - sent + engine.pendingCiphertextBytes }
+    package var unsentBytes: Int { unsent.count - sent + (engine?.pendingCiphertextBytes ?? 0) }
     /// Bytes of a frame that is not complete yet.
     package var partialBytes: Int { parser.bufferedBytes }
 
     /// Whom the other side's certificate names.
     package func peerName(in cluster: String) throws(LinkFailure) -> CertificateName.Holder {
-        try engine.peerName(in: cluster)
+        guard let engine else { throw .certificateMissing }
+        return try engine.peerName(in: cluster)
     }
 
     /// Says the first word, as a client.
     package func begin() throws(LinkFailure) {
-        try engine.receive(UnsafeRawBufferPointer(start: nil, count: 0))
+        try engine?.receive(UnsafeRawBufferPointer(start: nil, count: 0))
         try flush()
     }
 
@@ -66,6 +74,11 @@ package final class SecureStream {
         guard count > 0 else {
             guard errno == EAGAIN || errno == EINTR else { throw .connectionLost(errno: errno) }
             return false
+        }
+        guard let engine else {
+            parser.append(chunk)
+            chunk.wipe()
+            return true
         }
         chunk.withUnsafeBytes { bytes in
             do throws(LinkFailure) { try engine.receive(bytes) } catch { failure = error }
@@ -90,7 +103,13 @@ package final class SecureStream {
 
     /// Sends a frame, or keeps it until the socket takes it.
     package func send(_ frame: [UInt8]) throws(LinkFailure) {
-        try engine.write(frame[...])
+        if let engine {
+            try engine.write(frame[...])
+        } else {
+            unsent.removeFirst(sent)
+            sent = 0
+            unsent.append(contentsOf: frame)
+        }
         try flush()
     }
 
@@ -98,7 +117,8 @@ package final class SecureStream {
     package func flush() throws(LinkFailure) {
         while true {
             if sent == unsent.count {
-                unsent = engine.takeCiphertext(upTo: Self.readBytes)
+                if engine == nil { unsent.wipe() }
+                unsent = engine?.takeCiphertext(upTo: Self.readBytes) ?? []
                 sent = 0
                 guard !unsent.isEmpty else { return }
             }
@@ -123,7 +143,7 @@ package final class SecureStream {
     package func close() {
         guard !isClosed else { return }
         isClosed = true
-        engine.close()
+        engine?.close()
         try? flush()
         parser.wipe()
         Glibc.close(socket)

@@ -326,7 +326,7 @@ package final class RingClient: Sendable {
 }
 
 /// A request on its way. Used by one thread at a time.
-package final class RingCall: Sendable {
+package final class RingCall: PolledCall {
     private let client: RingClient
     private let lane: Int
     private let isOpen = Atomic<Bool>(true)
@@ -376,16 +376,16 @@ package final class RingCall: Sendable {
     }
 
     /// What a call usually takes at the host, in nanoseconds; 0 when unknown.
-    var expectedNanoseconds: Int64 { client.expectedNanoseconds }
+    package var expectedNanoseconds: Int64 { client.expectedNanoseconds }
 
     /// Looks whether the host is still there.
-    func check() { client.check() }
+    package func check() { client.check() }
 
     /// To be called when the reply is not there after a while: makes sure that somebody has come to the request.
-    func nudge() { client.nudge(lane) }
+    package func nudge() { client.nudge(lane) }
 
     /// After how many nanoseconds `nudge` is due.
-    static var patience: Int64 { RingClient.firstSliceNanoseconds }
+    package static var patience: Int64 { RingClient.firstSliceNanoseconds }
 
     /// The reply is no longer wanted.
     package func abandon() {

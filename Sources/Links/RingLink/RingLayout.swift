@@ -21,7 +21,7 @@ package enum RingLimits {
     /// The lanes at the end that hold messages of every size.
     package static let largeLanes = 4
     /// The most connections to one host.
-    package static let connections = 256
+    package static let connections = 16_384
     /// The most connections of one process to one host.
     package static let connectionsOfProcess = 4
     /// How long a connection may take until its rings are set up, in nanoseconds.

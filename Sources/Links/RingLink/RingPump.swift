@@ -6,10 +6,24 @@ internal import Synchronization
 // time that it usually takes, then at intervals that grow with their age. A fast answer is found fast, many at once are
 // found in one look, and a slow HSM costs a few looks.
 
+/// A request whose reply is found by polling.
+package protocol PolledCall: AnyObject, Sendable {
+    /// The reply is there or will never come.
+    var isOver: Bool { get }
+    /// The usual duration of a call, in nanoseconds; 0 if unknown.
+    var expectedNanoseconds: Int64 { get }
+    /// Checks that the host still exists.
+    func check()
+    /// Makes sure that the host has noticed a request that is late.
+    func nudge()
+    /// The reply of a call that is over.
+    func take() throws(RingError) -> [UInt8]
+}
+
 /// Waits for replies. One thread for all of them, which ends when there is nothing to wait for.
 package final class RingPump: Sendable {
     private struct Wait {
-        var calls: [RingCall]
+        var calls: [any PolledCall]
         /// All have to be over, not one of them.
         var isForAll: Bool
         var begin: Int64
@@ -40,18 +54,22 @@ package final class RingPump: Sendable {
     /// Waits until one of the replies is there or its host is gone, and says which; nil when `end` comes first
     /// (nanoseconds of
     /// `RingClock`). `done` is called once, on the pump's thread, and must not block.
-    package func wait(forAnyOf calls: [RingCall], until end: Int64, done: @escaping @Sendable (Int?) -> Void)
-    {
+    package func wait(
+        forAnyOf calls: [any PolledCall], until end: Int64, done: @escaping @Sendable (Int?) -> Void
+    ) {
         wait(for: calls, isForAll: false, until: end, done: done)
     }
 
     /// The same until every reply is there or its host is gone: waking a caller costs as much as many a reply.
-    package func wait(forAllOf calls: [RingCall], until end: Int64, done: @escaping @Sendable () -> Void) {
+    package func wait(
+        forAllOf calls: [any PolledCall], until end: Int64, done: @escaping @Sendable () -> Void
+    ) {
         wait(for: calls, isForAll: true, until: end) { _ in done() }
     }
 
     private func wait(
-        for calls: [RingCall], isForAll: Bool, until end: Int64, done: @escaping @Sendable (Int?) -> Void
+        for calls: [any PolledCall], isForAll: Bool, until end: Int64,
+        done: @escaping @Sendable (Int?) -> Void
     ) {
         let now = RingClock.now()
         let expected = calls.map(\.expectedNanoseconds).min() ?? 0

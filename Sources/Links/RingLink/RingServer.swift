@@ -35,7 +35,7 @@ package struct RingServerError: Error, Hashable, Sendable, CustomStringConvertib
 
 /// Serves clients on one Unix socket. The methods may be called from any thread.
 package final class RingServer: Sendable {
-    private static let backlog: Int32 = 64
+    private static let backlog: Int32 = 1_024
     private static let tickMilliseconds: Int32 = 500
     private static let drainNanoseconds: Int64 = 3_000_000_000
     private static let acceptPauseMicroseconds: UInt32 = 50_000

@@ -184,3 +184,11 @@ struct ClientSetup {
         return ClientSetup(socket: socket, rings: rings, health: health, bell: descriptors[2])
     }
 }
+
+extension RingPeer {
+    /// The process at the other end of a Unix socket.
+    package init?(socket: Int32) {
+        guard let peer = SetupSocket.peer(of: socket) else { return nil }
+        self = peer
+    }
+}

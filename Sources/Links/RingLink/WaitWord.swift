@@ -33,7 +33,7 @@ package final class WaitWord: @unchecked Sendable {
 }
 
 /// A descriptor that is waited for, and what came of it.
-package struct WatchedDescriptor: Sendable {
+package struct WatchedDescriptor: Equatable, Sendable {
     /// The descriptor; -1 is never ready.
     package var descriptor: Int32
     /// Wait until it can be read from.

@@ -14,6 +14,13 @@ package struct SocketAddress: Sendable {
         self.family = family
         self.bytes = bytes
     }
+
+    /// The address of a Unix socket; nil if the path is too long.
+    package init?(path: String) {
+        let bytes: [UInt8] = withUnsafeBytes(of: sa_family_t(AF_UNIX)) { Array($0) } + Array(path.utf8) + [0]
+        guard bytes.count <= MemoryLayout<sockaddr_un>.size else { return nil }
+        self.init(family: AF_UNIX, bytes: bytes)
+    }
 }
 
 package enum SystemCalls {

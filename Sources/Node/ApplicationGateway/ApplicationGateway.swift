@@ -2,44 +2,59 @@ import ApplicationLink
 import ClusterModel
 import Glibc
 import Logging
+import OperationWire
 import RingLink
 import Synchronization
 import TransportSecurity
 
-// The node's side of links to applications of machines without token hosts: what comes as frames over TLS goes
-// on through the rings to the token hosts of this machine, and back. Two threads do it. One accepts and does
-// the handshakes, whose signatures cost time that strangers can ask for; the other one carries frames for
-// those who have proved who they are, and never waits for any one of them.
+// The gateway carries calls that cannot use shared memory: from applications on other machines to this node's token
+// hosts, and from any caller to other nodes' token hosts. One thread accepts connections and does the TLS handshakes,
+// which unauthenticated peers can request. Another thread moves frames and never waits for a client.
 
-/// Serves applications of other machines. The methods may be called from any thread.
+/// A node's gateway. The methods may be called from any thread.
 package final class ApplicationGateway: Sendable {
     private let settings: GatewaySettings
+    private let logger: Logger
     private let door: GatewayDoor
-    private let exchange: GatewayExchange
+    private let mailbox = GatewayMailbox()
     private let running = Atomic<Int>(0)
-    /// The port that it listens on.
+    /// The port that it listens on; 0 for none.
     package let port: UInt16
 
-    /// Opens the port; nobody is served before `start()`.
+    /// Opens the sockets; nobody is served before `start`.
     /// - Throws: what is wrong with a file or the address.
     package init(settings: GatewaySettings, logger: Logger) throws(TransportSetupError) {
         self.settings = settings
+        self.logger = logger
         let context = try Self.context(settings)
-        let addresses = SystemCalls.addresses(host: settings.host, port: settings.port, passive: true)
-        guard let address = addresses.first else { throw .listenAddressUnresolvable(host: settings.host) }
-        let listener: Int32
-        switch SystemCalls.listen(on: address, backlog: Self.backlog) {
-        case .success(let descriptor): listener = descriptor
-        case .failure(let problem):
-            throw .listenFailed(address: "\(settings.host):\(settings.port)", errno: problem.number)
+        var listener: Int32 = -1
+        if let host = settings.host {
+            let addresses = SystemCalls.addresses(host: host, port: settings.port, passive: true)
+            guard let address = addresses.first else { throw .listenAddressUnresolvable(host: host) }
+            listener = try Self.listen(on: address, named: "\(host):\(settings.port)")
         }
         port = SystemCalls.localPort(of: listener)
-        let exchange = GatewayExchange(settings, logger)
-        self.exchange = exchange
-        door = GatewayDoor(settings, context, listener, logger) { guest in exchange.admit(guest) }
+        let path = settings.runDirectory + "/" + PulsePage.gatewayFileName
+        guard let address = SocketAddress(path: path) else {
+            throw .listenFailed(address: path, errno: ENAMETOOLONG)
+        }
+        unlink(path)
+        let local = try Self.listen(on: address, named: path)
+        // The same mode as the token hosts' sockets.
+        chmod(path, 0o660)
+        door = GatewayDoor(settings, context, listener, local: local, logger) { [mailbox] in
+            mailbox.post(.accepted($0))
+        }
     }
 
-    private static let backlog: Int32 = 128
+    private static let backlog: Int32 = 1_024
+
+    private static func listen(on address: SocketAddress, named name: String) throws(TransportSetupError)
+        -> Int32
+    {
+        try SystemCalls.listen(on: address, backlog: backlog)
+            .mapError { TransportSetupError.listenFailed(address: name, errno: $0.number) }.get()
+    }
 
     private static func context(_ settings: GatewaySettings) throws(TransportSetupError) -> TLSContext {
         try TLSContext(
@@ -53,8 +68,16 @@ package final class ApplicationGateway: Sendable {
 
     /// Starts the threads. Once.
     /// - Throws: the errno of a thread that cannot be started.
-    package func start() throws(TransportSetupError) {
-        for body in [door.run, exchange.run] {
+    package func start(in cluster: any GatewayCluster) throws(TransportSetupError) {
+        let descriptors = DescriptorSet()
+        guard descriptors.watch(WatchedDescriptor(mailbox.pipe.descriptor)) else {
+            throw .listenFailed(address: settings.runDirectory, errno: errno)
+        }
+        let serve: @Sendable () -> Void = { [self] in
+            GatewayLoop(GatewayState(settings: settings, cluster: cluster), mailbox, descriptors, logger)
+                .run()
+        }
+        for body in [door.run, serve] {
             running.add(1, ordering: .sequentiallyConsistent)
             let problem = DetachedThread.start { [self] in
                 body()
@@ -62,7 +85,7 @@ package final class ApplicationGateway: Sendable {
             }
             guard problem == 0 else {
                 running.subtract(1, ordering: .sequentiallyConsistent)
-                throw .listenFailed(address: "\(settings.host):\(settings.port)", errno: problem)
+                throw .listenFailed(address: settings.runDirectory, errno: problem)
             }
         }
     }
@@ -70,13 +93,38 @@ package final class ApplicationGateway: Sendable {
     /// Closes the port and all connections; waits for the threads, a second at most.
     package func stop() {
         door.stop()
-        exchange.stop()
+        mailbox.post(.stop)
         let end = RingClock.now() + 1_000_000_000
         while running.load(ordering: .sequentiallyConsistent) > 0, RingClock.now() < end { usleep(1_000) }
     }
 
     /// How many applications are connected.
-    package var connectionCount: Int { exchange.connectionCount }
+    package var connectionCount: Int { mailbox.connectionCount.load(ordering: .relaxed) }
+
+    /// The node has published a new directory.
+    package func directoryChanged() { mailbox.post(.directoryChanged) }
+
+    package func linkChanged(_ node: NodeID, isUp: Bool) { mailbox.post(.linkChanged(node, isUp: isUp)) }
+
+    /// Takes an encoded `RelayMessage` from a member of the cluster.
+    package func receive(_ message: [UInt8], from node: NodeID) {
+        mailbox.post(.message(message, from: node))
+    }
+
+    /// The state of another node's token host; nil if that node is not connected.
+    package func status(of route: RouteName) -> ApplicationHostStatus? {
+        mailbox.routes.withLock { $0.first { $0.endpoint == route.description } }
+    }
+
+    /// Sends a request of this node itself to another node's token host.
+    package func call(_ route: RouteName, _ request: [UInt8], deadline: Int64) -> any PolledCall {
+        let result = RelayedCall()
+        let call = HostCall(
+            number: 0, route: route, request: request, replyBytes: RingLimits.smallRequestBytes,
+            startedAt: RingClock.now(), deadline: deadline)
+        mailbox.post(.call(call, result))
+        return result
+    }
 }
 
 /// Wakes a thread out of its wait for descriptors.
@@ -113,10 +161,12 @@ final class WakePipe: Sendable {
     }
 }
 
-/// Somebody whose certificate was accepted.
-// Sendable: the door gives it away and keeps nothing of it; after that one thread alone uses the stream.
-struct GatewayGuest: @unchecked Sendable {
+/// A connection whose client is authenticated.
+// Sendable: the accepting thread hands it over and keeps no reference; after that one thread uses the stream.
+struct AcceptedConnection: @unchecked Sendable {
     var stream: SecureStream
-    var name: CertificateName.Holder
+    var name: String
     var address: String
+    var privilege = GatewayClient.Privilege.application
+    var isLocal = false
 }

@@ -4,305 +4,264 @@ import OperationWire
 import RingLink
 import TransportSecurity
 
-// One application of another machine. For each token host it has a ring connection of its own, so that it is a
-// client of its own there, with its own login and objects, and cannot reach those of others. It is served as
-// far as it takes its answers: while too much waits to be sent, nothing more is taken from it.
+// One connection of an application. It is served only as fast as it reads: while too much output is queued, no more
+// requests are taken from it and no more replies are fetched for it.
 
-/// An application's connection. Confined to the exchange's thread.
+/// Confined to the gateway's thread.
 final class GatewayConnection {
-    private struct Call {
-        var number: UInt64
-        var endpoint: String
-        var call: RingCall
-        var startedAt: Int64
-        var deadline: Int64
-    }
-    /// A request whose token host has not answered the greeting yet.
-    private struct Waiting {
-        var number: UInt64
-        var deadline: Int64
-        var replyBytes: Int
-        var endpoint: String
-        var request: [UInt8]
+    private enum ReadState {
+        case requested
+        /// The read that is in progress began after the request.
+        case reading
+        /// To be answered once this directory has been sent.
+        case read(generation: UInt64, isConfirmed: Bool)
     }
 
     let stream: SecureStream
-    let name: CertificateName.Holder
     let address: String
-    private let settings: GatewaySettings
-    private var isGreeted = false
+    let calls: HostCalls
+    /// Why the connection is not served. It stays open until the client has read that.
+    let rejection: String?
+    private(set) var identity: GatewayClient
+    /// What the descriptor set waits for.
+    var registered: WatchedDescriptor?
+    private let state: GatewayState
+    /// A local application reads the directory from its file.
+    private let isLocal: Bool
+    private var client: HostClient?
+    /// Nil before the hello.
+    private var origin: String?
+    private var relayed: Set<UInt64> = []
+    private var relayNodes: Set<UInt64> = []
+    private var synchronizations: [UInt64: ReadState] = [:]
+    /// How many frames without a reply may still be relayed. Each relayed reply adds one, so that a client
+    /// cannot flood the peer link.
+    private var notifications = 0
+    private var hasRetained = false
+    private(set) var hasSaidGoodbye = false
     private let since: Int64
     private var heardAt: Int64
     private var partialSince: Int64?
     private var stuckSince: Int64?
-    private var beatAt: Int64 = 0
-    private var calls: [Call] = []
-    private var waiting: [Waiting] = []
-    private var rings: [String: StandingRing] = [:]
-    private var failovers: [String: UInt64] = [:]
+    private var statusSentAt: Int64 = 0
+    private var sentStatus: UInt64 = 0
     private var sentDirectory: UInt64 = 0
-    private var directory: (bytes: [UInt8], offset: Int)?
+    private var transfer: (bytes: [UInt8], offset: Int, generation: UInt64)?
+    private var failure: LinkFailure?
 
-    /// How long after its deadline an answer that says so is waited for, in nanoseconds.
-    private static let graceNanoseconds: Int64 = 50_000_000
     private static let piecesPerTurn = 8
 
-    init(_ guest: GatewayGuest, _ settings: GatewaySettings, at now: Int64) {
-        stream = guest.stream
-        name = guest.name
-        address = guest.address
-        self.settings = settings
+    init(_ accepted: AcceptedConnection, _ state: GatewayState, rejection: String?, at now: Int64) {
+        var generator = SystemRandomNumberGenerator()
+        identity = GatewayClient(
+            name: accepted.name, secret: GatewayClient.secret(using: &generator),
+            privilege: accepted.privilege)
+        stream = accepted.stream
+        address = accepted.address
+        isLocal = accepted.isLocal
+        calls = HostCalls(limits: state.settings.limits)
+        self.state = state
+        self.rejection = rejection
         since = now
         heardAt = now
     }
 
-    /// Too much waits to be sent.
-    var isFull: Bool { stream.unsentBytes > settings.limits.unsentBytes }
+    private var isFull: Bool { stream.unsentBytes > state.settings.limits.unsentBytes }
+    private var pendingCount: Int { calls.count + relayed.count + synchronizations.count }
 
-    /// What to wait for.
     var watched: WatchedDescriptor {
-        WatchedDescriptor(stream.descriptor, forData: !isFull, forRoom: stream.unsentBytes > 0)
+        WatchedDescriptor(
+            stream.descriptor, forData: !isFull, forRoom: stream.unsentBytes > 0 || transfer != nil)
     }
 
-    /// When the youngest call was begun; nil when none is under way.
-    var youngestCall: Int64? {
-        let youngest = calls.last?.startedAt
-        guard let first = waiting.first else { return youngest }
-        return max(youngest ?? 0, first.deadline - 1)
-    }
+    /// It has work in progress that no event on its socket announces.
+    var isActive: Bool { pendingCount > 0 }
 
-    /// What a connection gets to know of the node in a turn.
-    struct News {
-        var directory: PublishedDirectory
-        /// The status frame.
-        var status: [UInt8]
-        /// It says something new.
-        var statusHasChanged: Bool
-    }
-
-    // MARK: - Taking in
-
-    /// Takes in what has come.
-    func receive(_ news: News, at now: Int64) throws(LinkFailure) {
-        if !isFull, try stream.receive() { heardAt = now }
-        try takeFrames(news, at: now)
+    /// Reads requests and writes what is due.
+    /// - Throws: Why the connection has to end.
+    func serve(isReadable: Bool, at now: Int64) throws(LinkFailure) {
         try stream.flush()
+        do throws(LinkFailure) {
+            if isReadable, !isFull, try stream.receive() { heardAt = now }
+        } catch {
+            // The last frames can arrive together with the end of the stream.
+            try? takeFrames(at: now)
+            throw error
+        }
+        try takeFrames(at: now)
+        if origin != nil, !isFull {
+            calls.advance(state.directory, at: now) { response in
+                send(response)
+                return !isFull
+            }
+            let isHeartbeatDue = isActive && now - statusSentAt >= ApplicationLinkLimits.heartbeatNanoseconds
+            if sentStatus != state.statusGeneration || isHeartbeatDue { sendStatus(at: now) }
+            sendDirectory()
+            answerSynchronizations()
+        }
+        try checkDeadlines(at: now)
     }
 
-    /// Takes the frames that are there already, such as those that came with the end of the handshake.
-    func takeFrames(_ news: News, at now: Int64) throws(LinkFailure) {
+    func end() {
+        if let client { state.clients.detach(client, isFinal: hasSaidGoodbye) }
+        for node in relayNodes {
+            state.peers[node]?.send(RelayMessage(.goodbye(isFinal: hasSaidGoodbye), for: identity))
+        }
+        relayed = []
+        stream.close()
+    }
+
+    // MARK: - Requests
+
+    private func takeFrames(at now: Int64) throws(LinkFailure) {
         do throws(WireError) {
-            while !isFull, let frame = try stream.next() {
+            while !isFull, var frame = try stream.next() {
+                defer { frame.wipe() }
                 partialSince = nil
-                try take(frame, news, at: now)
+                try take(frame, at: now)
             }
-        } catch { throw .tlsFailed("it says what is no frame (\(error))") }
-        if stream.partialBytes == 0 || isFull {
-            partialSince = nil
-        } else if partialSince == nil {
-            partialSince = now
+        } catch { throw .tlsFailed("the client sent an invalid frame (\(error))") }
+        partialSince = stream.partialBytes == 0 || isFull ? nil : partialSince ?? now
+    }
+
+    private func take(_ frame: ApplicationFrame, at now: Int64) throws(WireError) {
+        guard let origin else {
+            guard case .hello(ApplicationLinkLimits.version, let process) = frame else { throw .wrongFormat }
+            if let rejection { return send(.rejected(reason: rejection)) }
+            self.origin = "\(identity.name), process \(process), \(address)"
+            send(.welcome(version: ApplicationLinkLimits.version, node: state.settings.node.rawValue))
+            return sendStatus(at: now)
+        }
+        if case .identify(let secret) = frame {
+            guard client == nil else { throw .wrongFormat }
+            identity.secret = secret
+        }
+        let client = self.client ?? state.clients.attach(identity, origin: origin)
+        self.client = client
+        switch frame {
+        case .identify: break
+        case .call:
+            guard let call = HostCall(frame, state.settings.limits, at: now), admits(call.number) else {
+                return
+            }
+            begin(call, for: client, origin: origin)
+        case .synchronize(let number): if admits(number) { synchronizations[number] = .requested }
+        case .cancel(let number):
+            calls.cancel(number)
+            relayed.remove(number)
+            synchronizations[number] = nil
+        case .ping: sendStatus(at: now)
+        case .retain(let name):
+            hasRetained = true
+            if !forward(frame, along: RouteName(parsing: name), origin: origin) { client.isRetained = true }
+        case .failovers(let name, let count):
+            let route = RouteName(parsing: name)
+            if !forward(.failovers(endpoint: route.endpoint, count: count), along: route, origin: origin) {
+                client.note(failovers: count, from: route.endpoint, state.directory)
+            }
+        case .goodbye(let isFinal): hasSaidGoodbye = isFinal
+        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory: throw .wrongFormat
         }
     }
 
-    private func take(_ frame: ApplicationFrame, _ news: News, at now: Int64) throws(WireError) {
-        guard isGreeted else {
-            guard case .hello(ApplicationLinkLimits.version, let process) = frame else { throw .wrongFormat }
-            isGreeted = true
-            origin = "\(name), process \(process), \(address)"
-            send(.welcome(version: ApplicationLinkLimits.version, node: settings.node.rawValue))
-            sendStatus(news, at: now)
-            // So that the first calls find the token hosts connected.
-            for endpoint in news.directory.endpoints { _ = client(endpoint, news.directory) }
+    private func admits(_ number: UInt64) -> Bool {
+        if pendingCount < ApplicationLinkLimits.calls, !calls.contains(number), !relayed.contains(number) {
+            return true
+        }
+        send(.failed(number: number, .busy))
+        return false
+    }
+
+    private func begin(_ call: HostCall, for client: HostClient, origin: String) {
+        guard let node = state.otherNode(of: call.route) else {
+            if let response = calls.begin(call, for: client, state.directory) { send(response) }
             return
         }
-        switch frame {
-        case .call(let number, let milliseconds, let replyBytes, let endpoint, let request):
-            let limit = settings.limits.longestCallMilliseconds
-            let deadline = now + Int64(min(milliseconds, limit)) * 1_000_000
-            let call = Waiting(
-                number: number, deadline: deadline, replyBytes: Int(replyBytes), endpoint: endpoint,
-                request: request)
-            guard calls.count + waiting.count < ApplicationLinkLimits.calls,
-                !calls.contains(where: { $0.number == number })
-            else { return send(.failed(number: number, .busy)) }
-            if begin(call, news.directory, at: now) { return }
-            guard waiting.reduce(0, { $0 + $1.request.count }) <= settings.limits.waitingBytes else {
-                return send(.failed(number: number, .busy))
-            }
-            waiting.append(call)
-        case .cancel(let number):
-            for call in calls where call.number == number { call.call.abandon() }
-            calls.removeAll { $0.number == number }
-            waiting.removeAll { $0.number == number }
-        case .failovers(let endpoint, let count):
-            guard news.directory.sockets[endpoint] != nil else { return }
-            failovers[endpoint] = count
-            client(endpoint, news.directory).client?.note(failovers: count)
-        case .hello, .welcome, .reply, .failed, .status, .directory: throw .wrongFormat
+        if state.peers[node] != nil { relayNodes.insert(node) }
+        relayed.insert(call.number)
+        state.relay(call, for: identity, origin: origin) { [weak self, number = call.number] response in
+            guard let self, relayed.remove(number) != nil else { return }
+            if case .reply = response { notifications = min(notifications + 1, ApplicationLinkLimits.calls) }
+            send(response)
         }
     }
 
-    private var origin = ""
-
-    // MARK: - Calls
-
-    /// The connection to an endpoint's token host, and whether it is worth waiting for.
-    private func client(
-        _ endpoint: String, _ directory: PublishedDirectory
-    ) -> (client: RingClient?, isConnecting: Bool) {
-        guard let path = directory.sockets[endpoint] else { return (nil, false) }
-        var ring = rings[endpoint] ?? StandingRing(path: path)
-        let client = ring.step()
-        rings[endpoint] = ring
-        if let client, client.isUnnoted {
-            client.note(origin: origin)
-            client.note(failovers: failovers[endpoint] ?? 0)
+    /// Passes a notification on if the route leads through another node; false if it does not.
+    private func forward(_ frame: ApplicationFrame, along route: RouteName, origin: String) -> Bool {
+        guard let node = state.otherNode(of: route) else { return false }
+        if let peer = state.peers[node], notifications > 0 {
+            notifications -= 1
+            relayNodes.insert(node)
+            peer.send(RelayMessage(frame, for: identity, origin: origin))
         }
-        return (client?.health.state == .serving ? client : nil, ring.isConnecting)
-    }
-
-    /// Passes a request on, or refuses it; false when it has to wait.
-    private func begin(_ waiting: Waiting, _ directory: PublishedDirectory, at now: Int64) -> Bool {
-        var waiting = waiting
-        let (client, isConnecting) = client(waiting.endpoint, directory)
-        guard now < waiting.deadline else {
-            send(.failed(number: waiting.number, .expired))
-            return true
-        }
-        guard let client else {
-            guard !isConnecting else { return false }
-            send(.failed(number: waiting.number, .unreachable))
-            return true
-        }
-        do throws(RingError) {
-            let call = try client.begin(
-                waiting.request, replyBytes: min(waiting.replyBytes, RingLimits.messageBytes),
-                deadline: waiting.deadline, sendBy: now)
-            calls.append(
-                Call(
-                    number: waiting.number, endpoint: waiting.endpoint, call: call, startedAt: now,
-                    deadline: waiting.deadline))
-        } catch {
-            let failure: ApplicationCallFailure =
-                switch error {
-                case .busy: .busy
-                case .tooLarge: .tooLarge
-                default: .unreachable
-                }
-            send(.failed(number: waiting.number, failure))
-        }
-        waiting.request.wipe()
         return true
     }
 
-    /// Passes on what has come back, and begins what was waiting.
-    func goOn(_ news: News, at now: Int64) throws(LinkFailure) {
-        if !waiting.isEmpty {
-            let before = waiting
-            waiting = []
-            for one in before where !begin(one, news.directory, at: now) { waiting.append(one) }
+    // MARK: - Directory
+
+    /// Assigns the waiting requests to a read that is about to begin; false if there are none.
+    func beginSynchronization() -> Bool {
+        var isWanted = false
+        for case (let number, .requested) in synchronizations {
+            synchronizations[number] = .reading
+            isWanted = true
         }
-        var lookedAt: Set<String> = []
-        var rest: [Call] = []
-        rest.reserveCapacity(calls.count)
-        for call in calls {
-            if isFull {
-                rest.append(call)
-            } else if call.call.isOver {
-                answer(call)
-            } else if now > call.deadline + Self.graceNanoseconds {
-                call.call.abandon()
-                send(.failed(number: call.number, .lost))
-            } else {
-                // A host that is gone is noticed by looking.
-                if lookedAt.insert(call.endpoint).inserted { _ = client(call.endpoint, news.directory) }
-                rest.append(call)
-            }
-        }
-        calls = rest
-        try tell(news, at: now)
-        try stream.flush()
+        return isWanted
     }
 
-    private func answer(_ call: Call) {
-        do throws(RingError) {
-            var reply = try call.call.take()
-            send(.reply(number: call.number, reply: reply))
-            reply.wipe()
-        } catch {
-            let failure: ApplicationCallFailure =
-                switch error {
-                case .expired: .expired
-                case .tooLarge: .tooLarge
-                default: .lost
-                }
-            send(.failed(number: call.number, failure))
+    func endSynchronization(isConfirmed: Bool) {
+        for case (let number, .reading) in synchronizations {
+            synchronizations[number] = .read(generation: state.directory.generation, isConfirmed: isConfirmed)
         }
     }
 
-    // MARK: - News
-
-    private func tell(_ news: News, at now: Int64) throws(LinkFailure) {
-        guard isGreeted else { return }
-        let isDue = !calls.isEmpty && now - beatAt >= ApplicationLinkLimits.heartbeatNanoseconds
-        if (news.statusHasChanged || isDue) && !isFull { sendStatus(news, at: now) }
-        if directory == nil, sentDirectory != news.directory.generation {
-            sentDirectory = news.directory.generation
-            directory = (news.directory.bytes, 0)
+    private func answerSynchronizations() {
+        for case (let number, .read(let generation, let isConfirmed)) in synchronizations
+        where isLocal || generation <= sentDirectory {
+            synchronizations[number] = nil
+            send(.reply(number: number, reply: [isConfirmed ? 1 : 0]))
         }
+    }
+
+    private func sendDirectory() {
+        guard !isLocal else { return }
         for _ in 0..<Self.piecesPerTurn {
-            guard !isFull, let (bytes, offset) = directory else { return }
+            if transfer == nil, sentDirectory != state.directory.generation {
+                transfer = (state.directory.bytes, 0, state.directory.generation)
+            }
+            guard !isFull, let (bytes, offset, generation) = transfer else { return }
             let end = min(bytes.count, offset + ApplicationLinkLimits.directoryPieceBytes)
             send(
                 .directory(
                     total: UInt32(bytes.count), offset: UInt32(offset), piece: Array(bytes[offset..<end])))
-            directory = end < bytes.count ? (bytes, end) : nil
+            transfer = end < bytes.count ? (bytes, end, generation) : nil
+            if transfer == nil { sentDirectory = generation }
         }
     }
 
-    /// There is more of the directory to be sent as soon as there is room.
-    var hasMore: Bool { directory != nil && !isFull }
+    // MARK: - Output
 
-    private func sendStatus(_ news: News, at now: Int64) {
-        beatAt = now
-        write(news.status)
+    private func sendStatus(at now: Int64) {
+        statusSentAt = now
+        sentStatus = state.statusGeneration
+        send(state.statusFrame)
     }
-
-    private var failure: LinkFailure?
 
     private func send(_ frame: ApplicationFrame) {
-        // Everything that is said here is within its bounds.
+        // All frames built here are within the limits.
         guard var bytes = try? frame.encode() else { return }
-        write(bytes)
-        bytes.wipe()
-    }
-
-    private func write(_ bytes: [UInt8]) {
+        defer { bytes.wipe() }
         do throws(LinkFailure) { try stream.send(bytes) } catch { failure = failure ?? error }
     }
 
-    /// Throws when the connection has to end: it failed, or took too long over something.
-    func check(at now: Int64) throws(LinkFailure) {
+    private func checkDeadlines(at now: Int64) throws(LinkFailure) {
         if let failure { throw failure }
-        let limits = settings.limits
-        if !isGreeted, now - since > limits.handshakeNanoseconds { throw .helloTimedOut }
+        let limits = state.settings.limits
+        if origin == nil, now - since > limits.handshakeNanoseconds { throw .helloTimedOut }
         if let partialSince, now - partialSince > limits.frameNanoseconds { throw .helloTimedOut }
-        if isFull {
-            let begin = stuckSince ?? now
-            stuckSince = begin
-            if now - begin > limits.frameNanoseconds { throw .connectionLost(errno: 0) }
-        } else {
-            stuckSince = nil
-        }
-        if calls.isEmpty, waiting.isEmpty, now - heardAt > limits.idleNanoseconds { throw .closedByPeer }
-    }
-
-    /// Gives up all that is under way.
-    func end() {
-        for call in calls { call.call.abandon() }
-        calls = []
-        for index in waiting.indices { waiting[index].request.wipe() }
-        rings = [:]
-        stream.close()
+        stuckSince = isFull ? stuckSince ?? now : nil
+        if let stuckSince, now - stuckSince > limits.frameNanoseconds { throw .connectionLost(errno: 0) }
+        let isIdle = !isActive && !hasRetained && client?.isRetained != true
+        if isIdle, now - heardAt > limits.idleNanoseconds { throw .closedByPeer }
     }
 }

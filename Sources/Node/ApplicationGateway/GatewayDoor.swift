@@ -1,6 +1,7 @@
 import ApplicationLink
 import Glibc
 import Logging
+import OperationWire
 import RingLink
 import Synchronization
 import TransportSecurity
@@ -19,9 +20,11 @@ final class GatewayDoor: Sendable {
     private let settings: GatewaySettings
     /// For those who come next.
     private let context: Mutex<TLSContext>
+    /// -1 if no port is configured.
     private let listener: Int32
+    private let localListener: Int32
     private let logger: Logger
-    private let admit: @Sendable (GatewayGuest) -> Void
+    private let admit: @Sendable (AcceptedConnection) -> Void
     private let pipe = WakePipe()
     private let mustStop = Atomic<Bool>(false)
 
@@ -34,17 +37,16 @@ final class GatewayDoor: Sendable {
         userTimeoutMilliseconds: 10_000)
 
     init(
-        _ settings: GatewaySettings, _ context: TLSContext, _ listener: Int32, _ logger: Logger,
-        admit: @escaping @Sendable (GatewayGuest) -> Void
+        _ settings: GatewaySettings, _ context: TLSContext, _ listener: Int32, local: Int32, _ logger: Logger,
+        admit: @escaping @Sendable (AcceptedConnection) -> Void
     ) {
         self.settings = settings
         self.context = Mutex(context)
         self.listener = listener
+        localListener = local
         self.logger = logger
         self.admit = admit
     }
-
-    deinit { close(listener) }
 
     func use(_ context: TLSContext) { self.context.withLock { $0 = context } }
 
@@ -55,6 +57,8 @@ final class GatewayDoor: Sendable {
 
     /// Serves until `stop`.
     @Sendable func run() {
+        // Clients of a stopping node must be refused at once instead of waiting in the backlog.
+        defer { for descriptor in [listener, localListener] where descriptor >= 0 { close(descriptor) } }
         var strangers: [Stranger] = []
         var loggedAt = Int64.min
         func refuse(_ address: String, _ failure: LinkFailure) {
@@ -67,7 +71,7 @@ final class GatewayDoor: Sendable {
                 metadata: ["address": "\(address)", "failure": "\(failure.name)"])
         }
         while !mustStop.load(ordering: .sequentiallyConsistent) {
-            var watched = [WatchedDescriptor(pipe.descriptor), WatchedDescriptor(listener)]
+            var watched = [pipe.descriptor, listener, localListener].map { WatchedDescriptor($0) }
             for one in strangers {
                 watched.append(
                     WatchedDescriptor(one.stream.descriptor, forRoom: one.stream.unsentBytes > 0))
@@ -79,13 +83,31 @@ final class GatewayDoor: Sendable {
             for (index, stranger) in strangers.enumerated() {
                 do throws(LinkFailure) {
                     guard now < stranger.until else { throw .handshakeTimedOut }
-                    if watched[2 + index].isReady, try goOn(stranger) { continue }
+                    if watched[3 + index].isReady, try goOn(stranger) { continue }
                     kept.append(stranger)
                 } catch { refuse(stranger.address, error) }
             }
             strangers = kept
             if watched[1].isReady { accept(into: &strangers, refuse) }
+            if watched[2].isReady { acceptLocal() }
         }
+    }
+
+    private func acceptLocal() {
+        guard
+            case .success((let socket, _)) = SystemCalls.accept(
+                from: localListener, options: Self.socketOptions)
+        else {
+            usleep(Self.acceptPauseMicroseconds)
+            return
+        }
+        let stream = SecureStream(unixSocket: socket)
+        guard let peer = RingPeer(socket: socket) else { return }
+        admit(
+            AcceptedConnection(
+                stream: stream, name: "user \(peer.user) on node \(settings.node)", address: "local",
+                privilege: peer.user == geteuid() || peer.user == 0 ? .serviceUser : .application,
+                isLocal: true))
     }
 
     /// True when it was admitted.
@@ -93,7 +115,7 @@ final class GatewayDoor: Sendable {
         if try !stranger.stream.receive() { try stranger.stream.flush() }
         guard stranger.stream.isSecure else { return false }
         let name = try stranger.stream.peerName(in: settings.clusterName)
-        admit(GatewayGuest(stream: stranger.stream, name: name, address: stranger.address))
+        admit(AcceptedConnection(stream: stranger.stream, name: "\(name)", address: stranger.address))
         return true
     }
 

@@ -7,11 +7,11 @@ import TransportSecurity
 /// Bounds of a gateway.
 package struct GatewayLimits: Hashable, Sendable {
     /// The most connections.
-    package var connections = 64
+    package var connections = 2_048
     /// The most connections with one certificate's name.
-    package var connectionsOfClient = 16
+    package var connectionsOfClient = 1_024
     /// The most connections that have not finished TLS; the oldest one has to go.
-    package var handshakes = 32
+    package var handshakes = 1_024
     /// How long TLS may take, and the first frame after it, in nanoseconds.
     package var handshakeNanoseconds: Int64 = 5_000_000_000
     /// How long a frame may take from its first byte to its last, and how long one may not take what it is
@@ -23,6 +23,11 @@ package struct GatewayLimits: Hashable, Sendable {
     package var unsentBytes = 256 << 10
     /// The most bytes of requests that wait for the connection to a token host.
     package var waitingBytes = 2 << 20
+    /// The most bytes of requests and expected replies in flight to one peer. The peer link also carries consensus,
+    /// so this stays well below the size of its queue.
+    package var relayedBytes = 6 << 20
+    /// The most disconnected clients whose objects are retained, each for `idleNanoseconds`.
+    package var retainedClients = 1_024
     /// The longest that an operation may take, in milliseconds.
     package var longestCallMilliseconds: UInt32 = 120_000
 
@@ -31,8 +36,8 @@ package struct GatewayLimits: Hashable, Sendable {
 
 /// What a gateway is told.
 package struct GatewaySettings: Hashable, Sendable {
-    /// The address to listen on.
-    package var host: String
+    /// The address to listen on; nil to serve only local applications and other nodes.
+    package var host: String?
     /// The port; 0 for any free one.
     package var port: UInt16
     /// The node's certificate, key and authority.
@@ -46,7 +51,7 @@ package struct GatewaySettings: Hashable, Sendable {
     package var limits = GatewayLimits()
 
     package init(
-        host: String, port: UInt16, identity: TransportIdentity, clusterName: String, node: NodeID,
+        host: String?, port: UInt16, identity: TransportIdentity, clusterName: String, node: NodeID,
         runDirectory: String
     ) {
         self.host = host
@@ -56,4 +61,13 @@ package struct GatewaySettings: Hashable, Sendable {
         self.node = node
         self.runDirectory = runDirectory
     }
+}
+
+/// What a gateway needs from the rest of its node. Called on the gateway's thread; neither method may block.
+package protocol GatewayCluster: Sendable {
+    /// Sends an encoded `RelayMessage`; false if the link is down or full.
+    func send(_ message: [UInt8], to node: NodeID) -> Bool
+    /// Publishes every change that has been acknowledged so far. `completion` is called once, within a few seconds,
+    /// with false if no quorum confirmed that.
+    func synchronize(completion: @escaping @Sendable (Bool) -> Void)
 }

@@ -18,10 +18,15 @@ struct PublishedDirectory {
     private(set) var sockets: [String: String] = [:]
     /// The endpoints with a token host, in the order of their names.
     private(set) var endpoints: [String] = []
+    /// The token hosts require a login.
+    private(set) var loginRequired = true
 
     private static let lookNanoseconds: Int64 = 25_000_000
 
     init(runDirectory: String) { path = runDirectory + "/" + PulsePage.directoryFileName }
+
+    /// The next `look` is not skipped.
+    mutating func expire() { lookedAt = .min }
 
     /// Looks, unless it did a moment ago; true when there is a new one.
     mutating func look(_ now: Int64) -> Bool {
@@ -36,6 +41,7 @@ struct PublishedDirectory {
         seen = found
         bytes = read
         generation += 1
+        loginRequired = directory.loginRequired
         sockets = [:]
         for endpoint in directory.endpoints where !endpoint.socketPath.isEmpty {
             sockets[endpoint.name] = endpoint.socketPath

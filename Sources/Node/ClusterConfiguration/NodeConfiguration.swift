@@ -44,6 +44,10 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var bootstrap: [String]?
     /// How many requests a second one client of the management API may send to this node; nil for any number.
     package var requestsPerSecond: Int?
+    /// The most connections of applications; nil for the gateway's default.
+    package var applicationConnections: Int?
+    /// The most of them with one certificate name or local user; nil for the gateway's default.
+    package var connectionsPerClient: Int?
     /// How often the audit is signed at most.
     package var auditInterval: Duration = .seconds(600)
     /// Where the passphrase of the software key store is; nil on a node that does not open its keys.
@@ -302,7 +306,7 @@ extension NodeConfiguration {
         let importers = try UserRules.clients(&root, "importMasterKeys")
         let keyProtection = try KeyProtection(&root)
         let bootstrap = try UserRules.bootstrap(&root)
-        let requestsPerSecond = try UserRules.requestsPerSecond(&root)
+        let limits = try UserRules.limits(&root)
         let auditInterval = try auditInterval(&root)
         let softwareStore = try SecretSourceRules.softwareStore(&root, paths)
         let routing = try RoutingRules.routing(&root)
@@ -322,7 +326,9 @@ extension NodeConfiguration {
         configuration.importers = importers
         configuration.keyProtection = keyProtection
         configuration.bootstrap = bootstrap
-        configuration.requestsPerSecond = requestsPerSecond
+        configuration.requestsPerSecond = limits.requests
+        configuration.applicationConnections = limits.connections
+        configuration.connectionsPerClient = limits.connectionsPerClient
         if let auditInterval { configuration.auditInterval = auditInterval }
         configuration.softwareStore = softwareStore
         configuration.routing = routing

@@ -52,16 +52,23 @@ enum UserRules {
         return names
     }
 
-    /// `limits: { requestsPerSecond: 500 }`: what one client of the management API may send; nil when nothing is
-    /// written.
-    static func requestsPerSecond(_ root: inout MappingReader) throws(ConfigurationError) -> Int? {
-        guard let value = root.optional("limits") else { return nil }
+    /// `limits: { requestsPerSecond: 500 }`: what clients may use of a node; nil for what is not written.
+    static func limits(
+        _ root: inout MappingReader
+    ) throws(ConfigurationError) -> (requests: Int?, connections: Int?, connectionsPerClient: Int?) {
+        guard let value = root.optional("limits") else { return (nil, nil, nil) }
         let example = "500"
         var limits = try MappingReader(
             value, file: root.file, key: "limits", expected: "'limits: { requestsPerSecond: \(example) }'")
-        let number = try limits.optionalNumber("requestsPerSecond", in: 1...1_000_000, example: example)
+        // A token host accepts twice as many from its node, which leaves room for relayed clients.
+        let connections = 1...4_096
+        let numbers = (
+            try limits.optionalNumber("requestsPerSecond", in: 1...1_000_000, example: example),
+            try limits.optionalNumber("applicationConnections", in: connections, example: "2048"),
+            try limits.optionalNumber("connectionsPerClient", in: connections, example: "1024")
+        )
         try limits.finish()
-        return number
+        return numbers
     }
 
     private static func user(

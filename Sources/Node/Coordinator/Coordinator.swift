@@ -1,3 +1,4 @@
+import ApplicationGateway
 import ClusterConfiguration
 import ClusterModel
 import ClusterTransport
@@ -27,6 +28,7 @@ package final class Coordinator: Sendable {
     private let logStore: LogStore
     private let catalogStore: CatalogStore
     private let publisher: DirectoryPublisher
+    private let gateway: ApplicationGateway
     private let ownRings: OwnRings
     private let elections = ElectionCount()
     private let cards: ClusterCards
@@ -34,6 +36,7 @@ package final class Coordinator: Sendable {
     private let access: ClusterAccess
     private let campaignRunner = SingleRun()
     private let resealingRunner = SingleRun()
+    private let catchUpRunner = SingleRun()
     private let firstAdministrator: FirstAdministrator
     private let auditSigner: AuditSigner
     private let certificateWatch: CertificateWatch
@@ -119,10 +122,17 @@ package final class Coordinator: Sendable {
                         id, request, of: user, importers: configuration.importers, through: endpoint, done)
                 }
             })
-        publisher = try DirectoryPublisher(configuration: configuration, logger: logger)
+        let gatewaySettings = GatewaySettings(configuration)
+        try StateDirectory.make(gatewaySettings.runDirectory, isShared: true)
+        let gateway = try ApplicationGateway(settings: gatewaySettings, logger: logger)
+        self.gateway = gateway
+        publisher = try DirectoryPublisher(configuration: configuration, logger: logger) {
+            gateway.directoryChanged()
+        }
         let handle = NodeHandle(
             configuration: configuration, loop: loop,
-            calls: EndpointCalls(rings: ownRings, logger: logger), keyBoard: publisher.board, logger: logger,
+            calls: EndpointCalls(rings: ownRings, gateway: gateway, logger: logger),
+            keyBoard: publisher.board, logger: logger,
             validity: { transport.validity })
         cards = ClusterCards(handle: handle)
         keys = ClusterKeys(handle: handle)
@@ -201,6 +211,8 @@ package final class Coordinator: Sendable {
     /// - Throws: `TransportSetupError` when the port for peers cannot be opened.
     package func start(onRole: @escaping @Sendable (RoleSummary) -> Void = { _ in }) throws {
         let (publisher, hosts) = (publisher, hosts)
+        let bridge = GatewayBridge(transport: transport, loop: loop, publisher: publisher)
+        let catchUp = catchUpRunner
         loop.queue.sync {
             let (campaigns, resealings) = (campaignRunner, resealingRunner)
             let (ownRings, cards, keys, access) = (ownRings, cards, keys, access)
@@ -209,6 +221,11 @@ package final class Coordinator: Sendable {
                 publisher.consider(node)
                 hosts.note(rejected: node.catalog.endpoints.filter { $0.value.rejectedBy != nil }.keys)
                 guard isTimeForDuties else { return }
+                if publisher.isCatchingUp {
+                    catchUp.begin {
+                        await withCheckedContinuation { done in bridge.synchronize { _ in done.resume() } }
+                    }
+                }
                 ownRings.keep(node.endpointNames)
                 if node.isLeader, node.catalog.runningCampaign != nil {
                     campaigns.begin { await cards.runCampaign() }
@@ -223,7 +240,8 @@ package final class Coordinator: Sendable {
             // The node stops all the same when the disk does not take the note; the next start hears it again.
             loop.onOvertaken = { try? StoredLineage.markOvertaken(in: stateDirectory) }
             let elections = elections
-            loop.start(.init(writer: writer, transport: transport, hosts: hosts)) { summary in
+            loop.start(.init(writer: writer, transport: transport, hosts: hosts, gateway: gateway)) {
+                summary in
                 elections.take(summary)
                 onRole(summary)
             }
@@ -231,15 +249,20 @@ package final class Coordinator: Sendable {
         space.begin()
         try transport.start()
         loop.queue.sync { hosts.begin(loop.snapshot.servedEndpoints) }
+        // The gateway must not admit clients by the settings of the previous run.
+        loop.queue.sync { publisher.consider(loop.snapshot) }
+        publisher.flush()
+        try gateway.start(in: bridge)
     }
 
     /// Takes renewed certificates up from now on. `reload` has whoever else uses the files read them anew.
     package func followCertificates(reload: @escaping @Sendable () throws -> Void) {
-        let transport = transport
+        let (transport, gateway) = (transport, gateway)
         certificateWatch.begin(
             CertificateWatch.Duties(
                 reload: {
                     try transport.reloadIdentity()
+                    try gateway.reloadIdentity()
                     try reload()
                 }, validity: { transport.validity },
                 handOver: { [weak self] in
@@ -258,6 +281,7 @@ package final class Coordinator: Sendable {
     package func stop(stopTokenHosts: Bool = false) {
         handOverLeadership()
         transport.stop()
+        gateway.stop()
         loop.queue.sync { loop.halt("the node is shutting down", at: .info) }
         writer.flush()
         publisher.flush()

@@ -14,8 +14,8 @@ import TokenHostLink
 
 /// Publishes the directory of one node. `consider` is called on the node's queue.
 final class DirectoryPublisher: @unchecked Sendable {
-    // Safe: `inputs` and `published` are touched by `consider` only, on the node's queue; `pulse` and `epoch`
-    // only on `writing`, which is serial.
+    // Safe: `inputs`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch` and
+    // `isWritten` only on `writing`, which is serial.
 
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
@@ -24,12 +24,14 @@ final class DirectoryPublisher: @unchecked Sendable {
         var objects: [UInt64: ApplicationObject]
         var endpoints: [EndpointName: EndpointRecord]
         var served: [ServedEndpoint]
-        var tokens: [TokenDescription?]
+        var mechanisms: [[MechanismDescription]?]
+        var topology: RouteTopology
 
         init(_ node: Node) {
             (keys, objects, endpoints) = (node.catalog.keys, node.catalog.objects, node.catalog.endpoints)
             served = node.servedEndpoints
-            tokens = node.endpointNames.map { node.localEndpoints[$0]?.token }
+            mechanisms = node.allEndpointNames.map(node.mechanisms(of:))
+            topology = RouteTopology(node)
         }
     }
 
@@ -42,15 +44,25 @@ final class DirectoryPublisher: @unchecked Sendable {
     let board = KeyBoard()
     private var inputs: Inputs?
     private var published: Directory?
+    /// The directory of the previous run, until the catalog has caught up with it.
+    private var previous: Directory?
     private var pulse: PulseFile?
     private var epoch: UInt64 = 0
+    private var isWritten = false
+    private let onWritten: @Sendable () -> Void
 
-    init(configuration: NodeConfiguration, logger: Logger) throws(CoordinatorError) {
+    init(configuration: NodeConfiguration, logger: Logger, onWritten: @escaping @Sendable () -> Void)
+        throws(CoordinatorError)
+    {
         self.configuration = configuration
         self.logger = logger
         policy = KeyPolicyPublisher(configuration: configuration, queue: writing, logger: logger)
+        self.onWritten = onWritten
         runDirectory = configuration.stateDirectory + "/run"
-        try StateDirectory.make(runDirectory, isShared: true)
+        previous = try? Directory(
+            decoding: SystemFile.read(
+                runDirectory + "/" + PulsePage.directoryFileName, bound: DirectoryLimits.fileBytes))
+        published = previous
         let pulse = try PulseFile(path: runDirectory + "/" + PulsePage.fileName)
         epoch = pulse.epoch
         self.pulse = pulse
@@ -59,21 +71,45 @@ final class DirectoryPublisher: @unchecked Sendable {
     /// Publishes a new directory if something in it has changed.
     func consider(_ node: Node) {
         policy.consider(node)
+        if let previous, node.appliedIndex.rawValue >= Directory.applied(in: previous.epoch) {
+            endCatchingUp()
+        }
         let now = Inputs(node)
         guard now != inputs else { return }
         inputs = now
-        let directory = Self.directory(configuration, node)
+        var directory = Self.directory(configuration, node)
+        directory.topology = now.topology
+        if let previous { directory.restoreCatalogState(from: previous) }
+        // While no HSM is in service, calls must fail as unavailable and not for an unknown mechanism.
+        if directory.mechanisms.isEmpty, directory.offers.isEmpty {
+            directory.mechanisms = published?.mechanisms ?? []
+        }
         guard directory != published else { return }
         published = directory
         board.publish(directory, node)
         let applied = node.appliedIndex
-        writing.async { self.write(directory, applied: applied) }
+        writing.async { [directory] in self.write(directory, applied: applied) }
+    }
+
+    /// The catalog on disk trails the log, so after a crash a node knows less than it has published.
+    var isCatchingUp: Bool { previous != nil }
+
+    private func endCatchingUp() {
+        if previous.take() != nil { inputs = nil }
+    }
+
+    /// Publishes the state of a node that a quorum has confirmed as current; `completion` says whether it is on file.
+    func publish(current node: Node, completion: @escaping @Sendable (Bool) -> Void) {
+        endCatchingUp()
+        consider(node)
+        writing.async { completion(self.isWritten) }
     }
 
     /// Waits until all is written.
     func flush() { writing.sync {} }
 
     private func write(_ directory: Directory, applied: LogIndex) {
+        isWritten = false
         var directory = directory
         directory.epoch = Directory.epoch(after: epoch, applied: applied.rawValue)
         let path = runDirectory + "/" + PulsePage.directoryFileName
@@ -85,7 +121,9 @@ final class DirectoryPublisher: @unchecked Sendable {
             )
         }
         epoch = directory.epoch
+        isWritten = true
         pulse?.announce(epoch)
+        onWritten()
     }
 
     private static func replace(_ path: String, with bytes: [UInt8]) throws(SystemCallError) {
@@ -136,8 +174,16 @@ extension DirectoryPublisher {
     /// The directory as it follows from the catalog and this node's tokens; its epoch is 0.
     static func directory(_ configuration: NodeConfiguration, _ node: Node) -> Directory {
         // Applications hear nothing of an endpoint that is only tried out.
-        let served = node.servedEndpoints.filter { node.catalog.endpoints[$0.name]?.takesPart != false }
-        let endpoints = ServedConfiguration(configuration, served).endpoints
+        let names = node.allEndpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
+        // An endpoint that only other nodes' files describe has the default weight and priority here.
+        let known =
+            ServedConfiguration(configuration, node.servedEndpoints).endpoints + configuration.endpoints
+        let endpoints: [(name: EndpointName, settings: NodeConfiguration.Endpoint?)] = names.map { name in
+            let defined = node.catalog.endpoints[name]?.definition.map {
+                NodeConfiguration.Endpoint(name, $0)
+            }
+            return (name, known.first { $0.name == name } ?? defined)
+        }
         var positions: [EndpointName: UInt32] = [:]
         for (position, endpoint) in endpoints.enumerated() { positions[endpoint.name] = UInt32(position) }
         let inService = Set(node.catalog.endpointsInService)
@@ -153,20 +199,21 @@ extension DirectoryPublisher {
                 return Directory.Endpoint(
                     name: endpoint.name.rawValue,
                     service: inService.contains(endpoint.name) ? service : .out,
-                    weight: UInt32(clamping: max(1, endpoint.weight)),
-                    priority: UInt32(clamping: endpoint.priority),
+                    weight: UInt32(clamping: max(1, endpoint.settings?.weight ?? 1)),
+                    priority: UInt32(clamping: endpoint.settings?.priority ?? 0),
                     concurrencyLimit: UInt32(clamping: routing.concurrency ?? 0),
-                    socketPath: StateDirectory.dataSocket(endpoint.name, in: configuration.stateDirectory),
-                    failureVendor: routing.vendor(ofModule: endpoint.module),
+                    socketPath: node.endpointNames.contains(endpoint.name)
+                        ? StateDirectory.dataSocket(endpoint.name, in: configuration.stateDirectory) : "",
+                    failureVendor: routing.vendor(ofModule: endpoint.settings?.module ?? ""),
                     failureOverrides: routing.overrides)
             },
             mechanisms: mechanisms(
                 endpoints.filter { inService.contains($0.name) }
-                    .compactMap { node.localEndpoints[$0.name]?.token?.mechanismDetails }),
+                    .compactMap { node.mechanisms(of: $0.name) }),
             offers: offers(
                 endpoints.map { endpoint in
                     guard inService.contains(endpoint.name) else { return [] }
-                    return node.localEndpoints[endpoint.name]?.token?.mechanismDetails
+                    return node.mechanisms(of: endpoint.name)
                 }),
             // A supplier's key is for cards: a CMS that looks for its master keys has no use for it.
             keys: node.catalog.masterKeysInOrder.filter { $0.isFactoryKey != true }

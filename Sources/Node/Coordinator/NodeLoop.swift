@@ -1,3 +1,4 @@
+import ApplicationGateway
 import ClusterModel
 import ClusterTransport
 import Dispatch
@@ -5,6 +6,7 @@ import Gossip
 import KeyCatalog
 import Logging
 import NodeCore
+import OperationWire
 import Raft
 import Storage
 import Synchronization
@@ -63,6 +65,7 @@ final class NodeLoop: @unchecked Sendable {
         var writer: DurableWriter
         var transport: ClusterTransport
         var hosts: EndpointHosts
+        var gateway: ApplicationGateway
     }
 
     init(node: Node, access: AccessBoard, queue: DispatchQueue, logger: Logger) {
@@ -143,10 +146,15 @@ final class NodeLoop: @unchecked Sendable {
         case .linkUp(let peer):
             linkLog.linked(peer)
             logger.info("link up", metadata: ["peer": "\(peer)"])
+            outside?.gateway.linkChanged(peer, isUp: true)
             take(.linkChanged(peer, isUp: true))
         case .linkDown(let peer, let reason):
             logger.warning("link down: \(reason)", metadata: ["peer": "\(peer)", "reason": "\(reason.name)"])
+            outside?.gateway.linkChanged(peer, isUp: false)
             take(.linkChanged(peer, isUp: false))
+        case .frame(let frame, let peer) where frame.kind == RelayMessage.kind:
+            // A removed node keeps its link, so that it can learn of its removal, but may not use keys.
+            if node.raft.configuration.isMember(peer) { outside?.gateway.receive(frame.payload, from: peer) }
         case .frame(let frame, let peer): take(frame, from: peer)
         case .rejected(_, .overtakenLineage), .dialFailed(_, _, .overtakenLineage): overtaken()
         case .rejected(let remote, let reason):

@@ -1,4 +1,3 @@
-import ApplicationGateway
 import ArgumentParser
 import ClusterConfiguration
 import Coordinator
@@ -10,7 +9,6 @@ import ManagementModel
 import NIOCore
 import ServiceLifecycle
 import SystemdNotify
-import TransportSecurity
 
 // The coordinator node as a process: reads its configuration, opens its state, and runs until it is told to
 // stop. Whatever is wrong at the start is one line on stderr that says what to do, and exit code 78 (EX_CONFIG) or
@@ -63,6 +61,7 @@ struct NodeProgram: AsyncParsableCommand {
         NIOSingletons.groupLoopCountSuggestion = max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))) / 2)
         // Keys and PINs never belong into a core dump, nor state into others' hands.
         umask(0o077)
+        Self.raiseDescriptorLimit()
         LogOutput.bootstrap(level: configuration.logLevel.logging, identifier: "hsmclusterd")
         var logger = Logger(label: "hsmclusterd")
         logger[metadataKey: "node"] = "\(configuration.node)"
@@ -95,13 +94,8 @@ struct NodeProgram: AsyncParsableCommand {
         let server = try ManagementServer(
             configuration: apiConfiguration, service: coordinator.service, logger: logger,
             onListening: { _ in notifier.ready() })
-        let gateway = try Self.gateway(configuration, logger)
         try coordinator.start { summary in notifier.status(summary.statusLine) }
-        try gateway?.start()
-        coordinator.followCertificates {
-            try gateway?.reloadIdentity()
-            try server.reloadIdentity()
-        }
+        coordinator.followCertificates { try server.reloadIdentity() }
         logger.info(
             "node started",
             metadata: [
@@ -118,7 +112,6 @@ struct NodeProgram: AsyncParsableCommand {
         defer {
             notifier.stopping()
             notifier.stopWatchdog()
-            gateway?.stop()
             // Token hosts go on, and the next node process finds them. Only where they are part of a service of
             // systemd, which kills what is left of it, they have to end first: a module that is killed in a call may
             // leave a session open on its HSM.
@@ -128,19 +121,13 @@ struct NodeProgram: AsyncParsableCommand {
         try await group.run()
     }
 
-    /// What serves applications of other machines, where that is wanted.
-    private static func gateway(
-        _ configuration: NodeConfiguration, _ logger: Logger
-    ) throws(TransportSetupError) -> ApplicationGateway? {
-        guard let listener = configuration.applicationListener else { return nil }
-        let settings = GatewaySettings(
-            host: listener.host, port: UInt16(clamping: listener.port),
-            identity: TransportIdentity(
-                certificateChainPath: configuration.tls.certificate, privateKeyPath: configuration.tls.key,
-                authorityPath: configuration.tls.authority),
-            clusterName: configuration.cluster, node: configuration.node,
-            runDirectory: configuration.stateDirectory + "/run")
-        return try ApplicationGateway(settings: settings, logger: logger)
+    /// Each application costs several descriptors here and in the token hosts, which inherit the limit.
+    private static func raiseDescriptorLimit() {
+        let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var limit = rlimit()
+        guard getrlimit(resource, &limit) == 0 else { return }
+        limit.rlim_cur = max(limit.rlim_cur, min(limit.rlim_max, 131_072))
+        setrlimit(resource, &limit)
     }
 
     static func fail(_ message: String, code: Int32) -> ExitCode {

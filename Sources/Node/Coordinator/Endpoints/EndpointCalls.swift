@@ -1,3 +1,4 @@
+import ApplicationGateway
 import ClusterModel
 import Failover
 import Logging
@@ -10,14 +11,17 @@ import Synchronization
 // decides which endpoint is asked, as it does for applications: one that fails or dawdles is passed over, after the
 // hedge time a copy goes to the next.
 
-/// Carries operations out on this node's endpoints. Safe to use from any thread.
+/// Carries operations out on this node's token hosts, or through the gateway on those of other nodes.
+/// Safe to use from any thread.
 final class EndpointCalls: Sendable {
     private let rings: OwnRings
+    private let gateway: ApplicationGateway
     private let logger: Logger
     private let pump = RingPump()
     private let numbers = Atomic<UInt64>(0)
 
-    init(rings: OwnRings, logger: Logger) {
+    init(rings: OwnRings, gateway: ApplicationGateway, logger: Logger) {
+        self.gateway = gateway
         self.rings = rings
         self.logger = logger
     }
@@ -105,11 +109,11 @@ final class EndpointCalls: Sendable {
         attend(view)
         let begin = Clock.moment.now
         let deadline = begin + patience
-        var ways: [RoutedOperation<RingCall>] = []
+        var ways: [RoutedOperation<any PolledCall>] = []
         var patienceEnds = begin
         for part in parts {
             let now = Clock.moment.now
-            var way = RoutedOperation<RingCall>(
+            var way = RoutedOperation<any PolledCall>(
                 view.router.begin(eligible: part.eligible, deadline: deadline, at: now), by: view.router)
             if case .send(let endpoint, _) = way.next(at: now),
                 let call = try? send(part.operation(endpoint), to: view.names[endpoint], until: deadline)
@@ -142,25 +146,26 @@ final class EndpointCalls: Sendable {
     }
 
     /// Who has carried a request out stands in the log when others could not; otherwise it is a detail.
-    private func log(_ name: EndpointName, _ reasons: [String]) {
+    private func log(_ name: RouteName, _ reasons: [String]) {
         logger.log(
             level: reasons.isEmpty ? .debug : .info,
             reasons.isEmpty ? "carried out" : "carried out after others had failed",
             metadata: [
-                "endpoint": "\(name)", "failed": "\(reasons.joined(separator: "; "))",
+                "endpoint": "\(name.endpoint)", "route": "\(name)",
+                "failed": "\(reasons.joined(separator: "; "))",
                 "trace-id": "\(CallContext.trace ?? "-")",
             ])
     }
 
     /// A request whose answer nobody waits for.
-    func tell(_ operation: OperationWire.Operation, _ name: EndpointName) {
+    func tell(_ operation: OperationWire.Operation, _ name: RouteName) {
         _ = try? send(operation, to: name, until: Clock.moment.now + .seconds(2))
     }
 
     fileprivate func send(
-        _ operation: OperationWire.Operation?, to name: EndpointName, until deadline: Instant
-    ) throws(RingError) -> RingCall {
-        guard let operation, let client = rings.client(name) else { throw .unreachable }
+        _ operation: OperationWire.Operation?, to name: RouteName, until deadline: Instant
+    ) throws(RingError) -> any PolledCall {
+        guard let operation else { throw .unreachable }
         let left = deadline - Clock.moment.now
         var request: [UInt8]
         do throws(WireError) {
@@ -171,25 +176,38 @@ final class EndpointCalls: Sendable {
         } catch { throw .tooLarge }
         defer { request.zero() }
         let now = RingClock.now()
+        guard name.node == rings.node.rawValue else {
+            return gateway.call(name, request, deadline: now + left.wholeNanoseconds)
+        }
+        guard let client = rings.client(EndpointName(name.endpoint)) else { throw .unreachable }
         // Nobody may wait for a free lane here.
         return try client.begin(request, deadline: now + left.wholeNanoseconds, sendBy: now)
     }
 
-    fileprivate func landing(of calls: [RingCall], until: Instant) async -> Int? {
+    fileprivate func landing(of calls: [any PolledCall], until: Instant) async -> Int? {
         let end = RingClock.now() + max(0, (until - Clock.moment.now).wholeNanoseconds)
         return await withCheckedContinuation { continuation in
             pump.wait(forAnyOf: calls, until: end) { continuation.resume(returning: $0) }
         }
     }
 
+    private func condition(of route: RouteTable.Route, from site: String) -> RouteCondition {
+        guard route.name.node == rings.node.rawValue else {
+            let status = gateway.status(of: route.name)
+            return RouteCondition(
+                isReady: status?.isReady ?? false, outstanding: Int(status?.outstanding ?? 0),
+                distance: .init(isRelayed: false, from: site, to: route.site))
+        }
+        let health = rings.client(EndpointName(route.name.endpoint))?.health
+        return RouteCondition(
+            isReady: health?.state == .serving, outstanding: Int(health?.outstanding ?? 0),
+            isComputing: health?.isComputing ?? false)
+    }
+
     /// Tells the router how the hosts are, and sees to those that it has ejected.
     private func attend(_ view: KeyView) {
-        for (position, name) in view.names.enumerated() {
-            let health = rings.client(name)?.health
-            view.router.setCondition(
-                isReady: health?.state == .serving, outstanding: Int(health?.outstanding ?? 0),
-                isComputing: health?.isComputing ?? false, at: position)
-        }
+        let site = view.directory.topology?.site ?? ""
+        view.table.update { condition(of: view.table.routes[$0], from: site) }
         guard view.router.hasEjected else { return }
         while let position = view.router.takeProbe(at: Clock.moment.now) {
             let begin = Clock.moment.now
@@ -229,21 +247,22 @@ private struct RingLine: EndpointLine {
     let answers: Set<UInt64>
     let operation: (Int) -> OperationWire.Operation?
 
-    func send(to endpoint: Int, until deadline: Instant) throws(RingError) -> RingCall {
+    func send(to endpoint: Int, until deadline: Instant) throws(RingError) -> any PolledCall {
         try calls.send(operation(endpoint), to: view.names[endpoint], until: deadline)
     }
 
-    func landing(of flights: [RingCall], until: Instant) async -> Int? {
+    func landing(of flights: [any PolledCall], until: Instant) async -> Int? {
         await calls.landing(of: flights, until: until)
     }
 
-    func read(_ call: RingCall, from endpoint: Int) -> Landing<OperationReply> {
+    func read(_ call: any PolledCall, from endpoint: Int) -> Landing<OperationReply> {
         var answer: [UInt8]
         do throws(RingError) {
             answer = try call.take()
         } catch {
             return .failure(
-                error.sentence, .failure(Classification(returnValue: nil, failureClass: .gone)))
+                error.sentence,
+                .failure(Classification(returnValue: nil, failureClass: error == .busy ? .capacity : .gone)))
         }
         defer { answer.zero() }
         guard let reply = try? OperationReply(decoding: answer) else {

@@ -1,5 +1,6 @@
 import ClusterModel
 import Failover
+import OperationWire
 import RingLink
 
 // The ways on which a node's tasks reach its token hosts. `EndpointCalls` drives each of them alike.
@@ -38,7 +39,7 @@ extension AttemptOutcome {
 struct SocketLine: EndpointLine {
     /// Carries a request out on an endpoint.
     typealias Carrier =
-        @Sendable (EndpointName, EndpointRequest, Duration) async -> Result<EndpointReply, EndpointFailure>
+        @Sendable (RouteName, EndpointRequest, Duration) async -> Result<EndpointReply, EndpointFailure>
 
     private enum Event {
         case ended(Int, Result<EndpointReply, EndpointFailure>)

@@ -12,7 +12,9 @@ import Synchronization
 /// The keys and endpoints as of one directory.
 final class KeyView: Sendable {
     let directory: Directory
-    let names: [EndpointName]
+    /// Positions in this view are those of its routes.
+    let table: RouteTable
+    let names: [RouteName]
     let router: Router
     let failureTables: [FailureTable]
     /// Endpoints that may be asked at all.
@@ -23,12 +25,16 @@ final class KeyView: Sendable {
 
     init(_ published: PublishedKeys, after former: KeyView?) {
         directory = published.directory
-        names = directory.endpoints.map { EndpointName($0.name) }
-        router = Router(directory, processors: Processors.count, inheriting: former?.router)
-        usable = router.inService
-        failureTables = directory.endpoints.map {
+        let node = directory.topology?.publisher
+        table = RouteTable(
+            directory, localNode: node, seed: node ?? 0, processors: Processors.count, after: former?.table)
+        names = table.routes.map(\.name)
+        router = table.router
+        usable = table.inService
+        let byEndpoint = directory.endpoints.map {
             (try? FailureTable(vendor: $0.failureVendor, overrides: $0.failureOverrides)) ?? .standard
         }
+        failureTables = table.routes.map { byEndpoint[$0.endpoint] }
         masters = published.masters
         var byNumber: [UInt64: Int] = [:]
         var byLabel: [String: [Int]] = [:]
@@ -51,10 +57,10 @@ final class KeyView: Sendable {
         (byLabel[label] ?? []).map { directory.keys[$0] }.filter { $0.flags.contains(may) }
     }
 
-    /// The endpoints with these names.
+    /// The routes to these endpoints.
     func positions(of endpoints: Set<EndpointName>) -> EndpointSet {
         var positions = EndpointSet()
-        for (position, name) in names.enumerated() where endpoints.contains(name) {
+        for (position, name) in names.enumerated() where endpoints.contains(EndpointName(name.endpoint)) {
             positions.insert(position)
         }
         return positions
@@ -62,9 +68,7 @@ final class KeyView: Sendable {
 
     /// Where a key has replicas that may be asked.
     func holders(of key: Directory.Key) -> EndpointSet {
-        var holders = EndpointSet()
-        for replica in key.replicas { holders.insert(Int(replica.endpoint)) }
-        return holders.intersection(usable)
+        table.routes(to: key).intersection(usable)
     }
 }
 

@@ -8,11 +8,13 @@ import Synchronization
 /// Connections to the token hosts of a node's endpoints. Safe to use from any thread.
 final class OwnRings: Sendable {
     private let stateDirectory: String
+    let node: NodeID
     private let origin: String
     private let rings = Mutex<[EndpointName: StandingRing]>([:])
 
     init(stateDirectory: String, node: NodeID) {
         self.stateDirectory = stateDirectory
+        self.node = node
         origin = "node \(node)"
     }
 

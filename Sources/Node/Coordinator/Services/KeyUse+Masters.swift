@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import ManagementModel
 import NodeCore
+import OperationWire
 
 // Computing with a master key for a client: inside the HSMs that hold it, whichever of them the router chooses, and in
 // this node's vault where the software key store has the key. No quorum is needed as long as this node knows the key.
@@ -64,7 +65,11 @@ extension KeyUse {
     ) async throws(ManagementError) -> EndpointReply {
         var reasons: [String] = []
         if !holders.isEmpty, let view = handle.keyBoard.view {
-            var line = SocketLine(request, in: view, accepts: accepts) { await call($0, $1, within: $2) }
+            var line = SocketLine(request, in: view, accepts: accepts) { route, request, deadline in
+                await call(
+                    EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) },
+                    within: deadline)
+            }
             let outcome = await handle.calls.perform(
                 over: &line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1)
             switch outcome {

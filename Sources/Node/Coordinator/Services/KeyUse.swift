@@ -4,7 +4,7 @@ import Failover
 import ManagementModel
 import OperationWire
 
-// Signing, checking, deriving and random bytes for callers of the API, with this node's token hosts.
+// Signing, checking, deriving and random bytes for callers of the API, with the token hosts of any node.
 
 /// Computing with the cluster's keys.
 struct KeyUse: KeyService, ServicePart {
@@ -28,7 +28,7 @@ struct KeyUse: KeyService, ServicePart {
         }
         let outcome = await handle.calls.perform(in: view, eligible: view.holders(of: key), within: patience)
         {
-            view.reference(to: key, on: $0).map {
+            view.table.reference(to: key, on: $0).map {
                 .data(.sign, key: $0, request.mechanism.wire, input: request.data, signature: [])
             }
         }
@@ -53,7 +53,7 @@ struct KeyUse: KeyService, ServicePart {
         guard key.replicas.isEmpty else {
             let outcome = await handle.calls.perform(
                 in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature
-            ) { view.reference(to: key, on: $0).map(check) }
+            ) { view.table.reference(to: key, on: $0).map(check) }
             return CheckedSignature(
                 valid: try Self.reply(outcome, "check with \(signed.key)").returnValue == 0)
         }
@@ -246,18 +246,11 @@ extension KeyView {
         let holders = holders(of: master.key)
         guard !holders.isEmpty else { return nil }
         return EndpointCalls.Part(eligible: holders) { endpoint in
-            master.key.replicas.first { $0.endpoint == UInt32(endpoint) }.map {
+            self.table.identifier(of: master.key, on: endpoint).map {
                 .diversify(
-                    identity: $0.identifier, algorithm: master.algorithm, requests.map(\.request),
+                    identity: $0, algorithm: master.algorithm, requests.map(\.request),
                     reveals: first.reveals)
             }
-        }
-    }
-
-    /// What a key is called on an endpoint.
-    func reference(to key: Directory.Key, on endpoint: Int) -> ObjectReference? {
-        key.replicas.first { $0.endpoint == UInt32(endpoint) }.map {
-            .clusterKey(objectClass: key.objectClass, identifier: $0.identifier)
         }
     }
 }

@@ -1,21 +1,28 @@
 internal import ApplicationLink
 internal import ClusterModel
+internal import Failover
 internal import Glibc
 internal import OperationWire
 internal import RingLink
 internal import Synchronization
+internal import TransportSecurity
 
 // Sources/Clients/PKCS11Provider/LocalNetwork.swift for Windows, which has no token hosts: whatever is asked of them,
 // they are not there.
 
 final class LocalNetwork: HostNetwork {
+    let gateway: SocketAddress? = nil
     private let isQuiet: Bool
     private let isMissed = Atomic<Bool>(false)
 
     init(runDirectory: String, isQuiet: Bool = false) { self.isQuiet = isQuiet }
 
-    func route(to endpoint: Directory.Endpoint) -> any HostRoute { RingConnection() }
-    func condition(of route: any HostRoute) -> HostCondition { HostCondition(isReady: false) }
+    func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
+        RingConnection()
+    }
+    func ring(to endpoint: Directory.Endpoint) -> RingConnection { RingConnection() }
+    func checkDirectory() {}
+    func condition(of route: any HostRoute) -> RouteCondition { RouteCondition(isReady: false) }
 
     func begin(
         _ request: [UInt8], over route: any HostRoute, replyBytes: Int, connectBy: Instant, deadline: Instant

@@ -1,7 +1,9 @@
+internal import Failover
+
 // Sources/Clients/PKCS11Provider/RingConnections.swift for Windows, which has no token hosts.
 
 final class RingConnection: HostRoute {
-    func condition() -> HostCondition { HostCondition(isReady: false) }
+    func condition() -> RouteCondition { RouteCondition(isReady: false) }
     func look() -> (client: RingConnection?, isConnecting: Bool) { (nil, false) }
     func note(failovers: UInt64) {}
 }

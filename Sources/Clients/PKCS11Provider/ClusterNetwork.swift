@@ -1,23 +1,35 @@
 internal import ApplicationLink
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import Glibc
 internal import OperationWire
 internal import RingLink
 internal import Synchronization
 
-// The way for machines on which token hosts may be missing: over the ring where there is one, else over TLS to
-// a node of the list. This is decided anew for each request and endpoint, so a token host that comes back is
-// used at once. Of their directories the newest counts (`NewestDirectory`).
+// Carries each request to the token host that the router has chosen: through shared memory if it is on this machine,
+// otherwise over a link to its node or to a node that relays. An application on a node's machine opens links only
+// while it needs them. The newest of all directories is used (`NewestDirectory`).
 
-/// Token hosts of this machine, and nodes for when they are gone.
-final class FallbackNetwork: HostNetwork {
+/// The token hosts of all nodes.
+final class ClusterNetwork: HostNetwork {
     private final class Route: HostRoute {
-        let endpoint: String
-        private let own = Mutex<RingConnection?>(nil)
-        init(endpoint: String) { self.endpoint = endpoint }
-        var ring: RingConnection? { own.withLock { $0 } }
-        func use(_ ring: RingConnection?) { own.withLock { $0 = ring } }
+        /// Depends on this machine's directory, which may appear later than the route.
+        struct Location {
+            var ring: RingConnection?
+            var ownSite = ""
+        }
+
+        let name: RouteName
+        let site: String
+        let location = Mutex(Location())
+
+        init(_ route: RouteTable.Route) {
+            name = route.name
+            site = route.site
+        }
+
+        var ring: RingConnection? { location.withLock { $0.ring } }
     }
 
     /// A request on its way through a node.
@@ -29,14 +41,15 @@ final class FallbackNetwork: HostNetwork {
     private struct Known {
         /// This machine's directory, by its epoch.
         var local: (epoch: UInt64?, directory: Directory?) = (nil, nil)
-        /// The directory of the node in use, by its version.
+        /// The newest directory of any linked node, by its version.
         var remote: (version: UInt64, directory: Directory?) = (0, nil)
         var newest: NewestDirectory
+        var routes: [RouteName: Route] = [:]
     }
 
     private let local: LocalNetwork
     private let links: NodeLinks
-    private let routes = Mutex<[String: Route]>([:])
+    private let site: String?
     private let known: Mutex<Known>
     private let hasLocal = Atomic<Bool>(false)
     /// The epoch and the version that were looked at last.
@@ -52,32 +65,57 @@ final class FallbackNetwork: HostNetwork {
     private static let restNanoseconds: Int64 = 60_000_000_000
     private static let napMicroseconds: UInt32 = 200
 
-    /// - Parameter inherited: The directory of the parent process, for as long as there is no other.
-    init(local: LocalNetwork, links: NodeLinks, inherited: Directory? = nil) {
+    /// - Parameters:
+    ///   - site: The application's site; nil for that of this machine's node.
+    ///   - inherited: The directory of the parent process, for as long as there is no other.
+    init(local: LocalNetwork, links: NodeLinks, site: String?, inherited: Directory?) {
         self.local = local
         self.links = links
+        self.site = site
         known = Mutex(Known(newest: NewestDirectory(inherited)))
     }
 
-    private func route(named name: String) -> Route {
-        routes.withLock { routes in
-            if let known = routes[name] { return known }
-            let made = Route(endpoint: name)
-            routes[name] = made
+    var localNode: UInt64? { known.withLock { $0.local.directory?.topology?.publisher } }
+
+    func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
+        known.withLock { known -> Route in
+            if let present = known.routes[route.name], present.site == route.site { return present }
+            let made = Route(route)
+            locate(made, known.local.directory)
+            known.routes[route.name] = made
             return made
         }
     }
 
-    func route(to endpoint: Directory.Endpoint) -> any HostRoute { route(named: endpoint.name) }
-
-    func condition(of route: any HostRoute) -> HostCondition {
-        guard let route = (route as AnyObject) as? Route else { return HostCondition(isReady: false) }
-        if let condition = route.ring?.condition(), condition.isReady { return condition }
-        need()
-        guard links.isReady, let status = links.status(of: route.endpoint) else {
-            return HostCondition(isReady: false)
+    private func locate(_ route: Route, _ own: Directory?) {
+        let isHere = route.name.node == nil || route.name.node == own?.topology?.publisher
+        let endpoint = own?.endpoints.first {
+            isHere && $0.name == route.name.endpoint && !$0.socketPath.isEmpty
         }
-        return HostCondition(isReady: status.isReady, outstanding: Int(status.outstanding))
+        let location = Route.Location(
+            ring: endpoint.map { local.ring(to: $0) }, ownSite: site ?? own?.topology?.site ?? "")
+        route.location.withLock { $0 = location }
+    }
+
+    func condition(of route: any HostRoute) -> RouteCondition {
+        guard let route = (route as AnyObject) as? Route else { return RouteCondition(isReady: false) }
+        let location = route.location.withLock { $0 }
+        if let ring = location.ring {
+            let condition = ring.condition()
+            if condition.isReady { return condition }
+            let (client, isConnecting) = ring.look()
+            if client != nil || isConnecting { return condition }
+            need()
+        }
+        let path = links.path(to: route.name)
+        return RouteCondition(
+            isReady: path?.isReady ?? false, outstanding: path?.outstanding ?? 0,
+            distance: .init(isRelayed: path?.isRelayed ?? true, from: location.ownSite, to: route.site))
+    }
+
+    func retain(_ route: any HostRoute) {
+        guard let route = (route as AnyObject) as? Route, route.ring?.look().client == nil else { return }
+        links.retain(route.name)
     }
 
     private func need() {
@@ -92,22 +130,28 @@ final class FallbackNetwork: HostNetwork {
         deadline: Instant
     ) throws(HostUnreachable) -> any PendingReply {
         guard let route = (route as AnyObject) as? Route else { throw HostUnreachable() }
-        while true {
-            let (client, isConnecting) = route.ring?.look() ?? (nil, false)
-            if client != nil, let ring = route.ring {
+        if let ring = route.ring {
+            // A ring that is being set up is waited for. Over a link the application would be another client of the
+            // same token host, and would lose its objects as soon as it changed to the ring.
+            let (client, isConnecting) = ring.look()
+            if client != nil || isConnecting {
                 return try local.begin(
                     request, over: ring, replyBytes: replyBytes, connectBy: connectBy, deadline: deadline)
             }
+        }
+        while true {
             need()
             do throws(LinkRefusal) {
+                if links.isReady { hasComplained.store(false, ordering: .relaxed) }
                 return Pending(
                     try links.begin(
-                        route.endpoint, request, replyBytes: min(replyBytes, RingLimits.messageBytes),
+                        route.name, request, replyBytes: min(replyBytes, RingLimits.messageBytes),
                         deadline: deadline.nanoseconds))
             } catch {
                 guard error == .unreachable else { throw HostUnreachable(isBusy: error == .busy) }
             }
-            guard isConnecting || links.isConnecting, RingClock.now() < connectBy.nanoseconds else {
+            guard !links.isReady, links.isConnecting, RingClock.now() < connectBy.nanoseconds else {
+                if !links.isReady, !links.isConnecting, !hasLocal.load(ordering: .relaxed) { complain() }
                 throw HostUnreachable()
             }
             usleep(Self.napMicroseconds)
@@ -153,6 +197,7 @@ final class FallbackNetwork: HostNetwork {
     // MARK: - The directory
 
     func epoch() -> UInt64 {
+        if !hasLocal.load(ordering: .relaxed) { look() }
         let needed = neededAt.load(ordering: .relaxed)
         let isNeeded = needed != .min && RingClock.now() - needed < Self.restNanoseconds
         if isNeeded || !hasLocal.load(ordering: .relaxed) {
@@ -164,20 +209,20 @@ final class FallbackNetwork: HostNetwork {
         return newest.load(ordering: .acquiring)
     }
 
-    /// Reads the directories that are others than those looked at last, unless another thread is at it.
+    /// Reads the directories that are others than those looked at last.
     private func look() {
         let (epoch, version) = (local.epoch(), links.directoryVersion)
-        guard epoch != seenEpoch.load(ordering: .relaxed) || version != seenVersion.load(ordering: .relaxed)
+        guard
+            epoch != seenEpoch.load(ordering: .acquiring) || version != seenVersion.load(ordering: .acquiring)
         else { return }
-        known.withLockIfAvailable { known in
+        known.withLock { known in
+            // Another thread may have read newer ones while this one waited.
+            let (epoch, version) = (local.epoch(), links.directoryVersion)
             if known.local.epoch != epoch {
                 // One that cannot be read leaves the last one.
                 known.local = (epoch, local.directory() ?? known.local.directory)
                 hasLocal.store(known.local.directory != nil, ordering: .relaxed)
-                for endpoint in known.local.directory?.endpoints ?? [] where !endpoint.socketPath.isEmpty {
-                    route(named: endpoint.name).use(
-                        (local.route(to: endpoint) as AnyObject) as? RingConnection)
-                }
+                for route in known.routes.values { locate(route, known.local.directory) }
             }
             if known.remote.version != version {
                 known.remote = (version, links.directory.flatMap { try? Directory(decoding: $0) })
@@ -185,37 +230,51 @@ final class FallbackNetwork: HostNetwork {
             known.newest.consider(
                 local: known.local.directory, remote: known.remote.directory, at: local.now())
             newest.store(known.newest.version, ordering: .releasing)
-            seenEpoch.store(epoch, ordering: .relaxed)
-            seenVersion.store(version, ordering: .relaxed)
+            seenEpoch.store(epoch, ordering: .releasing)
+            seenVersion.store(version, ordering: .releasing)
         }
     }
 
     func seekNewerDirectory() { need() }
 
+    func synchronize(until end: Instant) -> Bool {
+        let hasLocalNode = hasLocal.load(ordering: .relaxed)
+        let freshness = links.synchronize(until: end.nanoseconds, hasLocalNode: hasLocalNode)
+        if hasLocalNode { local.checkDirectory() }
+        guard freshness == .unknown, !hasLocalNode else { return true }
+        complain()
+        return false
+    }
+
     func directory() -> Directory? {
         if let directory = known.withLock({ $0.newest.directory }) { return directory }
-        need()
-        // Only when there is nothing at all to work with, and somebody may answer.
-        let end = RingClock.now() + NodeLinkLimits.setupNanoseconds
-        while links.directoryVersion == 0, links.isConnecting, RingClock.now() < end {
-            usleep(Self.napMicroseconds)
-            links.step()
-        }
+        // The local directory may have appeared, or become readable, since the last look.
+        local.checkDirectory()
+        known.withLock { $0.local.epoch = nil }
+        seenVersion.store(.max, ordering: .releasing)
         look()
-        guard let directory = known.withLock({ $0.newest.directory }) else {
-            if !hasComplained.exchange(true, ordering: .relaxed) {
-                Notice.failure("this machine has no token hosts, and no node serves: \(links.troubles).")
-            }
-            return nil
+        if !hasLocal.load(ordering: .relaxed) {
+            links.waitForDirectory()
+            look()
         }
-        hasComplained.store(false, ordering: .relaxed)
+        let directory = known.withLock { $0.newest.directory }
+        if directory == nil { complain() }
         return directory
+    }
+
+    /// Logs once for each outage why no node serves the application.
+    private func complain() {
+        guard links.hasRemoteNodes, !hasComplained.exchange(true, ordering: .relaxed) else { return }
+        Notice.failure("this machine has no token hosts, and no node serves: \(links.troubles).")
     }
 
     func note(failovers: UInt64, from route: any HostRoute) {
         guard let route = (route as AnyObject) as? Route else { return }
-        if let ring = route.ring { ring.note(failovers: failovers) }
-        if links.isReady { links.note(failovers: failovers, from: route.endpoint) }
+        if let ring = route.ring {
+            ring.note(failovers: failovers)
+        } else {
+            links.note(failovers: failovers, from: route.name)
+        }
     }
 
     func now() -> Instant { local.now() }

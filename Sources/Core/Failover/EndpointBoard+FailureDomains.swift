@@ -1,0 +1,47 @@
+import ClusterModel
+
+// Routes share nodes and HSMs, so they do not fail independently. Silence does not show which part has failed.
+
+extension EndpointBoard {
+    /// The healthy candidates that share neither node nor HSM with a route that has failed this call or keeps it
+    /// waiting. All candidates if there are none, or if that would pass over a better priority.
+    func independent(_ candidates: EndpointSet, of call: RoutedCall) -> EndpointSet {
+        var suspect = EndpointSet()
+        for position in call.inFlight.union(call.failed) {
+            suspect = suspect.union(endpoints[position].sameNode).union(endpoints[position].sameDevice)
+        }
+        guard !suspect.isEmpty else { return candidates }
+        let healthy: [Int] = candidates.filter { score(of: $0).isWell }
+        let best: Int? = healthy.map { endpoints[$0].rank }.min()
+        var chosen = EndpointSet()
+        for position in healthy where !suspect.contains(position) && endpoints[position].rank == best {
+            chosen.insert(position)
+        }
+        return chosen.isEmpty ? candidates : chosen
+    }
+
+    /// The other routes to HSMs that already have the request and are not unusually late. A copy would only add to
+    /// the load of such an HSM.
+    func routesToSlowDevices(of call: RoutedCall, at now: Instant) -> EndpointSet {
+        var routes = EndpointSet()
+        for index in 0..<call.inFlightCount {
+            let attempt = call.attempt(at: index)
+            let score = score(of: attempt.endpoint)
+            let waited = now.nanoseconds - attempt.sentAt.nanoseconds
+            guard score.isReady, waited / Int64(settings.slownessFactor) < score.response else { continue }
+            routes = routes.union(endpoints[attempt.endpoint].sameDevice)
+        }
+        return routes
+    }
+
+    /// The number of different HSMs behind these routes.
+    func deviceCount(_ routes: EndpointSet) -> Int {
+        var counted = EndpointSet()
+        var count = 0
+        for position in routes where !counted.contains(position) {
+            counted = counted.union(endpoints[position].sameDevice)
+            count += 1
+        }
+        return count
+    }
+}

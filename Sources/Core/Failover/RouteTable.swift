@@ -1,0 +1,151 @@
+import ClusterModel
+import OperationWire
+
+// A route is a token host: one HSM as reached by one node. The router chooses among routes rather than among HSMs,
+// because either part can fail by itself. Applications and nodes build the same table from a directory.
+
+/// What is known about a route without calling it.
+package struct RouteCondition: Hashable, Sendable {
+    /// The length of the path to a token host, shortest first.
+    package enum Distance: Int, Hashable, Sendable {
+        case sharedMemory, direct, relayed, directToOtherSite, relayedToOtherSite
+
+        /// A caller or a node without a site counts as near.
+        package init(isRelayed: Bool, from site: String, to other: String) {
+            if site.isEmpty || other.isEmpty || site == other {
+                self = isRelayed ? .relayed : .direct
+            } else {
+                self = isRelayed ? .relayedToOtherSite : .directToOtherSite
+            }
+        }
+    }
+
+    /// The token host is reachable and serves.
+    package var isReady: Bool
+    /// Its operations in progress, from all clients; 0 if unknown.
+    package var outstanding: Int
+    /// Its operations are computed by this machine's processors.
+    package var isComputing: Bool
+    package var distance: Distance
+
+    package init(
+        isReady: Bool, outstanding: Int = 0, isComputing: Bool = false, distance: Distance = .sharedMemory
+    ) {
+        self.isReady = isReady
+        self.outstanding = outstanding
+        self.isComputing = isComputing
+        self.distance = distance
+    }
+}
+
+/// The routes of one directory and the router over them. Positions in `routes` are the router's positions.
+package struct RouteTable: Sendable {
+    package struct Route: Hashable, Sendable {
+        package var name: RouteName
+        /// The position in `Directory.endpoints`.
+        package var endpoint: Int
+        /// The node's site; empty if it has none.
+        package var site: String
+    }
+
+    package let routes: [Route]
+    package let router: Router
+    /// The routes that calls may use.
+    package let inService: EndpointSet
+    private let byEndpoint: [EndpointSet]
+
+    /// - Parameters:
+    ///   - localNode: The node on this machine, if any.
+    ///   - seed: Orders nodes at the same distance. Different seeds spread callers over the nodes.
+    ///   - former: The table of the preceding directory, whose observations are kept.
+    package init(
+        _ directory: Directory, localNode: UInt64?, seed: UInt64, processors: Int, after former: RouteTable?
+    ) {
+        routes = Self.routes(of: directory, localNode: localNode, seed: seed)
+        var byEndpoint = [EndpointSet](repeating: EndpointSet(), count: directory.endpoints.count)
+        var inService = EndpointSet()
+        var entries: [RouterEndpoint] = []
+        for (position, route) in routes.enumerated() {
+            let endpoint = directory.endpoints[route.endpoint]
+            var entry = RouterEndpoint(
+                name: route.name.description, weight: Int(clamping: endpoint.weight),
+                priority: Int(clamping: endpoint.priority), isStandby: endpoint.service == .standby,
+                concurrencyLimit: endpoint.concurrencyLimit == 0
+                    ? RouterLimits.outstanding : Int(clamping: endpoint.concurrencyLimit),
+                isInService: endpoint.service != .out)
+            for (place, other) in routes.enumerated() where place != position {
+                if other.endpoint == route.endpoint { entry.sameDevice.insert(place) }
+                if other.name.node == route.name.node { entry.sameNode.insert(place) }
+            }
+            entries.append(entry)
+            byEndpoint[route.endpoint].insert(position)
+            if entry.isInService { inService.insert(position) }
+        }
+        self.byEndpoint = byEndpoint
+        self.inService = inService
+        var settings = RouterSettings()
+        settings.boundSilence(to: .milliseconds(Int64(directory.hedgeMilliseconds)))
+        settings.deadline = .milliseconds(Int64(directory.deadlineMilliseconds))
+        settings.processors = processors
+        router = Router(
+            endpoints: entries, settings: settings, inheriting: former?.router, firstTurn: seed >> 32)
+    }
+
+    /// Every endpoint's first route comes before any second one, so that the router's limit drops alternatives only.
+    private static func routes(of directory: Directory, localNode: UInt64?, seed: UInt64) -> [Route] {
+        // Rendezvous hashing: the callers of a lost node are spread evenly over the others.
+        func order(_ node: RouteTopology.Node) -> UInt64 {
+            var generator = SeededGenerator(seed: seed ^ (node.id &* 0xD6E8_FEB8_6659_FD93))
+            return node.id == localNode ? 0 : generator.next()
+        }
+        let nodes: [RouteTopology.Node]? = directory.topology?.nodes.sorted { order($0) < order($1) }
+        let choices: [[Route]] = directory.endpoints.enumerated().map { position, endpoint in
+            guard let nodes else {
+                let route = Route(name: RouteName(endpoint.name, on: nil), endpoint: position, site: "")
+                return endpoint.socketPath.isEmpty ? [] : [route]
+            }
+            return nodes.filter { $0.endpoints.contains(endpoint.name) }.map {
+                Route(name: RouteName(endpoint.name, on: $0.id), endpoint: position, site: $0.site)
+            }
+        }
+        var routes: [Route] = []
+        for rank in 0..<(nodes?.count ?? 1) {
+            for choice in choices where rank < choice.count { routes.append(choice[rank]) }
+        }
+        return Array(routes.prefix(RouterLimits.endpoints))
+    }
+
+    /// The routes to the endpoint at this position of the directory.
+    package func routes(to endpoint: UInt32) -> EndpointSet { byEndpoint[Int(endpoint)] }
+
+    /// The routes to a key's verified replicas.
+    package func routes(to key: Directory.Key) -> EndpointSet {
+        key.replicas.reduce(EndpointSet()) { $0.union(routes(to: $1.endpoint)) }
+    }
+
+    /// The CKA_ID of a key's verified replica at the end of a route.
+    package func identifier(of key: Directory.Key, on route: Int) -> [UInt8]? {
+        key.replicas.first { Int($0.endpoint) == routes[route].endpoint }?.identifier
+    }
+
+    package func reference(to key: Directory.Key, on route: Int) -> ObjectReference? {
+        identifier(of: key, on: route).map { .clusterKey(objectClass: key.objectClass, identifier: $0) }
+    }
+
+    /// Passes every route's condition to the router. Equally long routes to one HSM are ranked rather than used in
+    /// turn, because each token host needs its own login and its own copy of the caller's session objects.
+    package func update(_ conditionOf: (Int) -> RouteCondition) {
+        for positions in byEndpoint {
+            var ready = InlineArray<5, Int>(repeating: 0)
+            for position in positions {
+                let condition = conditionOf(position)
+                let distance = condition.distance.rawValue
+                router.setCondition(
+                    isReady: condition.isReady, outstanding: condition.outstanding,
+                    isComputing: condition.isComputing,
+                    distance: distance * RouterLimits.endpoints + ready[distance], at: position)
+                if condition.isReady { ready[distance] += 1 }
+            }
+        }
+    }
+}

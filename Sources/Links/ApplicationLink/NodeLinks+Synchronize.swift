@@ -1,0 +1,76 @@
+import Glibc
+import OperationWire
+import RingLink
+import TransportSecurity
+
+// Nodes push their directories, but a pushed directory can be behind: the node may lag or be partitioned, and an idle
+// application does not notice a lost connection. A search therefore asks for a linearizable read first.
+
+/// How current the application's directories are.
+package enum DirectoryFreshness: Sendable {
+    /// One of them contains every change that was acknowledged before the request.
+    case confirmed
+    /// Nodes answered with what they know, but none of them has a quorum.
+    case unconfirmed
+    /// No node answered.
+    case unknown
+}
+
+extension NodeLinks {
+    /// How long one node is waited for before the others are asked as well.
+    private static let firstNodeNanoseconds: Int64 = 100_000_000
+    private static let pollNanoseconds: Int64 = 1_000_000
+
+    /// Brings the directories up to date.
+    /// - Parameter hasLocalNode: The application can work without any link, so it does not wait for nodes that are
+    ///   known to be down, and connects to other machines only if its own node cannot confirm.
+    package func synchronize(until end: Int64, hasLocalNode: Bool) -> DirectoryFreshness {
+        let askAllAt = RingClock.now() + Self.firstNodeNanoseconds
+        var unasked: [NodeLink] = links.filter { hasLocalNode || !$0.dialer.isLocal }
+        var calls: [NodeCall] = []
+        var result = DirectoryFreshness.unknown
+        defer { for call in calls { abandon(call) } }
+        while RingClock.now() < end {
+            let asksAll = RingClock.now() >= askAllAt
+            for link in unasked where asksAll || calls.isEmpty {
+                link.step(connects: true, isUrgent: true)
+                if link.dialer.isLocal, link.isExpected, !link.isUp, !asksAll { break }
+                guard link.isResponsive else { continue }
+                if link.hasExtensions {
+                    guard let call = try? link.begin({ .synchronize(number: $0) }) else { continue }
+                    calls.append(NodeCall(link: link, call: call))
+                } else {
+                    guard link.directoryEpoch != 0 else { continue }
+                    result = .unconfirmed
+                }
+                unasked.removeAll { $0 === link }
+            }
+            let mayStop = hasLocalNode || result == .unconfirmed
+            if mayStop, !calls.contains(where: { $0.link.isExpected || $0.call.isOver }),
+                !unasked.contains(where: { $0.isExpected })
+            {
+                break
+            }
+            let next = calls.isEmpty || asksAll ? RingClock.now() + Self.pollNanoseconds : askAllAt
+            guard let position = wait(for: calls, until: min(next, end)) else { continue }
+            let call = calls.remove(at: position)
+            switch take(call) {
+            case .reply([1]): return .confirmed
+            case .reply: result = .unconfirmed
+            case .failed, .lost: unasked.append(call.link)
+            }
+        }
+        return result
+    }
+}
+
+extension NodeLink {
+    /// The node is worth waiting for: it is connected, or being connected to and did not time out the last time.
+    fileprivate var isExpected: Bool {
+        if isUp { return true }
+        switch lastFailure {
+        case .connectTimedOut?, .handshakeTimedOut?: return false
+        default: return isConnecting
+        }
+    }
+}

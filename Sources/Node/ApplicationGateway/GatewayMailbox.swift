@@ -1,0 +1,45 @@
+import ClusterModel
+import OperationWire
+import Synchronization
+
+// The gateway's state belongs to one thread. Other threads reach it only through this queue.
+
+/// What other threads pass to the gateway's thread.
+enum GatewayEvent: Sendable {
+    case accepted(AcceptedConnection)
+    case linkChanged(NodeID, isUp: Bool)
+    case message([UInt8], from: NodeID)
+    /// A call of this node itself to another node's token host.
+    case call(HostCall, RelayedCall)
+    case directoryChanged
+    case synchronized(isConfirmed: Bool)
+    case stop
+}
+
+/// The state that the gateway's thread shares with other threads.
+final class GatewayMailbox: Sendable {
+    let pipe = WakePipe()
+    let connectionCount = Atomic<Int>(0)
+    let routes = Mutex<[ApplicationHostStatus]>([])
+    private let events = Mutex<[GatewayEvent]>([])
+
+    /// Beyond this many events, peers' messages are dropped as if their link had lost them.
+    private static let capacity = 16_384
+
+    func post(_ event: GatewayEvent) {
+        let isFirst: Bool = events.withLock { events in
+            if case .message = event, events.count >= Self.capacity { return false }
+            events.append(event)
+            return events.count == 1
+        }
+        if isFirst { pipe.wake() }
+    }
+
+    func take() -> [GatewayEvent] {
+        pipe.drain()
+        return events.withLock { events in
+            defer { events = [] }
+            return events
+        }
+    }
+}

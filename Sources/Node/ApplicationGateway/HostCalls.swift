@@ -1,0 +1,132 @@
+import OperationWire
+import RingLink
+
+// The last hop of a call, whether it came from a connection or from a peer. Nothing here waits.
+
+/// A request for a token host.
+struct HostCall: Sendable {
+    var number: UInt64
+    var route: RouteName
+    var request: [UInt8]
+    var replyBytes: Int
+    var startedAt: Int64
+    var deadline: Int64
+
+    /// A reply is still accepted shortly after the deadline, because it may say that nothing was executed.
+    var expiry: Int64 { deadline + 50_000_000 }
+}
+
+extension HostCall {
+    /// Nil for any frame but a call.
+    init?(_ frame: ApplicationFrame, _ limits: GatewayLimits, at now: Int64) {
+        guard case .call(let number, let milliseconds, let replyBytes, let endpoint, let request) = frame
+        else {
+            return nil
+        }
+        self.init(
+            number: number, route: RouteName(parsing: endpoint), request: request,
+            replyBytes: min(Int(replyBytes), RingLimits.messageBytes), startedAt: now,
+            deadline: now + Int64(min(milliseconds, limits.longestCallMilliseconds)) * 1_000_000)
+    }
+}
+
+/// The calls of one connection or peer to this node's token hosts. Confined to the gateway's thread.
+final class HostCalls {
+    private struct Entry {
+        var call: HostCall
+        var client: HostClient
+        /// Nil while the ring connection is being set up.
+        var sent: RingCall?
+    }
+
+    private let waitingBytes: Int
+    private var entries: [Entry] = []
+
+    init(limits: GatewayLimits) { waitingBytes = limits.waitingBytes }
+
+    var count: Int { entries.count }
+
+    /// When the newest call started; nil if there is none.
+    var newestStart: Int64? { entries.last?.call.startedAt }
+
+    func contains(_ number: UInt64) -> Bool { entries.contains { $0.call.number == number } }
+
+    /// Starts a call; returns the response if it has failed already.
+    func begin(_ call: HostCall, for client: HostClient, _ directory: PublishedDirectory) -> ApplicationFrame?
+    {
+        var entry = Entry(call: call, client: client)
+        if let response = send(&entry, directory, at: call.startedAt) { return response }
+        guard entry.sent != nil || entries.reduce(0, { $0 + $1.call.request.count }) <= waitingBytes else {
+            return .failed(number: call.number, .busy)
+        }
+        entries.append(entry)
+        return nil
+    }
+
+    /// Dropping a ring call abandons it.
+    func cancel(_ number: UInt64) { entries.removeAll { $0.call.number == number } }
+
+    /// Delivers the responses that are ready, until `respond` returns false.
+    func advance(_ directory: PublishedDirectory, at now: Int64, respond: (ApplicationFrame) -> Bool) {
+        var index = 0
+        while index < entries.count {
+            guard var response = poll(&entries[index], directory, at: now) else {
+                index += 1
+                continue
+            }
+            entries.remove(at: index)
+            defer { response.wipe() }
+            guard respond(response) else { return }
+        }
+    }
+
+    private func poll(_ entry: inout Entry, _ directory: PublishedDirectory, at now: Int64)
+        -> ApplicationFrame?
+    {
+        guard let sent = entry.sent else { return send(&entry, directory, at: now) }
+        let number = entry.call.number
+        guard sent.isOver else {
+            guard now <= entry.call.expiry else { return .failed(number: number, .lost) }
+            if now - entry.call.startedAt > RingCall.patience {
+                sent.nudge()
+                // This also detects a token host that has ended.
+                _ = entry.client.ring(entry.call.route.endpoint, directory)
+            }
+            return nil
+        }
+        do throws(RingError) { return .reply(number: number, reply: try sent.take()) } catch {
+            return .failed(number: number, ApplicationCallFailure(error) ?? .lost)
+        }
+    }
+
+    private func send(_ entry: inout Entry, _ directory: PublishedDirectory, at now: Int64)
+        -> ApplicationFrame?
+    {
+        let number = entry.call.number
+        guard now < entry.call.deadline else { return .failed(number: number, .expired) }
+        let (ring, isConnecting) = entry.client.ring(entry.call.route.endpoint, directory)
+        guard let ring else { return isConnecting ? nil : .failed(number: number, .unreachable) }
+        defer {
+            entry.call.request.wipe()
+            entry.call.request = []
+        }
+        do throws(RingError) {
+            entry.sent = try ring.begin(
+                entry.call.request, replyBytes: entry.call.replyBytes, deadline: entry.call.deadline,
+                sendBy: now)
+            return nil
+        } catch { return .failed(number: number, ApplicationCallFailure(error) ?? .unreachable) }
+    }
+}
+
+extension ApplicationCallFailure {
+    /// Nil if the meaning depends on whether the request was sent.
+    fileprivate init?(_ error: RingError) {
+        switch error {
+        case .busy: self = .busy
+        case .expired: self = .expired
+        case .tooLarge: self = .tooLarge
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import ClusterModel
+import NodeCore
+import OperationWire
+
+// The parts of a directory that keep applications working when their own node lacks an HSM or has just restarted.
+
+extension RouteTopology {
+    init(_ node: NodeCore.Node) {
+        // The publisher is listed even without endpoints, for its site.
+        var served: [NodeID: [String]] = [node.settings.id: node.endpointNames.sorted().map(\.rawValue)]
+        for name in node.allEndpointNames {
+            for id in node.nodes(serving: name) where id != node.settings.id {
+                served[id, default: []].append(name.rawValue)
+            }
+        }
+        self.init(
+            publisher: node.settings.id.rawValue,
+            nodes: served.sorted { $0.key < $1.key }.prefix(DirectoryLimits.attributes).map {
+                RouteTopology.Node(
+                    id: $0.key.rawValue, site: node.site(of: $0.key) ?? "", endpoints: $0.value)
+            })
+    }
+}
+
+extension Directory {
+    /// Takes what comes from the catalog from a directory that knows more of it. The configuration stays this one's.
+    mutating func restoreCatalogState(from newer: Directory) {
+        let positions: [Int?] = newer.endpoints.map { other in endpoints.firstIndex { $0.name == other.name }
+        }
+        for case (let position?, let other) in zip(positions, newer.endpoints) {
+            endpoints[position].service = other.service
+        }
+        keys = newer.keys.map { key in
+            var key = key
+            key.replicas = key.replicas.compactMap { replica in
+                positions[Int(replica.endpoint)].map {
+                    Key.Replica(endpoint: UInt32($0), identifier: replica.identifier)
+                }
+            }
+            return key
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import ApplicationGateway
+import ClusterConfiguration
+import ClusterModel
+import ClusterTransport
+import Dispatch
+import NodeCore
+import OperationWire
+import TransportSecurity
+
+// The gateway knows nothing of consensus or of the peer transport, so that it can be tested without them.
+
+/// Gives the gateway access to the peer links and to linearizable reads.
+struct GatewayBridge: GatewayCluster {
+    let transport: ClusterTransport
+    let loop: NodeLoop
+    let publisher: DirectoryPublisher
+
+    /// Long enough for an election, and shorter than the default deadline of an application's call.
+    private static let readMilliseconds = 1_700
+    private static let pollMilliseconds = 2
+
+    func send(_ message: [UInt8], to node: NodeID) -> Bool {
+        transport.send(Frame(kind: RelayMessage.kind, payload: message), to: node)
+    }
+
+    func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
+        let deadline = DispatchTime.now() + .milliseconds(Self.readMilliseconds)
+        let fresh = Identifier128.fresh()
+        loop.queue.async {
+            let id = loop.ask(.confirmRead, fresh: fresh) { reply in
+                guard case .committed(let index) = reply else { return completion(false) }
+                loop.queue.async { publish(index, by: deadline, completion) }
+            }
+            loop.queue.asyncAfter(deadline: deadline) { loop.cancel(id) }
+        }
+    }
+
+    private func publish(
+        _ index: LogIndex, by deadline: DispatchTime, _ completion: @escaping @Sendable (Bool) -> Void
+    ) {
+        let node = loop.snapshot
+        if node.appliedIndex >= index { return publisher.publish(current: node, completion: completion) }
+        guard DispatchTime.now() < deadline else { return completion(false) }
+        loop.queue.asyncAfter(deadline: .now() + .milliseconds(Self.pollMilliseconds)) {
+            publish(index, by: deadline, completion)
+        }
+    }
+}
+
+extension GatewaySettings {
+    init(_ configuration: NodeConfiguration) {
+        let listener = configuration.applicationListener
+        self.init(
+            host: listener?.host, port: UInt16(clamping: listener?.port ?? 0),
+            identity: TransportIdentity(
+                certificateChainPath: configuration.tls.certificate, privateKeyPath: configuration.tls.key,
+                authorityPath: configuration.tls.authority),
+            clusterName: configuration.cluster, node: configuration.node,
+            runDirectory: configuration.stateDirectory + "/run")
+        limits.connections = configuration.applicationConnections ?? limits.connections
+        limits.connectionsOfClient = configuration.connectionsPerClient ?? limits.connectionsOfClient
+    }
+}

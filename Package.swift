@@ -91,7 +91,8 @@ let package = Package(
         .target(
             name: "KeyCatalog", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/KeyCatalog"),
         .target(
-            name: "NodeCore", dependencies: ["ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog"],
+            name: "NodeCore",
+            dependencies: ["ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "Failover"],
             path: "Sources/Core/NodeCore"),
         .target(
             name: "ManagementModel", dependencies: ["ClusterModel"],

@@ -55,7 +55,8 @@ package struct EndpointDefinition: Hashable, Sendable, Codable {
 
     /// True when both open the same token in the same way, whatever their shares of work are.
     package func opensTheSame(as other: EndpointDefinition) -> Bool {
-        // On different machines, one module and URI can name different attached HSMs. Enrolment compares serial numbers.
+        // On different machines, one module and URI can name different attached HSMs.
+        // Enrolment compares serial numbers.
         if let nodes, let others = other.nodes, !nodes.contains(where: { others.contains($0) }) {
             return false
         }

@@ -26,8 +26,6 @@ package struct NodeSettings: Sendable {
     package var hasVault = true
     /// How often an unchanged route report is repeated, in case one was dropped.
     package var routeReportPeriod = Duration.seconds(2)
-    /// How long a route that failed is tried last.
-    package var routePenalty = Duration.seconds(30)
     /// After this silence of a relay, a request without effect is also sent over the next route.
     package var relayHedge = Duration.milliseconds(300)
     /// After this silence of a relay, the outcome of its call is unknown.

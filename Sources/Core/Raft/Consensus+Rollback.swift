@@ -3,8 +3,8 @@
 // acknowledged and the follower checks its log. If the entry is missing, the follower is repaired like one with a
 // damaged log (Consensus+Repair.swift): it does not campaign, and votes as if it still had the entry.
 //
-// The follower may also have forgotten that it elected a later leader. The leader therefore first confirms its term with
-// enough other voters to rule such an election out.
+// The follower may also have forgotten that it elected a later leader. The leader therefore first confirms its term
+// with enough other voters to rule such an election out.
 //
 // A rollback goes unnoticed if leadership changes before the follower returns, because a new leader does not know what
 // was acknowledged. The follower then catches up like any other, and votes by its restored log until it has.

@@ -1,7 +1,7 @@
 import ClusterModel
 import KeyCatalog
 
-// Which routes lead to an endpoint. Peers' offers are checked against this node's catalog, which may be newer than theirs.
+// Which routes lead to an endpoint. Peers' offers are checked against this node's catalog, which may be newer.
 
 /// A node through which an endpoint can be called.
 struct Route: Hashable, Sendable {

@@ -29,8 +29,7 @@ extension Node {
             .filter {
                 $0.node == settings.id || call.request.isRelayable && routeReports.received[$0.node] != nil
             }
-        let horizon = moment.now + settings.routePenalty * -1
-        guard let route = routed.choose(from: routes, for: call, horizon: horizon) else { return }
+        guard let route = routed.choose(from: routes, for: call, at: moment.now) else { return }
         let (attempt, left) = (CallID(ids.next()), call.deadline - moment.now)
         call.tried.append(route.node)
         call.attemptsInFlight += 1
@@ -65,9 +64,10 @@ extension Node {
                 EndpointFailure(.tokenNotFound, detail: "the token was lost or replaced during the call"))
         }
         guard case .failure(let failure) = result, failure.concernsRoute else {
+            routed.health[call.endpoint]?.note(attempt.node, works: true, at: moment.now)
             return finishCall(attempt.call, result)
         }
-        routed.failedAt[call.endpoint, default: [:]][attempt.node] = moment.now
+        routed.health[call.endpoint]?.note(attempt.node, works: false, at: moment.now)
         routed.calls[attempt.call]?.attemptsInFlight -= 1
         if wasStarted || call.failure == nil { routed.calls[attempt.call]?.failure = failure }
         if !wasStarted || !call.request.mayHaveEffect { startAttempt(of: attempt.call) }
@@ -83,6 +83,7 @@ extension Node {
             if let errand = leading?.errands.removeValue(forKey: id) {
                 stepCustody(.answered(errand, result))
             }
+        case (.probe, _): break
         case (.service(let request), _): effects.callResults.append((request, result))
         case (.peer, .success(let reply)): respond(.succeeded(reply), to: call.caller)
         case (.peer, .failure(let failure)):
@@ -90,7 +91,7 @@ extension Node {
         }
     }
 
-    /// Runs at every tick: ends calls without a route, reports progress, and acts on silence.
+    /// Runs at every tick: ends calls without a route, reports progress, acts on silence, and probes ejected routes.
     mutating func checkCalls() {
         for id in routed.calls.keys.sorted() {
             guard let call = routed.calls[id] else { continue }
@@ -102,6 +103,10 @@ extension Node {
             }
         }
         for id in routed.attempts.keys.sorted() { checkAttempt(id) }
+        for name in routed.health.keys.sorted() where name != .vault {
+            guard let node = routed.health[name]?.takeProbe(at: moment.now) else { continue }
+            route(.inspect, to: name, scope: .firstHop(node), within: settings.callDeadline, for: .probe)
+        }
     }
 
     private mutating func checkAttempt(_ id: CallID) {
@@ -118,7 +123,7 @@ extension Node {
             attemptEnded(id, .failure(EndpointFailure(.deadlineExceeded, detail: detail)))
         } else if let hedgeAt = attempt.hedgeAt, moment.now >= hedgeAt || silence >= settings.relayHedge {
             routed.attempts[id]?.hedgeAt = nil
-            routed.failedAt[call.endpoint, default: [:]][attempt.node] = moment.now
+            routed.health[call.endpoint]?.note(attempt.node, works: false, at: moment.now)
             startAttempt(of: attempt.call)
         }
     }

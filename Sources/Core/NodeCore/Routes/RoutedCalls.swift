@@ -1,7 +1,6 @@
 import ClusterModel
 
-// The state of control-plane calls on their way to an endpoint. `Failover.Router` is not used here: it is shared mutable
-// state, whereas a `Node` is a value that is copied for status reports and replayed by the simulator.
+// The state of control-plane calls on their way to an endpoint.
 
 /// The calls in progress, and the routes that failed recently.
 struct RoutedCalls: Sendable {
@@ -10,6 +9,8 @@ struct RoutedCalls: Sendable {
         /// The leader's key operations; `LeaderWork.errands` says which.
         case leader
         case service(ClientRequestID)
+        /// Nobody: the call tests an ejected route.
+        case probe
         case peer(NodeID, incarnation: UInt64, sequence: UInt64)
     }
 
@@ -20,6 +21,8 @@ struct RoutedCalls: Sendable {
         case direct
         /// The token host of this node only.
         case node(NodeID)
+        /// The route that begins at this node, direct or not.
+        case firstHop(NodeID)
     }
 
     struct Call: Sendable {
@@ -48,23 +51,26 @@ struct RoutedCalls: Sendable {
 
     var calls: [CallID: Call] = [:]
     var attempts: [CallID: Attempt] = [:]
-    var failedAt: [EndpointName: [NodeID: Instant]] = [:]
+    var health: [EndpointName: RouteHealth] = [:]
     var received: [NodeID: ReplayWindow] = [:]
 
-    /// The shortest untried route that has not failed since `horizon`, otherwise the one that failed longest ago.
-    func choose(from routes: [Route], for call: Call, horizon: Instant) -> Route? {
-        func lastFailure(_ route: Route) -> Instant {
-            max(failedAt[call.endpoint]?[route.node] ?? horizon, horizon)
+    /// The best route that the call may take and has not tried.
+    mutating func choose(from routes: [Route], for call: Call, at now: Instant) -> Route? {
+        let (nodes, former) = (routes.map(\.node), health[call.endpoint])
+        if former?.nodes != nodes {
+            health[call.endpoint] = nodes.isEmpty ? nil : RouteHealth(nodes: nodes, after: former)
         }
         let allowed = routes.filter { route in
             guard !call.tried.contains(route.node) else { return false }
             switch call.scope {
             case .any: return true
+            case .firstHop(let node): return route.node == node
             case .direct: return !route.isIndirect
             case .node(let node): return route.node == node && !route.isIndirect
             }
         }
-        return allowed.min { lastFailure($0) < lastFailure($1) }
+        let chosen = health[call.endpoint]?.choose(among: allowed.map(\.node), at: now)
+        return allowed.first { $0.node == chosen }
     }
 }
 
@@ -75,25 +81,6 @@ extension EndpointRequest {
         case .vault(.package): true
         case .logIn, .forgetRejectedPIN, .vault: false
         default: true
-        }
-    }
-}
-
-extension EndpointFailure {
-    /// CKR_GENERAL_ERROR, FUNCTION_FAILED, DEVICE_ERROR, DEVICE_REMOVED, SESSION_CLOSED, SESSION_HANDLE_INVALID,
-    /// TOKEN_NOT_PRESENT and USER_NOT_LOGGED_IN: what modules return when they lose their connection.
-    private static let connectionErrors: Set<UInt64> = [0x05, 0x06, 0x30, 0x32, 0xB0, 0xB3, 0xE0, 0x101]
-    private static let vendorDefined: UInt64 = 0x8000_0000
-
-    /// Whether the same HSM might succeed through another node.
-    var concernsRoute: Bool {
-        switch kind {
-        case .deadlineExceeded, .tokenHostLost, .moduleUnavailable, .tokenNotFound, .pinUnavailable,
-            .credentialRejected, .busy, .notLoggedIn:
-            true
-        case .returnValue:
-            returnValue.map { Self.connectionErrors.contains($0) || $0 >= Self.vendorDefined } ?? false
-        default: false
         }
     }
 }

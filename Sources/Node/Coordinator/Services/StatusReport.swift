@@ -4,6 +4,7 @@ import Gossip
 import KeyCatalog
 import ManagementModel
 import NodeCore
+import OperationWire
 import Raft
 import TransportSecurity
 
@@ -41,7 +42,7 @@ struct StatusReport {
     }
 
     private var publicDataObjects: [PublicDataObject] {
-        let sealedValue: UInt64 = 0x8000_0011
+        let sealedValue = ObjectNumbers.sealedValue
         return node.catalog.objectsInOrder.map(\.attributes)
             .filter {
                 $0.number(ObjectNumbers.objectClass) == ObjectNumbers.dataClass

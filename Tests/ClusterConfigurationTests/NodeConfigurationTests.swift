@@ -152,7 +152,7 @@ import Testing
         #expect(
             error.description
                 == "/c/node-1/node.yaml:15: endpoints[0].wieght: the key is not known here. Remove it; known "
-                + "are environment, module, name, pin, priority, token, weight.")
+                + "are environment, module, name, nodes, pin, priority, site, token, weight.")
     }
 
     @Test func aVotingNodeWithoutEndpointsIsAllowed() throws {

@@ -132,6 +132,19 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         #expect(keeper.state() == .untried)
     }
 
+    @Test func aFreshCopyOfTheAcceptedPINIsAccepted() throws {
+        let vault = try Vault()
+        try vault.write("1")
+        var keeper = vault.keeper()
+        #expect(vault.logIn(&keeper) == nil)
+        var restarted = vault.keeper()
+        try vault.write("222")
+        #expect(restarted.state() == .untried)
+        try vault.write("1\n")
+        #expect(restarted.state() == .accepted)
+        #expect(vault.sent == ["1"])
+    }
+
     @Test func lostLoginIsRestoredOnlyWithTheAcceptedPIN() throws {
         let vault = try Vault()
         try vault.write("1")

@@ -43,16 +43,19 @@ struct StatusReport {
 
     private var publicDataObjects: [PublicDataObject] {
         let sealedValue = ObjectNumbers.sealedValue
-        return node.catalog.objectsInOrder.map(\.attributes)
+        let objects: [PublicDataObject] = node.catalog.objectsInOrder.map(\.attributes)
             .filter {
                 $0.number(ObjectNumbers.objectClass) == ObjectNumbers.dataClass
                     && $0.value(sealedValue) == nil
             }
-            .prefix(PublicDataObject.limit).map { attributes in
+            .map { attributes in
                 PublicDataObject(
                     label: String(decoding: attributes.value(ObjectNumbers.label) ?? [], as: UTF8.self),
                     explicit: attributes.value(ObjectNumbers.isPrivate) != nil)
             }
+        // Objects that are public on purpose must not push the others out of the list.
+        return Array(
+            (objects.filter { !$0.explicit } + objects.filter(\.explicit)).prefix(PublicDataObject.limit))
     }
 
     private var masterKeys: [MasterKeyStatus] {

@@ -72,6 +72,11 @@ extension ClusterScenarios {
                 let newer = try await eventually("a key newer than the backup") {
                     try await cluster.generate(at: 1)
                 }
+                // This generates the storage key, which the backup does not know either.
+                let stored = try await cluster.tool(
+                    "--write-object", cluster.providerConfiguration.path, "--type", "data", "--private",
+                    "--label", "wallet")
+                #expect(stored.exitCode == 0, "\(stored.everything)")
                 for node in ["1", "2", "3"] { try await cluster.kill("node", node) }
                 for node in 1...3 { try empty(node, of: cluster) }
                 let restored = try await hsmclusterd("restore", file, node: 2, of: cluster)
@@ -87,6 +92,8 @@ extension ClusterScenarios {
                 let all = try await cluster.masterKeys(at: 3)
                 #expect(all.map(\.label) == keys.map(\.label) + [newer.label])
                 #expect(all.last?.kcv == newer.kcv)
+                let listed = try await cluster.tool("--list-objects", "--type", "secrkey").output
+                #expect(listed.ranges(of: "Secret Key Object").count == all.count, "\(listed)")
                 #expect(try await cluster.generate(at: 3).isUsable)
             }
         }

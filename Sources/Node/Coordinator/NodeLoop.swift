@@ -212,6 +212,11 @@ final class NodeLoop: @unchecked Sendable {
             return id
         }
         waiting[id] = Waiting(reply: reply, trace: trace)
+        var fresh = fresh
+        if case .objects(.generate, let requestID) = request, requestID.isReserved {
+            // The operation is part of CKA_ID, which then marks the cluster's own keys even without the catalog.
+            fresh = Identifier128(bytes: Array(requestID.bytes.prefix(8) + fresh.bytes.suffix(8))) ?? fresh
+        }
         take(.request(request, id: id, freshIdentifier: fresh, origin: origin))
         return id
     }

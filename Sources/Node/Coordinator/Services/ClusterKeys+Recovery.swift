@@ -75,7 +75,8 @@ extension ClusterKeys {
         var found: [KeyIdentity: ForgottenKey] = [:]
         for (name, objects) in tokens {
             for object in objects {
-                guard let identity = KeyIdentity(bytes: object.identity),
+                // The storage key and the audit key must not come back as keys that applications can use.
+                guard let identity = KeyIdentity(bytes: object.identity), !identity.operation.isReserved,
                     catalog.keys[identity.operation] == nil
                 else { continue }
                 var key =

@@ -278,12 +278,21 @@ struct Journey {
     /// What the application is told.
     private func refusal(_ failure: CallFailure) -> Refusal {
         switch failure {
-        case .rejected(let last), .allFailed(let last): refusal(last)
-        case .deadlineExceeded(let last): last.map { refusal($0) } ?? .device
+        case .rejected(let last): refusal(last)
+        case .allFailed(let last): verdict(despite: last) ?? refusal(last)
+        // A login or placement that ran out of time says nothing about the application's login or handles.
+        case .deadlineExceeded(let last?) where last.failureClass != .staleSession:
+            verdict(despite: last) ?? refusal(last)
+        case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy
         case .unsuitable: unsuitable ?? .keyHandle
         case .noEndpoint: .device
         }
+    }
+
+    /// The error of a working HSM, where it says more than the last failure of a route, such as a missing first login.
+    private func verdict(despite last: Classification?) -> Refusal? {
+        last?.failureClass == .staleSession || unsuitable == Refusal(CKR_MECHANISM_INVALID) ? unsuitable : nil
     }
 
     private func refusal(_ last: Classification) -> Refusal {

@@ -16,6 +16,18 @@ import Testing
         }
     }
 
+    @Test func aSiteIsDeclaredDownAndUp() async throws {
+        try await RunningServer.with(ScriptedCluster()) { server, certificates in
+            for verb in ["down", "up"] {
+                let answer = try await Curl.post(
+                    server.url + "/v1/sites/west/\(verb)", certificates.client, "")
+                #expect(try answer.decoded([SiteStatus].self).map(\.declaredDown) == [verb == "down"])
+            }
+            #expect(
+                try await Curl.post(server.url + "/v1/sites/West/up", certificates.client, "").status == 400)
+        }
+    }
+
     @Test func leadershipGoesToANamedNodeOrToAny() async throws {
         try await RunningServer.with(ScriptedCluster()) { server, certificates in
             let url = server.url + "/v1/nodes/transfer-leadership"

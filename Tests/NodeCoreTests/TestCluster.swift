@@ -437,7 +437,9 @@ final class TestCluster {
         let cluster = TestCluster(nodes: nodes, seed: seed, profiles: profiles, adjust: adjust)
         cluster.run {
             guard let leader = cluster.leader, let node = cluster.nodes[leader]?.node else { return false }
+            // One login puts an endpoint in service; the other nodes follow.
             return node.catalog.endpointsInService.count == 3
+                && cluster.nodes.values.allSatisfy { $0.node.endpointNames.allSatisfy($0.node.isReady) }
         }
         let request = ClientRequest.addKeyStore(
             name: "store", minimumReplicas: nil, software: nil, requestID: .init(high: 1, low: 1))

@@ -40,7 +40,7 @@ import Testing
             "add key store: key store", "generate: key", "generate: noQuorum", "generate: pending",
             "key activated", "leader elected", "log compacted", "snapshot installed",
             "start finishes an installation", "transfer: done", "operator corrects PIN", "orphan",
-            "read: catalog", "retry login: done",
+            "read: catalog", "retry login: done", "single routes", "disk rolled back",
         ]
         #expect(wanted.filter { coverage[$0] == nil } == [])
     }

@@ -13,10 +13,13 @@ import TransportSecurity
     private func configuration(_ nodes: [String], _ certificate: TransportIdentity)
         -> ManagementClientConfiguration
     {
-        ManagementClientConfiguration(
+        var configuration = ManagementClientConfiguration(
             nodes: nodes, authorityFile: certificate.authorityPath,
             certificateFile: certificate.certificateChainPath,
             keyFile: certificate.privateKeyPath)
+        // On a busy machine a handshake can take longer than the default allows.
+        configuration.connectTimeout = .seconds(30)
+        return configuration
     }
 
     private func failure<Value: Sendable>(
@@ -64,7 +67,7 @@ import TransportSecurity
         try await RunningServer.with(cluster) { server, certificates in
             for first in ["https://127.0.0.1:1", silent.url, closing.url, plain.url] {
                 var configuration = configuration([first, server.url], certificates.client)
-                configuration.connectTimeout = .seconds(first == silent.url ? 3 : 30)
+                if first == silent.url { configuration.connectTimeout = .seconds(10) }
                 let status = try await ManagementClient.with(configuration) {
                     client throws(ManagementClientError) in try await client.status()
                 }

@@ -1,5 +1,4 @@
-// The stream of events as curl and a reader that sleeps see it. Programs inherit blocked signals here, so only SIGKILL
-// ends them.
+// The stream of events as curl and a reader that sleeps see it.
 
 import ClusterModel
 import Foundation
@@ -11,11 +10,12 @@ import TransportSecurity
 @Suite(.serialized) struct EventTests {
     /// What curl reads of the stream until it has seen `words`, or a minute is over.
     private func read(
-        _ server: RunningServer, _ certificate: TransportIdentity, until words: [String]
+        _ server: RunningServer, _ certificate: TransportIdentity, until words: [String],
+        file: String = "$(mktemp)"
     ) async throws -> String {
         let conditions = words.map { "grep -qF '\($0)' \"$f\"" }.joined(separator: " && ")
         let script = """
-            f=$(mktemp); curl -sN --cacert \(certificate.authorityPath) --cert \(certificate.certificateChainPath) \
+            f=\(file); curl -sN --cacert \(certificate.authorityPath) --cert \(certificate.certificateChainPath) \
             --key \(certificate.privateKeyPath) \(server.url)/v1/events > "$f" & reader=$!
             for _ in $(seq 550); do if \(conditions); then break; fi; sleep 0.1; done
             kill -KILL $reader; cat "$f"; rm "$f"
@@ -42,8 +42,13 @@ import TransportSecurity
     @Test func aChangeIsSeenWithoutAsking() async throws {
         let cluster = ScriptedCluster()
         try await RunningServer.with(cluster) { server, certificates in
-            async let text = read(server, certificates.client, until: ["event: operation", "later"])
-            try await Task.sleep(for: .milliseconds(600))
+            let file = NSTemporaryDirectory() + "events-" + UUID().uuidString
+            async let text = read(
+                server, certificates.client, until: [#""state":"done""#, "event: operation", "later"],
+                file: file)
+            for _ in 0..<500 where FileManager.default.contents(atPath: file)?.isEmpty ?? true {
+                try await Task.sleep(for: .milliseconds(100))
+            }
             let made = try await Curl.post(
                 server.url + "/v1/master-keys", certificates.client,
                 #"{"algorithm":"aes256","comment":"later"}"#)
@@ -61,14 +66,15 @@ import TransportSecurity
             let certificate = certificates.client
             let options =
                 "-sN --cacert \(certificate.authorityPath) --cert \(certificate.certificateChainPath) --key \(certificate.privateKeyPath)"
-            // Asleep, but with a connection.
-            async let sleeper = Command.run(
-                "/bin/bash",
-                [
-                    "-c",
-                    "curl \(options) \(server.url)/v1/events >/dev/null & sleep 1; kill -STOP $!; sleep 40; kill -9 $!",
-                ])
-            try await Task.sleep(for: .seconds(2))
+            // The reader is stopped once its stream has begun, and keeps the connection.
+            let script = """
+                file=$(mktemp); setsid curl \(options) \(server.url)/v1/events >"$file" &
+                until [[ -s $file ]]; do sleep 0.1; done
+                kill -STOP $!; rm "$file"; printf %s $!
+                """
+            let started = try await Command.run("/bin/bash", ["-c", script])
+            let sleeper = try #require(Int32(started.standardOutput))
+            defer { kill(sleeper, SIGKILL) }
             #expect(try await Curl.call(server.url + "/v1/events", certificate).problem?.code == .busy)
             let filling = Task {
                 var round = 0
@@ -87,7 +93,6 @@ import TransportSecurity
             }
             filling.cancel()
             #expect(status == 200)
-            _ = try await sleeper
         }
     }
 }

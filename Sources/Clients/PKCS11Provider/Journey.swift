@@ -280,8 +280,8 @@ struct Journey {
         switch failure {
         case .rejected(let last): refusal(last)
         case .allFailed(let last): verdict(despite: last) ?? refusal(last)
-        // A login or placement that ran out of time says nothing about the application's login or handles.
-        case .deadlineExceeded(let last?) where last.failureClass != .staleSession:
+        // A route's login that ran out of time says nothing about the application's login.
+        case .deadlineExceeded(let last?) where refusal(last) != .notLoggedIn:
             verdict(despite: last) ?? refusal(last)
         case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy

@@ -1,5 +1,6 @@
 """A local cluster in which every link can fail: proxies carry TCP, and the fault module wraps each node's HSMs."""
 
+import fcntl
 import json
 import os
 import shutil
@@ -65,6 +66,17 @@ def send(number, processes):
     for process in processes:
         with suppress(ProcessLookupError):
             os.kill(process, number)
+
+
+@contextmanager
+def locked(path):
+    """Holds a lock on the file, if it exists."""
+    if not path.exists():
+        yield
+        return
+    with path.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 @contextmanager

@@ -31,7 +31,7 @@ class Item:
 def new_template(actor, role, kind, token=None):
     rng = actor.rng
     if token is None:
-        token = rng.random() < 0.15
+        token = rng.random() < 0.15 and actor.creates_token_keys
     template = {"CLASS": f"CKO_{role}_KEY", "KEY_TYPE": "CKK_" + kind, "TOKEN": token, "PRIVATE": role != "PUBLIC"}
     template |= {"LABEL": actor.new_label(), "ID": actor.name.encode()}
     template |= {use: rng.random() < 0.93 for use in USES[role]}

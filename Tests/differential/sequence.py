@@ -15,6 +15,7 @@ from pathlib import Path
 
 import objects
 import operations
+from cluster import locked
 from cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
 from lockstep import Both, Diverged, Lockstep, ignored
 
@@ -33,6 +34,7 @@ class Actor:
         self.rng = random.Random(seed)
         self.sessions, self.items, self.labels = [], [], 0
         self.session = None
+        self.creates_token_keys = True
 
     def call(self, function, *arguments, **options):
         return self.pair.call(function, self.session, *arguments, **options)
@@ -86,6 +88,10 @@ class Application:
         self.actors = [Actor(self, f"{os.getpid()}.{n}", f"{seed}.{n}") for n in range(self.rng.randint(2, 4))]
         self.shared = self.actors[0]
         self.slot = self.session = None
+        # A new token key needs two sites. Where a fault can take a site away, such keys are created between faults.
+        self.fault_lock = folder / "fault.lock"
+        for actor in self.actors[1:]:
+            actor.creates_token_keys = not self.fault_lock.exists()
 
     def check(self, *arguments, **options):
         with suppress(Diverged):
@@ -161,7 +167,8 @@ class Application:
         self.describe()
         workers = self.actors[1:]
         for _ in range(ROUNDS):
-            self.shared.run(objects.CREATING)
+            with locked(self.fault_lock):
+                self.shared.run(objects.CREATING)
             with ThreadPoolExecutor(len(workers)) as pool:
                 list(pool.map(lambda actor: actor.run_at_random(steps // ROUNDS // len(workers)), workers))
             self.restart()

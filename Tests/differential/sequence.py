@@ -15,9 +15,10 @@ from pathlib import Path
 
 import objects
 import operations
-from cluster import locked
 from cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
 from lockstep import Both, Diverged, Lockstep, ignored
+
+from cluster import locked
 
 ROUNDS = 3
 

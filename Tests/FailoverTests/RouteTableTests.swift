@@ -81,6 +81,16 @@ import Testing
         #expect((target(table, &call, at: 1_390) != nil) == isCopied)
     }
 
+    @Test func aFailedRouteIsTriedAgainWhileAnotherOneIsSilent() throws {
+        let table = try table(nodes: 1, endpoints: ["a", "b"])
+        var call = table.router.begin(at: at(0))
+        #expect(target(table, &call, at: 0) != nil)
+        let second = try #require(target(table, &call, at: 270))
+        _ = table.router.ended(&call, on: second, .notDelivered, at: at(271))
+        #expect(target(table, &call, at: 271) == nil)
+        #expect(target(table, &call, at: 350) == second)
+    }
+
     @Test func aConcurrencyLimitHoldsOverAllRoutesToAnHSM() throws {
         let table = try table(endpoints: ["a"], concurrency: 1)
         var (first, second) = (table.router.begin(at: at(0)), table.router.begin(at: at(0)))

@@ -63,6 +63,8 @@ final class ClusterNetwork: HostNetwork {
 
     /// How long links stay up that nobody needs.
     private static let restNanoseconds: Int64 = 60_000_000_000
+    private static let lateNanoseconds: Int64 = 100_000_000
+    private static let stepNanoseconds: Int64 = 20_000_000
     private static let napMicroseconds: UInt32 = 200
 
     /// - Parameters:
@@ -158,7 +160,21 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
+    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected.
     func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
+        let end = RingClock.now() + nanoseconds
+        var slice = min(nanoseconds, Self.lateNanoseconds)
+        while true {
+            if let result = receive(pending, nanoseconds: slice) { return result }
+            guard RingClock.now() < end else { return nil }
+            need()
+            slice = max(0, min(end - RingClock.now(), Self.stepNanoseconds))
+        }
+    }
+
+    private func receive(_ pending: [any PendingReply], nanoseconds: Int64) -> (
+        position: Int, answer: HostAnswer
+    )? {
         let calls = pending.compactMap { (($0 as AnyObject) as? Pending)?.call }
         if calls.isEmpty { return local.wait(for: pending, nanoseconds: nanoseconds) }
         let end = RingClock.now() + nanoseconds

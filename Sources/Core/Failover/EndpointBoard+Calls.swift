@@ -84,11 +84,8 @@ extension EndpointBoard {
             return .fail(.allFailed(last: last))
         }
         let pause = RouterSettings.roundPauseNanoseconds << Int64(min(call.round, 2))
-        call.round += 1
+        call.beginRound()
         call.roundStartsAt = now.nanoseconds + pause
-        call.failed = EndpointSet()
-        call.repeated = EndpointSet()
-        call.hasPassingFailure = false
         return wait(call, until: call.roundStartsAt)
     }
 
@@ -97,7 +94,14 @@ extension EndpointBoard {
         guard now.nanoseconds >= call.hedgeAt else { return wait(call, until: call.hedgeAt) }
         holdAgainst(&call, at: now)
         let candidates = able(call).subtracting(call.failed).subtracting(call.inFlight)
-        guard !candidates.isEmpty else { return wait(call, until: call.deadline.nanoseconds) }
+        guard !candidates.isEmpty else {
+            guard call.hasPassingFailure, call.round + 1 < call.rounds else {
+                return wait(call, until: call.deadline.nanoseconds)
+            }
+            // What is in flight may never be answered, and a route that failed a moment ago may work by now.
+            call.beginRound()
+            return postponeHedge(&call, at: now)
+        }
         // Where everybody is slow, copies only make it worse; unless whoever has the request shows no sign of
         // life.
         let isStuck = inFlightAreEjected(call)

@@ -149,6 +149,14 @@ package struct RoutedCall: Sendable {
         if attempt.isHedge { hedges += 1 }
     }
 
+    /// Makes the endpoints that have failed eligible again.
+    mutating func beginRound() {
+        round += 1
+        failed = EndpointSet()
+        repeated = EndpointSet()
+        hasPassingFailure = false
+    }
+
     mutating func markOverdue(at index: Int) { flight[index].isOverdue = true }
 
     /// Takes the attempt on `endpoint` out; nil when there is none.

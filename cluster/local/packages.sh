@@ -149,4 +149,5 @@ check_swift() {
 }
 
 # The options of every build, the same everywhere so that one build serves `up` and the tests.
-readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error)
+# CI omits debug information, which takes minutes to generate and is stripped from the package in any case.
+readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error ${CI:+-debug-info-format none})

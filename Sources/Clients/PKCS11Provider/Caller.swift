@@ -34,7 +34,7 @@ extension Library {
         for source in sources { eligible = eligible.intersection(view.able(source)) }
         if let only { eligible = eligible.intersection(EndpointSet(only)) }
         // A key without a replica in service, or a generated session key whose endpoint is gone.
-        guard !eligible.isEmpty else { throw sources.isEmpty ? .device : .keyHandle }
+        guard !eligible.isEmpty else { throw sources.isEmpty || view.usable.isEmpty ? .device : .keyHandle }
         if let mechanism {
             eligible = eligible.intersection(view.endpoints(with: mechanism.mechanism.type))
             guard !eligible.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }

@@ -248,6 +248,10 @@ struct Journey {
             // A password that this token host has rejected is not sent to it again in this call.
             unsuitable = .notLoggedIn
             ended(endpoint, .unsuitable)
+        case .placement where CK_RV(clamping: reply.returnValue) == CKR_FUNCTION_NOT_SUPPORTED:
+            // This HSM cannot restore the key, for example because it was added later. The others still can.
+            unsuitable = unsuitable ?? .device
+            ended(endpoint, .unsuitable)
         default:
             try failed(Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin)
         }

@@ -61,6 +61,11 @@ extension ClusterScenarios {
                 #expect(
                     refused.exitCode == 3 && refused.everything.contains("sites down west"),
                     "\(refused.everything)")
+                let misspelt = try await cluster.hsmcluster(
+                    "endpoints", "add", "hsm-e", "--module", "/usr/lib/softhsm/libsofthsm2.so", "--token",
+                    "pkcs11:token=hsm-e",
+                    "--pin-file", cluster.pinFile("hsm-a").path, "--nodes", "1", "--site", "eats")
+                #expect(misspelt.everything.contains("all in site east"), "\(misspelt.everything)")
                 #expect(try await cluster.hsmcluster("sites", "down", "north").exitCode == 2)
                 #expect(try await cluster.hsmcluster("sites", "down", "west").exitCode == 0)
                 let key = try await cluster.generate()

@@ -145,7 +145,12 @@ struct ProviderConfiguration: Hashable {
     private mutating func set(_ key: String, _ value: String, line: Int) throws(ConfigurationProblem) {
         switch key {
         case "run-directory": runDirectory = value
-        case "site": site = value
+        case "site":
+            guard SiteName.isValid(value) else {
+                throw ConfigurationProblem(
+                    line: line, what: "'\(value)' is not a site name. \(String(SiteName.advice.dropLast()))")
+            }
+            site = value
         case Self.logKey: logFile = try absolute(value, line: line)
         case "default-user": settings.defaultUser = Array(value.utf8)
         case "deadline-milliseconds": settings.deadlineMilliseconds = try milliseconds(value, line)

@@ -36,12 +36,21 @@ final class ClusterEndpoints: EndpointService, ServicePart {
             .addEndpoint(request.name, request.definition, requestID: requestID), to: request.name, requestID)
     }
 
-    /// Rejects a list of nodes that names one that would never open the endpoint.
+    /// Rejects a list of nodes that names one that would never open the endpoint, or that contradicts its site.
     func checkNodes(of definition: EndpointDefinition, _ requestID: RequestID) async throws(ManagementError) {
         guard let nodes = definition.nodes else { return }
         // Brings this node's list of members up to date.
         _ = try await catalogView()
         let node = await onLoop { $0.snapshot }
+        // A misspelt site would count as a second site, although the HSM is lost together with the first.
+        let sites = Set(nodes.map(node.site(of:)))
+        if let site = definition.site, sites.count == 1, let common = sites.first.flatMap(\.self),
+            common != site
+        {
+            throw ManagementError(
+                .invalidRequest, detail: "The listed nodes are all in site \(common), not in \(site).",
+                whatToDo: "Correct or omit the site, or list a node of that site.", requestID: requestID)
+        }
         guard let unfit = nodes.first(where: { !node.raft.configuration.isMember($0) || node.isWitness($0) })
         else { return }
         throw ManagementError(

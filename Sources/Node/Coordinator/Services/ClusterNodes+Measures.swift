@@ -100,7 +100,10 @@ extension NodeLoop {
             obstacle: reached > 0
                 ? nil : "it reaches no endpoint in service, directly or through another node",
             isLeader: isLeader)
-        fitness.routes = .init(local: local, relayed: reached - local, unreachable: serving.count - reached)
+        let unreachable = node.catalog.endpoints.values.count {
+            $0.withdrawal == nil && !node.isReachable($0.name)
+        }
+        fitness.routes = .init(local: local, relayed: reached - local, unreachable: unreachable)
         return fitness
     }
 }

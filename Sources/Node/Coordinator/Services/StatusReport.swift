@@ -200,6 +200,9 @@ struct StatusReport {
         guard let record else { return observations.compactMap(\.lastError).first }
         let name = record.name
         if record.withdrawal == .removed {
+            guard configuration.endpoints.contains(where: { $0.name == name }) else {
+                return "removed by an operator"
+            }
             return
                 "removed by an operator, though this node's configuration file names it: take it out there, or run "
                 + "'hsmcluster endpoints enable \(name)'"

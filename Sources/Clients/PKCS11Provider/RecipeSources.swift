@@ -1,3 +1,6 @@
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
 internal import Synchronization
 
 // On a token, a derived, unwrapped or copied key is independent of its source. Here the source is needed again whenever
@@ -20,6 +23,24 @@ extension Library {
                 let retained = SessionObject(
                     handle: source.handle, owner: dependent.owner, recipe: source.recipe.withLock { $0 })
                 dependent.recipe.withLock { $0.replace(source, with: retained) }
+            }
+        }
+    }
+
+    /// Call before destroying a token key. Keys made from it cannot be recreated afterwards, so they are created now on
+    /// every token host that responds.
+    func placeDependents(ofTokenKey number: UInt64, in view: DirectoryView) {
+        var dependents: [SessionObject] = []
+        forEachReachableObject { object in
+            for case .token(number) in object.recipe.withLock({ $0.sources }) { dependents.append(object) }
+        }
+        let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        for route in view.router.ranked(view.usable.intersection(view.holders(of: number))) {
+            for object in dependents {
+                let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
+                guard (try? reference(to: .session(object), on: route, of: view, until: until)) != nil else {
+                    break
+                }
             }
         }
     }

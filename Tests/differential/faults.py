@@ -182,9 +182,18 @@ def node_without_hsms(cluster, rng):
     return routes_cut(cluster, [route for route in cluster.routes if route[0] == node], silent=True)
 
 
+@contextmanager
+def declared_down(cluster, site):
+    wait_for(f"site {site} to be declared down", lambda: cluster.command("sites", "down", site))
+    yield
+    wait_for(f"site {site} to be declared up", lambda: cluster.command("sites", "up", site))
+
+
 def leader_without_hsms(cluster, _):
     leader = cluster.leader()
-    return routes_cut(cluster, [route for route in cluster.routes if route[0] == leader], silent=False)
+    # If the leader is the only node of its site, the site is lost, and new keys need the operator's declaration.
+    sites = [declared_down(cluster, site) for site, nodes in cluster.sites.items() if nodes == [leader]]
+    return together([*sites, routes_cut(cluster, [row for row in cluster.routes if row[0] == leader], silent=False)])
 
 
 def hsm_link(cluster, rng, silent):

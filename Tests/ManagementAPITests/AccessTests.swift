@@ -23,7 +23,7 @@ import Testing
             #expect(answer.status == 200)
             let caller = try answer.decoded(CallerInfo.self)
             #expect(caller.name == "admin" && caller.kind == .certificate && !caller.mayReveal)
-            #expect(caller.roles == AccessRole.allCases.sorted())
+            #expect(caller.roles == AccessRole.fullAccess.sorted())
             let node = try await Curl.call(server.url + "/v1/me", certificates.node)
             #expect(try node.decoded(CallerInfo.self) == CallerInfo(name: "1", kind: .node, roles: []))
         }

@@ -11,6 +11,12 @@ package enum AccessRole: String, Hashable, Sendable, Codable, CaseIterable, Comp
     case frontEnd = "front-end"
     /// Reads everything, the audit included; changes nothing.
     case auditor
+    /// Finds cards, unblocks PINs and issues update tickets: a subset of `frontEnd`.
+    case helpDesk = "help-desk"
+
+    /// The roles that together grant every permission. A caller's roles are written to the log, so this omits
+    /// `helpDesk`, which nodes before command version 11 cannot decode.
+    package static let fullAccess: [AccessRole] = [.administrator, .custodian, .frontEnd, .auditor]
 
     /// In the order of their names.
     package static func < (left: AccessRole, right: AccessRole) -> Bool { left.rawValue < right.rawValue }

@@ -49,6 +49,14 @@ package enum AccessCommand: Hashable, Sendable, Codable {
 }
 
 extension AccessCommand {
+    /// The first command version that can apply it.
+    var version: UInt64 {
+        switch self {
+        case .createAccount(_, let roles), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6
+        default: 6
+        }
+    }
+
     /// What the audit says of it.
     var auditEntry: (action: String, subject: String) {
         func names(_ roles: [AccessRole]) -> String { roles.map(\.rawValue).joined(separator: ", ") }

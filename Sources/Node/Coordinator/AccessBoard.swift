@@ -42,7 +42,7 @@ final class AccessBoard: Sendable {
                 // A cluster from before accounts: as long as it has no administrator, certificates are good for
                 // everything.
                 if trustsCertificates, state.isOlder {
-                    return CallerRights(name: name, roles: AccessRole.allCases)
+                    return CallerRights(name: name, roles: AccessRole.fullAccess)
                 }
                 return state.registry.accounts[name].map { CallerRights(name: name, roles: $0.roles) }
             case .token(let hash): return state.registry.owner(ofToken: hash).map(CallerRights.init)

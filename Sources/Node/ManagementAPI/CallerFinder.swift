@@ -17,7 +17,7 @@ struct CallerFinder: Sendable {
     /// Seconds since 1970.
     let now: @Sendable () -> Int64
 
-    private static let everyRole = Set(AccessRole.allCases)
+    private static let everyRole = Set(AccessRole.fullAccess)
     private let holders = CertificateHolders()
 
     init(

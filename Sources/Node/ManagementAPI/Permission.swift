@@ -25,6 +25,12 @@ enum Permission: Hashable, Sendable {
     static let custodian = Permission.roles([.custodian])
     /// What cards and applications need.
     static let frontEnd = Permission.roles([.frontEnd])
+    /// Help-desk actions on a card.
+    static let helpDesk = Permission.roles([.frontEnd, .helpDesk])
+    /// Reading cards and their types.
+    static let cardReading = Permission.reading(.frontEnd, .helpDesk)
+    /// Authenticating to a card, for an update or to unblock its PIN.
+    static let cardAuthentication = Permission.rolesOrTicket([.frontEnd, .helpDesk])
 
     /// Reading what these roles work with; auditors read everything.
     static func reading(_ roles: AccessRole...) -> Permission { .roles(Set(roles).union([.auditor])) }

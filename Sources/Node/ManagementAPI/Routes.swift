@@ -75,26 +75,26 @@ struct Routes: Sendable {
             ("/v1/random", [(.post, .frontEnd, random)]),
             (
                 "/v1/credential-types",
-                [(.get, .reading(.frontEnd), credentialTypes), (.post, .frontEnd, defineCredentialType)]
+                [(.get, .cardReading, credentialTypes), (.post, .frontEnd, defineCredentialType)]
             ),
             ("/v1/credential-types/:type/method", [(.post, .frontEnd, setDiversification)]),
             ("/v1/credential-types/:type/key", [(.post, .frontEnd, changeCardKey)]),
             ("/v1/credential-types/:type/remove", [(.post, .frontEnd, removeCredentialType)]),
             (
                 "/v1/credentials",
-                [(.get, .reading(.frontEnd), credentials), (.post, .frontEnd, registerCredentials)]
+                [(.get, .cardReading, credentials), (.post, .frontEnd, registerCredentials)]
             ),
-            ("/v1/credentials/:type/:serial", [(.get, .reading(.frontEnd), credential)]),
-            ("/v1/credentials/:type/:serial/history", [(.get, .reading(.frontEnd), cardHistory)]),
+            ("/v1/credentials/:type/:serial", [(.get, .cardReading, credential)]),
+            ("/v1/credentials/:type/:serial/history", [(.get, .cardReading, cardHistory)]),
             ("/v1/credentials/:type/:serial/change", [(.post, .frontEnd, changeCredential)]),
             ("/v1/credentials/:type/:serial/update", [(.post, .rolesOrTicket([.frontEnd]), beginUpdate)]),
             ("/v1/credentials/:type/:serial/abandon", [(.post, .frontEnd, abandonUpdate)]),
             ("/v1/credentials/:type/:serial/reset", [(.post, .frontEnd, beginReset)]),
-            ("/v1/credentials/:type/:serial/challenges", [(.post, .rolesOrTicket([.frontEnd]), answerCard)]),
-            ("/v1/credentials/:type/:serial/outcomes", [(.post, .rolesOrTicket([.frontEnd]), reportCard)]),
+            ("/v1/credentials/:type/:serial/challenges", [(.post, .cardAuthentication, answerCard)]),
+            ("/v1/credentials/:type/:serial/outcomes", [(.post, .cardAuthentication, reportCard)]),
             ("/v1/credentials/:type/:serial/keys", [(.post, .rolesOrTicket([.frontEnd]), newKey)]),
-            ("/v1/credentials/:type/:serial/try-again", [(.post, .frontEnd, tryAgain)]),
-            ("/v1/credentials/:type/:serial/tickets", [(.post, .frontEnd, issueTicket)]),
+            ("/v1/credentials/:type/:serial/try-again", [(.post, .helpDesk, tryAgain)]),
+            ("/v1/credentials/:type/:serial/tickets", [(.post, .helpDesk, issueTicket)]),
             (
                 "/v1/credential-campaigns",
                 [(.get, .reading(.frontEnd), campaigns), (.post, .frontEnd, startCampaign)]

@@ -17,6 +17,7 @@ struct Access: ParsableCommand {
               administrator  nodes, endpoints, connections, accounts, policy
               custodian      key stores and master keys
               front-end      cards, card updates, diversification, signing
+              help-desk      find cards, unblock PINs, issue update tickets
               auditor        read-only access, including the audit log
             """,
         subcommands: [

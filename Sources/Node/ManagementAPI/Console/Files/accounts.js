@@ -17,6 +17,7 @@ const roles = {
   administrator: 'nodes, endpoints, connections, accounts, policy',
   custodian: 'key stores and master keys',
   'front-end': 'cards, updates, diversification, signatures',
+  'help-desk': 'find cards, unblock PINs, issue update tickets',
   auditor: 'the audit, and reading everything',
 }
 

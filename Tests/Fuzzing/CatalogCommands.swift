@@ -160,7 +160,7 @@ private struct Machine {
     var catalog = Catalog()
     private var rows: [String: RowChange] = [:]
     private var index = LogIndex.zero
-    private var usable: [OperationID: MasterKey.Generated?] = [:]
+    private var usable: [OperationID: ManagedKey.Generated?] = [:]
     private var numbers: [OperationID: UInt64] = [:]
 
     mutating func apply(_ command: CatalogCommand) {

@@ -31,7 +31,7 @@ enum CatalogRowsTarget: FuzzTarget {
         }
         return switch table {
         case "keyStores": record(KeyStore.self)?.name
-        case "keys": record(MasterKey.self)?.operation.description
+        case "keys": record(ManagedKey.self)?.operation.description
         case "endpoints": record(EndpointRecord.self)?.name.rawValue
         case "orphans": record(Orphan.self).map { Orphan.rowKey($0.endpoint, $0.identity) }
         case "duplicates": record(Duplicate.self).map { Orphan.rowKey($0.endpoint, $0.identity) }

@@ -206,16 +206,16 @@ private struct World {
         switch call.request {
         case .inspect: .token(TokenHostSamples.token)
         case .scan: .objects(objects(on: call.endpoint))
-        case .generate, .importKey, .generateObject, .importObject: .made(adopted: false)
+        case .generate, .importKey: .made(adopted: false)
         case .transportKey: .transportKey(CatalogScenario.transportKey)
-        case .exportKey, .exportObject:
+        case .exportKey:
             .wrapped(WrappedKey(encryptedWrappingKey: [1], encryptedKey: [2], usesSHA256: true))
         case .vault, .importWrapped: .combined(CombinedKey(keyCheckValue: "", packages: []))
         case .adoptKey: .made(adopted: false)
         case .examine:
             .examined(ForeignKeyReport(algorithm: nil, keyCheckValue: nil, isExtractable: true))
-        case .verify: .proof(CatalogScenario.proof)
-        case .proveObject: .objectProof(CatalogScenario.proof, publicAttributes: [])
+        case .verify(.master, _): .proof(CatalogScenario.proof)
+        case .verify(.application, _): .objectProof(CatalogScenario.proof, publicAttributes: [])
         case .destroy, .removeDuplicates: .destroyed(1)
         case .logIn, .forgetRejectedPIN, .restrict: .done
         case .diversify: .derived(TokenHostSamples.derived)
@@ -230,7 +230,7 @@ private struct World {
         node.catalog.keysInOrder.flatMap { key in
             key.attempts.filter { $0.endpoint == endpoint }.map { attempt in
                 KeyObject(
-                    label: key.label, identity: attempt.identity.bytes, algorithm: key.algorithm,
+                    label: key.label, identity: attempt.identity.bytes, algorithm: key.master?.algorithm,
                     isSensitive: true, isExtractable: true)
             }
         }

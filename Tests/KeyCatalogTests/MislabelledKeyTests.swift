@@ -9,7 +9,7 @@ import Testing
     private let place = EndpointName("hsm-a")
 
     /// An application's AES key of that label, usable on two endpoints.
-    private func make(_ number: UInt64, in ledger: inout Ledger) throws -> MasterKey {
+    private func make(_ number: UInt64, in ledger: inout Ledger) throws -> ManagedKey {
         let application = ApplicationKey(
             mechanism: 0x1080,
             template: [
@@ -26,7 +26,7 @@ import Testing
         return try finish(number, in: &ledger)
     }
 
-    private func finish(_ number: UInt64, in ledger: inout Ledger) throws -> MasterKey {
+    private func finish(_ number: UInt64, in ledger: inout Ledger) throws -> ManagedKey {
         guard case .attempt(let attempt, _) = ledger.apply(.beginAttempt(identifier(number), endpoint: place))
         else {
             throw CatalogRefusal.operationUnknown(identifier(number))

@@ -48,9 +48,10 @@ import Testing
         for command in commands {
             _ = catalog.apply(command, term: Term(1), index: LogIndex(1), changes: &changes)
         }
-        var key = MasterKey(
-            operation: .init(high: 1, low: 1), requestID: .init(high: 1, low: 2), keyStore: "", number: 1,
-            algorithm: .aes256, usage: .derive, comment: "", createdAt: 0, minimumReplicas: 1,
+        var key = ManagedKey(
+            operation: .init(high: 1, low: 1), requestID: .init(high: 1, low: 2), number: 1,
+            kind: .master(keyStore: "", algorithm: .aes256, usage: .derive), comment: "", createdAt: 0,
+            minimumReplicas: 1,
             repairSources: 1, state: .usable, attempts: [],
             replicas: [Self.a: .init(isVerified: true, isExtractable: true, verifiedAt: 0)])
         #expect(catalog.lacks(key, on: Self.b), "a master key can always be sent")

@@ -7,7 +7,7 @@ import Testing
 
 private struct UnexpectedReply: Error { var reply: ClientReply? }
 
-private func key(_ reply: ClientReply?) throws -> MasterKey {
+private func key(_ reply: ClientReply?) throws -> ManagedKey {
     guard case .key(let key) = reply else { throw UnexpectedReply(reply: reply) }
     return key
 }

@@ -25,7 +25,7 @@ import Testing
         return cluster.ask(request, of: NodeID(node))
     }
 
-    private func key(_ reply: ClientReply?) throws -> MasterKey {
+    private func key(_ reply: ClientReply?) throws -> ManagedKey {
         guard case .key(let key) = reply else { throw UnexpectedReply(reply: reply) }
         return key
     }
@@ -35,7 +35,7 @@ import Testing
         let made = try key(cluster.reply(ask("CMS MK 4099", 1, cluster), of: NodeID(1)))
         #expect(made.application == nil && made.label == "CMS MK 4099" && made.verifiedEndpoints.count == 3)
         // Copies prove themselves by deriving; applications are held to what was asked for, and read it back.
-        #expect(made.usage == [.derive, .encrypt, .mac])
+        #expect(made.master?.usage == [.derive, .encrypt, .mac])
         #expect(made.template?.value(ObjectNumbers.id) == [7])
         let next = try key(cluster.generate(2, of: NodeID(2)))
         #expect(next.label == "CMS MK 4100")
@@ -63,7 +63,7 @@ import Testing
             return cluster.nodes[leader]?.node.catalog.endpointsInService.count == 3
         }
         let made = try key(cluster.reply(ask("CMS MK 4099", 1, cluster), of: NodeID(1)))
-        #expect(made.keyStore == KeyStore.defaultName)
+        #expect(made.master?.keyStore == KeyStore.defaultName)
     }
 
     @Test func aLabelThatStandsOnATokenIsNotGivenAgain() throws {

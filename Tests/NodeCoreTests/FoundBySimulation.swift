@@ -58,7 +58,7 @@ import Testing
         cluster.tokens[a]?.objects[identity]?.specification.isExtractable = false
         cluster.take(c, away: false)
         let leader = try #require(cluster.leader)
-        func key() -> MasterKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
+        func key() -> ManagedKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
         #expect(cluster.run(until: { key()?.verifiedEndpoints == [a, b, c] }))
         #expect(cluster.run(until: { key()?.replicas[a]?.isExtractable == false }))
         #expect(key()?.replicas[a]?.isVerified == true)
@@ -77,7 +77,7 @@ import Testing
         let hidden = names.map { cluster.tokens[$0]?.objects[identity] }
         for name in names { cluster.tokens[name]?.objects[identity] = nil }
         let leader = try #require(cluster.leader)
-        func key() -> MasterKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
+        func key() -> ManagedKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
         #expect(cluster.run(until: { key()?.verifiedEndpoints == [] }))
         for (name, object) in zip(names, hidden) { cluster.tokens[name]?.objects[identity] = object }
         #expect(cluster.run(until: { key()?.verifiedEndpoints == names }))
@@ -93,7 +93,7 @@ import Testing
             requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
         _ = cluster.ask(.generateKey(generate), of: NodeID(1))
         let leader = try #require(cluster.leader)
-        func key() -> MasterKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
+        func key() -> ManagedKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
         #expect(cluster.run(until: { key()?.generated != nil }))
         let first = try #require(key()?.generated).identity
         for name in [a, b, c] {

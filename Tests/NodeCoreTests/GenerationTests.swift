@@ -3,7 +3,7 @@ import KeyCatalog
 import NodeCore
 import Testing
 
-private func key(_ reply: ClientReply?) throws -> MasterKey {
+private func key(_ reply: ClientReply?) throws -> ManagedKey {
     guard case .key(let key) = reply else { throw UnexpectedReply(reply: reply) }
     return key
 }

@@ -139,10 +139,10 @@ private struct Leader {
             return .success(.transportKey(TransportPublicKey(modulus: [1], publicExponent: [3])))
         case .scan:
             return .success(.objects([]))
-        case .generate(let key):
+        case .generate(.master(let key)):
             tokens[name]?[key.identity] = 42
             return .success(.made(adopted: false))
-        case .exportKey(let identity, _):
+        case .exportKey(.master(let identity, _), _):
             let value = tokens[name]?[identity] ?? 0
             return .success(
                 .wrapped(
@@ -150,10 +150,10 @@ private struct Leader {
                         encryptedWrappingKey: [], encryptedKey: ByteOrder.bigEndian(value), usesSHA256: false)
                 )
             )
-        case .importKey(let key, let wrapped):
+        case .importKey(.master(let key), let wrapped):
             tokens[name]?[key.identity] = wrapped.encryptedKey.reduce(0) { $0 << 8 | UInt64($1) }
             return .success(.made(adopted: false))
-        case .verify(let identity, _, _):
+        case .verify(.master(let identity, _), _):
             let value = tokens[name]?[identity].map { "\($0)" } ?? "none"
             return .success(.proof(KeyProof(keyCheckValue: value, probe: value)))
         default:
@@ -167,7 +167,7 @@ private struct Leader {
         ClientRequest.GenerateKey(
             requestID: RequestID(high: 2, low: 1), keyStore: nil, algorithm: .aes256, comment: ""))
 
-    private func key(_ reply: ClientReply?) -> MasterKey? {
+    private func key(_ reply: ClientReply?) -> ManagedKey? {
         guard case .key(let key) = reply else { return nil }
         return key
     }

@@ -13,7 +13,7 @@ private func store(_ reply: ClientReply?) throws -> KeyStore {
     return store
 }
 
-private func key(_ reply: ClientReply?) throws -> MasterKey {
+private func key(_ reply: ClientReply?) throws -> ManagedKey {
     guard case .key(let key) = reply else { throw UnexpectedReply(reply: reply) }
     return key
 }

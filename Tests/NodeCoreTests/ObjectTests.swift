@@ -26,7 +26,7 @@ import Testing
         return cluster.reply(cluster.ask(request, of: NodeID(node)), of: NodeID(node))
     }
 
-    private func key(_ reply: ClientReply?) throws -> MasterKey {
+    private func key(_ reply: ClientReply?) throws -> ManagedKey {
         guard case .key(let key) = reply else { throw UnexpectedReply(reply: reply) }
         return key
     }

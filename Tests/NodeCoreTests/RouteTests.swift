@@ -29,9 +29,9 @@ extension TestCluster {
         return cluster
     }
 
-    func keyGenerated(_ request: UInt64) throws -> MasterKey {
+    func keyGenerated(_ request: UInt64) throws -> ManagedKey {
         let reply = generate(request, of: NodeID(3))
-        let key: MasterKey? = if case .key(let key) = reply { key } else { nil }
+        let key: ManagedKey? = if case .key(let key) = reply { key } else { nil }
         return try #require(key, "\(String(describing: reply))")
     }
 

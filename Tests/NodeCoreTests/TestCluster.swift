@@ -297,7 +297,7 @@ final class TestCluster {
                     isExtractable: !token.foreignStays)
             }
             return .success(.objects(own + foreign + adoptable))
-        case .generate(let specification):
+        case .generate(.master(let specification)):
             guard token.objects[specification.identity] == nil else { return .success(.made(adopted: true)) }
             token.nextSecret += 1
             let secret = token.nextSecret &* 1_000 &+ UInt64(endpoint.rawValue.utf8.last ?? 0)
@@ -307,7 +307,7 @@ final class TestCluster {
             return .success(
                 .transportKey(TransportPublicKey(modulus: Array(endpoint.rawValue.utf8), publicExponent: [3]))
             )
-        case .exportKey(let identity, let destination):
+        case .exportKey(.master(let identity, _), let destination):
             guard let object = token.objects[identity] else {
                 return .failure(EndpointFailure(.keyNotFound, detail: "no such key"))
             }
@@ -319,14 +319,14 @@ final class TestCluster {
                     WrappedKey(
                         encryptedWrappingKey: destination.modulus,
                         encryptedKey: ByteOrder.bigEndian(object.secret), usesSHA256: false)))
-        case .importKey(let specification, let wrapped):
+        case .importKey(.master(let specification), let wrapped):
             guard wrapped.encryptedWrappingKey == Array(endpoint.rawValue.utf8) else {
                 return .failure(EndpointFailure(.keyMismatch, detail: "wrapped for another endpoint"))
             }
             let secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             token.objects[specification.identity] = .init(specification: specification, secret: secret)
             return .success(.made(adopted: false))
-        case .verify(let identity, _, _):
+        case .verify(.master(let identity, _), _):
             guard let object = token.objects[identity] else {
                 return .failure(EndpointFailure(.keyNotFound, detail: "no such key"))
             }
@@ -355,18 +355,18 @@ final class TestCluster {
         case .inspect, .restrict, .diversify, .combine, .computeForCard, .vault, .examine,
             .importWrapped, .signObject, .packageObject, .packageForgotten:
             return .success(.done)
-        case .generateObject(let object):
-            return perform(.generate(object.plain), on: &token, endpoint: endpoint, for: id)
-        case .importObject(let object, let wrapped):
+        case .generate(.application(let object)):
+            return perform(.generate(.master(object.plain)), on: &token, endpoint: endpoint, for: id)
+        case .importKey(.application(let object), let wrapped):
             return perform(
-                .importKey(object.plain, wrapped), on: &token, endpoint: endpoint, for: id)
-        case .exportObject(let object, let destination):
+                .importKey(.master(object.plain), wrapped), on: &token, endpoint: endpoint, for: id)
+        case .exportKey(.application(let object), let destination):
             return perform(
-                .exportKey(identity: object.identity, destination: destination), on: &token,
+                .exportKey(.master(identity: object.identity), destination: destination), on: &token,
                 endpoint: endpoint, for: id)
-        case .proveObject(let object, let challenge):
+        case .verify(.application(let object), let challenge):
             let request = EndpointRequest.verify(
-                identity: object.identity, algorithm: .aes256, challenge: challenge)
+                .master(identity: object.identity, algorithm: .aes256), challenge: challenge)
             return perform(request, on: &token, endpoint: endpoint, for: id).map { reply in
                 guard case .proof(let proof) = reply else { return reply }
                 return .objectProof(

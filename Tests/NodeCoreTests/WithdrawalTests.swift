@@ -12,7 +12,7 @@ import Testing
         cluster.reply(cluster.ask(request, of: NodeID(2)), of: NodeID(2))
     }
 
-    private func makeKey(_ number: UInt64, _ cluster: TestCluster) throws -> MasterKey {
+    private func makeKey(_ number: UInt64, _ cluster: TestCluster) throws -> ManagedKey {
         let reply = cluster.generate(number, of: NodeID(1))
         guard case .key(let key) = reply else { throw Unexpected(reply: reply) }
         return key

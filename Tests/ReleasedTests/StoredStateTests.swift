@@ -32,7 +32,7 @@ import WireFormat
             let catalog = stores.catalog
             let masters = catalog.masterKeysInOrder
             #expect(
-                masters.map { "\($0.label): \($0.algorithm.rawValue), \($0.comment)" } == [
+                catalog.masterKeys.map { "\($0.label): \($0.algorithm.rawValue), \($0.comment)" } == [
                     "CMS MK 00: des-ede2, ", "CMS MK 01: des-ede3, sealed", "CMS MK 4105: aes128, adopted",
                     "CMS MK 4106: aes256, made in an HSM", "CMS MK 4107: aes192, from a component",
                     "CMS MK 4108: aes128, wrapped", "CMS MK 4109: aes128, the last one",

@@ -54,7 +54,7 @@ import TokenHostLink
 
     @Test func keysOfTheClusterAreFoundByIdentifier() async throws {
         try await serve { host, path in
-            guard case .success = await host.call(.generate(keySpecification(1))) else {
+            guard case .success = await host.call(.generate(.master(keySpecification(1)))) else {
                 throw Missing(description: "no key was made")
             }
             let application = try Application(path)
@@ -109,7 +109,7 @@ import TokenHostLink
         try await endpoint.supervise(configuration) { host in
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
-            guard case .success = await host.call(.generate(keySpecification(1))) else {
+            guard case .success = await host.call(.generate(.master(keySpecification(1)))) else {
                 throw Missing(description: "no key was made")
             }
             let base = ObjectReference.clusterKey(
@@ -214,9 +214,10 @@ import TokenHostLink
             // A key that others are copied from: extractable on the token.
             let made = await host.call(
                 .generate(
-                    KeySpecification(
-                        identity: identity, label: "CMS MK 4099", algorithm: .aes256, usage: .derive,
-                        isExtractable: true)))
+                    .master(
+                        KeySpecification(
+                            identity: identity, label: "CMS MK 4099", algorithm: .aes256, usage: .derive,
+                            isExtractable: true))))
             #expect(made == .success(.made(adopted: false)))
             let application = try Application(path)
             let own = try application.makeKey()

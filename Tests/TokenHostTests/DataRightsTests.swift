@@ -35,7 +35,7 @@ import TokenHostLink
     @Test func publicObjectsNeedNoLoginAndOutliveOne() async throws {
         let users = [ApplicationUser(name: "payments", role: .user, passwordHash: passwordHash)]
         try await serve(users: users) { host, path in
-            guard case .success = await host.call(.generate(keySpecification(1))) else {
+            guard case .success = await host.call(.generate(.master(keySpecification(1)))) else {
                 throw Missing(description: "no key was made")
             }
             let application = try Application(path)

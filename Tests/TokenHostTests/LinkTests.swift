@@ -56,7 +56,8 @@ private extension TokenHostMessage {
             try deaf.greet()
             for sequence in 0..<2_000 as Range<UInt64> { try deaf.send(.ping(sequence: sequence)) }
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
         }
     }
 

@@ -52,7 +52,7 @@ final class PolicyHost {
         var specification = keySpecification(number)
         specification.usage = [.derive, .mac, .encrypt, .decrypt, .wrap, .unwrap]
         specification.isExtractable = true
-        _ = try await host.call(.generate(specification)).get()
+        _ = try await host.call(.generate(.master(specification))).get()
         try publish { $0.keys[specification.identity] = rules }
         return .clusterKey(objectClass: Number.secretKey, identifier: specification.identity)
     }

@@ -79,9 +79,9 @@ private func isLoggedIn(_ state: TokenHostState) -> Bool {
         let link = try await host.link()
         try link.request(1, .logIn)
         #expect(try link.answer(1) == .success(.done))
-        try link.request(2, .generate(keySpecification(1)))
+        try link.request(2, .generate(.master(keySpecification(1))))
         try await eventually("the request is begun") { begun.all.count == 1 }
-        try link.request(3, .generate(keySpecification(2)))
+        try link.request(3, .generate(.master(keySpecification(2))))
         // The answer to a later request shows that the waiting one has arrived.
         try link.request(4, .inspect)
         _ = try link.answer(4)

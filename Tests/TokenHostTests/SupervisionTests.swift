@@ -13,8 +13,10 @@ import TokenHostLink
             #expect(await host.failure(.scan(labelPrefix: ""))?.kind == .notLoggedIn)
             #expect(await host.call(.logIn) == .success(.done))
             try await host.pin(.accepted)
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: true)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: true)))
             guard case .success(.objects(let objects)) = await host.call(.scan(labelPrefix: "CMS MK ")) else {
                 Issue.record("no scan")
                 return
@@ -39,7 +41,7 @@ import TokenHostLink
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
             try endpoint.order("C_GenerateKey hang")
-            async let hung = host.failure(.generate(keySpecification(1)))
+            async let hung = host.failure(.generate(.master(keySpecification(1))))
             try await eventually("the call is under way") { endpoint.count(of: "C_GenerateKey") == 1 }
             let process = try host.process()
             kill(process, SIGKILL)
@@ -48,7 +50,8 @@ import TokenHostLink
             try await host.replacement(of: process)
             #expect(try await host.serving() == .accepted)
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
             #expect(host.failures.contains("signal 9"))
             #expect(kill(process, 0) == -1, "a zombie is left")
         }
@@ -60,11 +63,12 @@ import TokenHostLink
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
             try endpoint.order("C_GenerateKey crash")
-            #expect(await host.failure(.generate(keySpecification(1)))?.kind == .tokenHostLost)
+            #expect(await host.failure(.generate(.master(keySpecification(1))))?.kind == .tokenHostLost)
             try endpoint.order("")
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
         }
     }
 
@@ -90,15 +94,16 @@ import TokenHostLink
             try endpoint.order("C_GenerateKey hang")
             let deadline = Duration.milliseconds(300)
             #expect(
-                await host.failure(.generate(keySpecification(1)), deadline: deadline)?.kind
+                await host.failure(.generate(.master(keySpecification(1))), deadline: deadline)?.kind
                     == .deadlineExceeded)
             #expect(
-                await host.failure(.generate(keySpecification(2)), deadline: deadline)?.kind
+                await host.failure(.generate(.master(keySpecification(2))), deadline: deadline)?.kind
                     == .deadlineExceeded)
             // Both configured threads hang now; replacements serve.
             try endpoint.order("")
             try await eventually("two threads are given up") { host.latestVitals?.stuckThreads == 2 }
-            #expect(await host.call(.generate(keySpecification(3))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(3)))) == .success(.made(adopted: false)))
         }
     }
 
@@ -109,12 +114,13 @@ import TokenHostLink
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
             try endpoint.order("C_GenerateKey hang")
-            #expect(await host.failure(.generate(keySpecification(1)))?.kind == .tokenHostLost)
+            #expect(await host.failure(.generate(.master(keySpecification(1))))?.kind == .tokenHostLost)
             #expect(host.failures.contains("has hung"))
             try endpoint.order("")
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
         }
     }
 
@@ -143,16 +149,20 @@ import TokenHostLink
             try endpoint.order("C_GenerateKey hang")
             // Two threads and a queue of four: the seventh finds no place.
             for number in 1...2 as ClosedRange<UInt8> {
-                host.supervisor.call(.generate(keySpecification(number)), deadline: .seconds(60)) { _ in }
+                host.supervisor.call(.generate(.master(keySpecification(number))), deadline: .seconds(60)) {
+                    _ in
+                }
             }
             try await eventually("two hang") { endpoint.count(of: "C_GenerateKey") == 2 }
             for number in 3...6 as ClosedRange<UInt8> {
-                host.supervisor.call(.generate(keySpecification(number)), deadline: .seconds(60)) { _ in }
+                host.supervisor.call(.generate(.master(keySpecification(number))), deadline: .seconds(60)) {
+                    _ in
+                }
             }
             try await eventually("four wait") {
                 host.latestVitals.map { $0.busyThreads == 2 && $0.queuedRequests == 4 } ?? false
             }
-            #expect(await host.failure(.generate(keySpecification(7)))?.kind == .busy)
+            #expect(await host.failure(.generate(.master(keySpecification(7))))?.kind == .busy)
         }
     }
 
@@ -168,7 +178,8 @@ import TokenHostLink
             #expect(try await host.serving() == .accepted)
             let adopted = try host.process()
             #expect([adopted] == first.all)
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
         }
         #expect(endpoint.count(of: "C_Login") == 1)
         let process = try #require(first.all.first)
@@ -276,7 +287,8 @@ import TokenHostLink
         try await endpoint.supervise { host in
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
             // CKR_SESSION_HANDLE_INVALID, from every use of a session until the order is withdrawn.
             try endpoint.order("C_FindObjectsInit 0xB3")
             let failure = await host.failure(.scan(labelPrefix: ""))
@@ -295,7 +307,8 @@ import TokenHostLink
         try await endpoint.supervise { host in
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
-            #expect(await host.call(.generate(keySpecification(1))) == .success(.made(adopted: false)))
+            #expect(
+                await host.call(.generate(.master(keySpecification(1)))) == .success(.made(adopted: false)))
             // The login is lost in the middle of every scan, until the order is withdrawn.
             try endpoint.order("C_FindObjectsInit logout")
             #expect(await host.failure(.scan(labelPrefix: ""))?.kind == .notLoggedIn)

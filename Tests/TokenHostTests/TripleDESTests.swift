@@ -11,7 +11,7 @@ import TokenHostLink
             try await host.serving()
             _ = try await host.call(.logIn).get()
             let master = keySpecification(1)
-            _ = try await host.call(.generate(master)).get()
+            _ = try await host.call(.generate(.master(master))).get()
             let request = DiversificationRequest(
                 method: .ecbEncryptData, input: (0..<32).map { UInt8($0) }, bits: 192, kind: .tripleDES)
             let cards = [

@@ -49,7 +49,7 @@ extension Bench {
     func prove(
         _ specification: ObjectSpecification
     ) throws -> (proof: KeyProof, attributes: [ObjectAttribute]) {
-        let request = EndpointRequest.proveObject(specification, challenge: Self.challenge)
+        let request = EndpointRequest.verify(.application(specification), challenge: Self.challenge)
         guard case .objectProof(let proof, let attributes) = try endpoint.perform(request) else {
             throw Unexpected()
         }
@@ -57,7 +57,8 @@ extension Bench {
     }
 
     func send(_ specification: ObjectSpecification, to other: Bench) throws -> WrappedKey {
-        let request = EndpointRequest.exportObject(specification, destination: try other.transportKey())
+        let request = EndpointRequest.exportKey(
+            .application(specification), destination: try other.transportKey())
         guard case .wrapped(let wrapped) = try endpoint.perform(request) else { throw Unexpected() }
         return wrapped
     }
@@ -94,16 +95,19 @@ extension Bench {
 
     private func expectCopy(of one: ApplicationCase, from source: Bench, to destination: Bench) throws {
         var object = specification(one.key)
-        #expect(try source.endpoint.perform(.generateObject(object)) == .made(adopted: false))
-        #expect(try source.endpoint.perform(.generateObject(object)) == .made(adopted: true))
+        #expect(try source.endpoint.perform(.generate(.application(object))) == .made(adopted: false))
+        #expect(try source.endpoint.perform(.generate(.application(object))) == .made(adopted: true))
         let (proof, attributes) = try source.prove(object)
         #expect(attributes.isEmpty != (one.key.kind?.isPair == true))
         object.key.publicAttributes = attributes
         let wrapped = try source.send(object, to: destination)
         var copy = object
         copy.isExtractable = false
-        #expect(try destination.endpoint.perform(.importObject(copy, wrapped)) == .made(adopted: false))
-        #expect(try destination.endpoint.perform(.importObject(copy, wrapped)) == .made(adopted: true))
+        #expect(
+            try destination.endpoint.perform(.importKey(.application(copy), wrapped)) == .made(adopted: false)
+        )
+        #expect(
+            try destination.endpoint.perform(.importKey(.application(copy), wrapped)) == .made(adopted: true))
         #expect(try destination.prove(object).proof == proof)
         let found = try #require(try destination.scan("CMS MK").first)
         #expect(found.identity == object.identity && found.isSensitive && !found.isExtractable)
@@ -114,8 +118,8 @@ extension Bench {
         let (first, second) = (try Bench(), try Bench())
         for key in [ApplicationCase.all[0].key, ApplicationCase.all[6].key] {
             var object = specification(key, UInt8(10 + (key.publicTemplate == nil ? 0 : 1)))
-            _ = try first.endpoint.perform(.generateObject(object))
-            _ = try second.endpoint.perform(.generateObject(object))
+            _ = try first.endpoint.perform(.generate(.application(object)))
+            _ = try second.endpoint.perform(.generate(.application(object)))
             let (proof, attributes) = try first.prove(object)
             object.key.publicAttributes = attributes
             #expect((try? second.prove(object))?.proof != proof)
@@ -126,7 +130,7 @@ extension Bench {
         let (source, destination) = (try Bench(), try Bench())
         let before = try source.objectCount()
         let object = specification(ApplicationCase.all[6].key)
-        _ = try source.endpoint.perform(.generateObject(object))
+        _ = try source.endpoint.perform(.generate(.application(object)))
         _ = try source.prove(object)
         _ = try source.send(object, to: destination)
         #expect(try source.objectCount() == before + 2)

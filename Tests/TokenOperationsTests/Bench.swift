@@ -24,7 +24,7 @@ final class Bench {
 
     /// Generates a key; true when it was adopted.
     func generate(_ specification: KeySpecification) throws -> Bool {
-        guard case .made(let adopted) = try endpoint.perform(.generate(specification)) else {
+        guard case .made(let adopted) = try endpoint.perform(.generate(.master(specification))) else {
             throw Unexpected()
         }
         return adopted
@@ -37,21 +37,22 @@ final class Bench {
 
     func export(_ specification: KeySpecification, to other: Bench) throws -> WrappedKey {
         let request = EndpointRequest.exportKey(
-            identity: specification.identity, destination: try other.transportKey())
+            .master(identity: specification.identity), destination: try other.transportKey())
         guard case .wrapped(let wrapped) = try endpoint.perform(request) else { throw Unexpected() }
         return wrapped
     }
 
     /// Imports a key; true when it was adopted.
     func receive(_ specification: KeySpecification, _ wrapped: WrappedKey) throws -> Bool {
-        let reply = try endpoint.perform(.importKey(specification, wrapped))
+        let reply = try endpoint.perform(.importKey(.master(specification), wrapped))
         guard case .made(let adopted) = reply else { throw Unexpected() }
         return adopted
     }
 
     func proof(_ specification: KeySpecification, challenge: [UInt8] = Bench.challenge) throws -> KeyProof {
         let request = EndpointRequest.verify(
-            identity: specification.identity, algorithm: specification.algorithm, challenge: challenge)
+            .master(identity: specification.identity, algorithm: specification.algorithm),
+            challenge: challenge)
         guard case .proof(let proof) = try endpoint.perform(request) else { throw Unexpected() }
         return proof
     }

@@ -38,8 +38,8 @@ import Testing
     @Test func generateNextToAKeyOfAnotherAlgorithmIsAMismatch() throws {
         let bench = try Bench()
         _ = try bench.generate(specification(.aes128))
-        #expect(bench.failure(of: .generate(specification(.aes256)))?.kind == .keyMismatch)
-        #expect(bench.failure(of: .generate(specification(.desEDE3)))?.kind == .keyMismatch)
+        #expect(bench.failure(of: .generate(.master(specification(.aes256))))?.kind == .keyMismatch)
+        #expect(bench.failure(of: .generate(.master(specification(.desEDE3))))?.kind == .keyMismatch)
     }
 
     @Test func keyThatIsNotSensitiveIsNotAdopted() throws {
@@ -50,7 +50,7 @@ import Testing
             $0[.label] = key.label
             $0[.sensitive] = false
         }
-        #expect(bench.failure(of: .generate(key))?.kind == .keyMismatch)
+        #expect(bench.failure(of: .generate(.master(key)))?.kind == .keyMismatch)
     }
 
     @Test func severalObjectsOfOneIdentityAreNotAdopted() throws {
@@ -62,9 +62,9 @@ import Testing
                 $0[.label] = key.label
             }
         }
-        #expect(bench.failure(of: .generate(key))?.kind == .keyMismatch)
+        #expect(bench.failure(of: .generate(.master(key)))?.kind == .keyMismatch)
         let verify = EndpointRequest.verify(
-            identity: key.identity, algorithm: key.algorithm, challenge: Bench.challenge)
+            .master(identity: key.identity, algorithm: key.algorithm), challenge: Bench.challenge)
         #expect(bench.failure(of: verify)?.kind == .keyMismatch)
         #expect(try bench.destroy(key) == 3)
     }
@@ -156,12 +156,14 @@ import Testing
         let bench = try Bench()
         _ = try bench.generate(specification(.aes128))
         let identity = specification(.aes128).identity
-        let wrong = EndpointRequest.verify(identity: identity, algorithm: .aes256, challenge: Bench.challenge)
+        let wrong = EndpointRequest.verify(
+            .master(identity: identity, algorithm: .aes256), challenge: Bench.challenge)
         #expect(bench.failure(of: wrong)?.kind == .keyMismatch)
-        let absent = EndpointRequest.verify(identity: [9], algorithm: .aes128, challenge: Bench.challenge)
+        let absent = EndpointRequest.verify(
+            .master(identity: [9], algorithm: .aes128), challenge: Bench.challenge)
         #expect(bench.failure(of: absent)?.kind == .keyNotFound)
         #expect(bench.failure(of: .restrict(identity: [9]))?.kind == .keyNotFound)
-        let export = EndpointRequest.exportKey(identity: [9], destination: try bench.transportKey())
+        let export = EndpointRequest.exportKey(.master(identity: [9]), destination: try bench.transportKey())
         #expect(bench.failure(of: export)?.kind == .keyNotFound)
     }
 
@@ -172,7 +174,8 @@ import Testing
         let proof = try bench.proof(key)
         #expect(try bench.endpoint.perform(.restrict(identity: key.identity)) == .done)
         #expect(try bench.endpoint.perform(.restrict(identity: key.identity)) == .done)
-        let export = EndpointRequest.exportKey(identity: key.identity, destination: try bench.transportKey())
+        let export = EndpointRequest.exportKey(
+            .master(identity: key.identity), destination: try bench.transportKey())
         #expect(bench.failure(of: export)?.kind == .keyNotExtractable)
         #expect(try bench.proof(key) == proof)
         #expect(try bench.scan("CMS MK").first?.isExtractable == false)

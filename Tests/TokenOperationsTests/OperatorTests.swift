@@ -24,7 +24,7 @@ import TokenOperations
         let endpoint = try TokenOperator(token: SoftHSMFixture.shared().takeToken())
         #expect(try !endpoint.isLoggedIn())
         for request in [
-            EndpointRequest.scan(labelPrefix: ""), .generate(specification(.aes128)), .transportKey,
+            EndpointRequest.scan(labelPrefix: ""), .generate(.master(specification(.aes128))), .transportKey,
         ] {
             do {
                 _ = try endpoint.perform(request)
@@ -69,17 +69,18 @@ import TokenOperations
         var noUse = good
         noUse.usage = .mac
         for bad in [noIdentity, longIdentity, noLabel, zeroLabel, noUse] {
-            #expect(bench.failure(of: .generate(bad))?.kind == .invalidRequest)
+            #expect(bench.failure(of: .generate(.master(bad)))?.kind == .invalidRequest)
         }
         for length in [0, 8, 17, 80] {
             let challenge = [UInt8](repeating: 0, count: length)
-            let request = EndpointRequest.verify(identity: [1], algorithm: .aes128, challenge: challenge)
+            let request = EndpointRequest.verify(
+                .master(identity: [1], algorithm: .aes128), challenge: challenge)
             #expect(bench.failure(of: request)?.kind == .invalidRequest)
         }
         let huge = [UInt8](repeating: 0, count: EndpointLimits.blobBytes + 1)
         for (wrappingKey, key) in [(huge, [1]), ([1], huge), ([], [1]), ([1], [])] as [([UInt8], [UInt8])] {
             let wrapped = WrappedKey(encryptedWrappingKey: wrappingKey, encryptedKey: key, usesSHA256: false)
-            #expect(bench.failure(of: .importKey(good, wrapped))?.kind == .invalidRequest)
+            #expect(bench.failure(of: .importKey(.master(good), wrapped))?.kind == .invalidRequest)
         }
     }
 
@@ -121,7 +122,7 @@ import TokenOperations
         let other = try TokenOperator(token: bench.token)
         #expect(try other.perform(.destroy(identity: key.identity, label: key.label)) == .destroyed(1))
         let verify = EndpointRequest.verify(
-            identity: key.identity, algorithm: .aes128, challenge: Bench.challenge)
+            .master(identity: key.identity, algorithm: .aes128), challenge: Bench.challenge)
         #expect(bench.failure(of: verify)?.kind == .keyNotFound)
     }
 
@@ -133,10 +134,10 @@ import TokenOperations
                 group.addTask {
                     let endpoint = try TokenOperator(token: token)
                     let key = specification(.aes256, number: number)
-                    #expect(try endpoint.perform(.generate(key)) == .made(adopted: false))
-                    #expect(try endpoint.perform(.generate(key)) == .made(adopted: true))
+                    #expect(try endpoint.perform(.generate(.master(key))) == .made(adopted: false))
+                    #expect(try endpoint.perform(.generate(.master(key))) == .made(adopted: true))
                     let verify = EndpointRequest.verify(
-                        identity: key.identity, algorithm: .aes256, challenge: Bench.challenge)
+                        .master(identity: key.identity, algorithm: .aes256), challenge: Bench.challenge)
                     #expect(try endpoint.perform(verify) == endpoint.perform(verify))
                 }
             }

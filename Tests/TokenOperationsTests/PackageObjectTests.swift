@@ -88,7 +88,7 @@ extension Bench {
             identity: [UInt8](repeating: 5, count: KeyIdentity.byteCount), label: "\(ObjectLabel.prefix)5",
             key: known, isExtractable: false)
         let wrapped = try #require(packaged.packages.first)
-        #expect(try other.endpoint.perform(.importObject(copy, wrapped)) == .made(adopted: false))
+        #expect(try other.endpoint.perform(.importKey(.application(copy), wrapped)) == .made(adopted: false))
         #expect(try other.prove(copy).proof == packaged.proof)
     }
 

@@ -62,12 +62,12 @@ import TokenOperations
         _ = try source.generate(key)
         var wrapped = try source.export(key, to: destination)
         wrapped.encryptedKey[3] ^= 1
-        let damaged = destination.failure(of: .importKey(key, wrapped))
+        let damaged = destination.failure(of: .importKey(.master(key), wrapped))
         #expect(damaged?.kind == .invalidRequest)
         #expect(damaged?.function == "C_UnwrapKey")
         #expect(damaged?.returnValue == nil, "CKR_GENERAL_ERROR would count as a broken device")
         wrapped.encryptedWrappingKey[3] ^= 1
-        #expect(destination.failure(of: .importKey(key, wrapped))?.kind == .invalidRequest)
+        #expect(destination.failure(of: .importKey(.master(key), wrapped))?.kind == .invalidRequest)
         #expect(try destination.objectCount() == 2)
     }
 
@@ -79,7 +79,7 @@ import TokenOperations
         key.isExtractable = false
         _ = try destination.receive(key, wrapped)
         let failure = destination.failure(
-            of: .exportKey(identity: key.identity, destination: try source.transportKey()))
+            of: .exportKey(.master(identity: key.identity), destination: try source.transportKey()))
         #expect(failure?.kind == .keyNotExtractable)
     }
 
@@ -101,8 +101,8 @@ import TokenOperations
             _ = try source.generate(key)
             let wrapped = try source.export(key, to: destination)
             let endpoint = destination.endpoint
-            async let one = Task.detached { try? endpoint.perform(.importKey(key, wrapped)) }.value
-            async let two = Task.detached { try? rival.perform(.importKey(key, wrapped)) }.value
+            async let one = Task.detached { try? endpoint.perform(.importKey(.master(key), wrapped)) }.value
+            async let two = Task.detached { try? rival.perform(.importKey(.master(key), wrapped)) }.value
             _ = await (one, two)
             let left = try destination.scan(key.label).count { $0.identity == key.identity }
             #expect(left <= 1)
@@ -120,7 +120,7 @@ import TokenOperations
         _ = try destination.generate(key)
         let foreign = try destination.proof(key)
         let wrapped = try source.export(key, to: destination)
-        #expect(destination.failure(of: .importKey(key, wrapped))?.kind == .keyMismatch)
+        #expect(destination.failure(of: .importKey(.master(key), wrapped))?.kind == .keyMismatch)
         #expect(try destination.proof(key) == foreign, "the key that stood there is untouched")
     }
 
@@ -131,7 +131,7 @@ import TokenOperations
         let wrapped = try source.export(key, to: destination)
         var wrong = key
         wrong.algorithm = .aes256
-        #expect(destination.failure(of: .importKey(wrong, wrapped))?.kind == .invalidRequest)
+        #expect(destination.failure(of: .importKey(.master(wrong), wrapped))?.kind == .invalidRequest)
         #expect(try destination.scan("").isEmpty)
     }
 
@@ -140,9 +140,9 @@ import TokenOperations
         let key = specification(.aes256)
         _ = try source.generate(key)
         let wrapped = try source.export(key, to: destination)
-        #expect(thief.failure(of: .importKey(key, wrapped))?.kind == .keyNotFound)
+        #expect(thief.failure(of: .importKey(.master(key), wrapped))?.kind == .keyNotFound)
         _ = try thief.transportKey()
-        #expect(thief.failure(of: .importKey(key, wrapped))?.kind == .invalidRequest)
+        #expect(thief.failure(of: .importKey(.master(key), wrapped))?.kind == .invalidRequest)
         #expect(try thief.scan("").isEmpty)
     }
 
@@ -173,7 +173,7 @@ import TokenOperations
         one.publicExponent = [1]
         let empty = TransportPublicKey(modulus: [], publicExponent: [])
         for bad in [short, even, one, empty] {
-            let failure = bench.failure(of: .exportKey(identity: key.identity, destination: bad))
+            let failure = bench.failure(of: .exportKey(.master(identity: key.identity), destination: bad))
             #expect(failure?.kind == .invalidRequest)
         }
     }

@@ -15,16 +15,16 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     /// List the secret keys whose label starts with `labelPrefix`, and the keys of applications.
     case scan(labelPrefix: String)
     /// Make a key, or adopt the one that already bears this very identity. May have happened even when it fails.
-    case generate(KeySpecification)
+    case generate(ReplicaSpecification)
     /// The public half of the endpoint's transport key, made on first use.
     case transportKey
-    /// Wrap the key `identity` for the endpoint that owns `destination`.
-    case exportKey(identity: [UInt8], destination: TransportPublicKey)
+    /// Wrap a key for the endpoint that owns `destination`.
+    case exportKey(ReplicaReference, destination: TransportPublicKey)
     /// Unwrap a key that another endpoint wrapped for this one, or adopt the one that already bears this identity.
-    case importKey(KeySpecification, WrappedKey)
-    /// Prove which key bears `identity`: compute its check value and a probe derivation from `challenge`
+    case importKey(ReplicaSpecification, WrappedKey)
+    /// Prove which key a replica is: compute its check value and a probe derivation from `challenge`
     /// (16 to 64 bytes, a multiple of 16).
-    case verify(identity: [UInt8], algorithm: KeyAlgorithm, challenge: [UInt8])
+    case verify(ReplicaReference, challenge: [UInt8])
     /// Set CKA_EXTRACTABLE to false: no further replica can be made from this object.
     case restrict(identity: [UInt8])
     /// Destroy the key with exactly this CKA_ID and, but for a vendor's decoration, this label.
@@ -37,15 +37,6 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     /// Put a master key together from the components of a key ceremony, and wrap it for each of the destinations.
     /// Nothing of it stays on the endpoint.
     case combine(KeyComponents)
-    /// Make an application's key or pair, or adopt the one that bears this identity. May have happened even when it
-    /// fails.
-    case generateObject(ObjectSpecification)
-    /// Wrap an application's key for the endpoint that owns `destination`.
-    case exportObject(ObjectSpecification, destination: TransportPublicKey)
-    /// Unwrap an application's key, or adopt the one that bears this identity.
-    case importObject(ObjectSpecification, WrappedKey)
-    /// Prove which application's key bears the identity. A pair whose public half is not known yet is told it.
-    case proveObject(ObjectSpecification, challenge: [UInt8])
     /// Sign SHA-256 of a message with the private half of an EC pair.
     case signObject(ObjectSpecification, message: [UInt8])
     /// Ask the vault, which is a token host without a token, for something about keys of the software key store.
@@ -68,11 +59,10 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     package var mayHaveEffect: Bool {
         switch self {
         case .inspect, .scan, .verify, .exportKey, .logIn, .forgetRejectedPIN, .diversify, .combine,
-            .exportObject, .proveObject, .signObject, .computeForCard, .vault, .examine, .importWrapped,
+            .signObject, .computeForCard, .vault, .examine, .importWrapped,
             .packageObject, .packageForgotten:
             false
-        case .generate, .transportKey, .importKey, .restrict, .destroy, .removeDuplicates, .generateObject,
-            .importObject, .adoptKey:
+        case .generate, .transportKey, .importKey, .restrict, .destroy, .removeDuplicates, .adoptKey:
             true
         }
     }
@@ -94,10 +84,6 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
         case .removeDuplicates: "remove duplicates"
         case .diversify: "diversify"
         case .combine: "combine components"
-        case .generateObject: "generate object"
-        case .exportObject: "export object"
-        case .importObject: "import object"
-        case .proveObject: "prove object"
         case .signObject: "sign"
         case .vault: "software key store"
         case .computeForCard: "compute for a card"
@@ -188,12 +174,12 @@ package enum EndpointReply: Hashable, Sendable, Codable {
     case proof(KeyProof)
     /// To `destroy` and `removeDuplicates`: how many objects were destroyed (0 when there was none).
     case destroyed(Int)
-    /// To `generate`, `importKey` and the same for objects: true when one with this identity already stood there.
+    /// To `generate` and `importKey`: true when one with this identity already stood there.
     case made(adopted: Bool)
     /// To `diversify`.
     case derived(DerivedKey)
     case combined(CombinedKey)
-    /// To `proveObject`, with the public half of a pair (CKA_MODULUS, CKA_EC_POINT and so on).
+    /// To `verify` for an application key, with the public half of a pair (CKA_MODULUS, CKA_EC_POINT and so on).
     case objectProof(KeyProof, publicAttributes: [ObjectAttribute])
     /// To a vault's `create` and `renew`.
     case vaultCreated(VaultParameters)

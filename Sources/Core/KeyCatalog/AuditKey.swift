@@ -13,14 +13,14 @@ extension RequestID {
     static func reserved(_ number: UInt64) -> RequestID { RequestID(high: reservedPrefix, low: number) }
 }
 
-extension MasterKey {
+extension ManagedKey {
     /// True for the cluster's own keys, which applications can neither see nor use.
     package var isInternal: Bool { requestID.isReserved }
 }
 
 extension Catalog {
     /// The key that signs the audit; nil before there is one.
-    package var auditKey: MasterKey? {
+    package var auditKey: ManagedKey? {
         key(ofRequest: auditKeyRequest).flatMap { $0.state == .usable ? $0 : nil }
     }
 

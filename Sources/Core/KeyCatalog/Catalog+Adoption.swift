@@ -26,7 +26,7 @@ extension Catalog {
     }
 
     mutating func beginAdoption(
-        _ intent: KeyIntent, _ source: MasterKey.AdoptedFrom, _ keyCheckValue: String,
+        _ intent: KeyIntent, _ source: ManagedKey.AdoptedFrom, _ keyCheckValue: String,
         _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let existing = key(ofRequest: intent.requestID) {
@@ -47,9 +47,10 @@ extension Catalog {
         let label = intent.label ?? DecoratedLabel.plain(source.object.label)
         let number = try claim(label, on: source.endpoint)
         storeCounters(&changes)
-        var key = MasterKey(
-            operation: intent.operation, requestID: intent.requestID, keyStore: keyStore.name, number: number,
-            algorithm: intent.algorithm, usage: intent.usage, comment: intent.comment,
+        var key = ManagedKey(
+            operation: intent.operation, requestID: intent.requestID, number: number,
+            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
+            comment: intent.comment,
             createdAt: intent.createdAt, minimumReplicas: keyStore.minimumReplicas,
             repairSources: keyStore.repairSources, state: .pending, attempts: [], replicas: [:])
         key.adopted = source
@@ -87,7 +88,7 @@ extension Catalog {
     // MARK: Keys that applications labelled as master keys before the cluster looked at their labels
 
     /// Applications' keys that bear a master key's label without being one, by number.
-    package var mislabelledKeys: [MasterKey] {
+    package var mislabelledKeys: [ManagedKey] {
         keysInOrder.filter { key in
             guard key.isShown, let application = key.application, application.kind?.isPair == false else {
                 return false
@@ -98,7 +99,7 @@ extension Catalog {
 
     /// The key that a master key was made of is hidden, since the two are one; others of the same label get another
     /// one.
-    mutating func settleTakenOver(_ key: MasterKey, _ changes: inout [RowChange]) {
+    mutating func settleTakenOver(_ key: ManagedKey, _ changes: inout [RowChange]) {
         guard let identity = key.adopted.flatMap({ KeyIdentity(bytes: $0.object.identity) }),
             keys[identity.operation]?.application != nil
         else { return }

@@ -248,7 +248,7 @@ extension Catalog {
         changes.append(row(Table.keyStores, record.name, record))
     }
 
-    mutating func store(_ record: MasterKey, _ changes: inout [RowChange]) {
+    mutating func store(_ record: ManagedKey, _ changes: inout [RowChange]) {
         keys[record.operation] = record
         keyRequests[record.requestID] = record.operation
         noteWork(on: record)

@@ -29,7 +29,7 @@ extension Catalog {
             type: type, serial: record.serial, active: active, method: recorded?.method ?? type.method,
             isRecorded: recorded != nil, isUpToDate: recorded.map { $0.number == record.binding } ?? false,
             next: next.flatMap { next in
-                keys[next.masterKey].map { (type.asBound(by: next.number), $0, next.method) }
+                keys[next.masterKey]?.master.map { (type.asBound(by: next.number), $0, next.method) }
             })
     }
 

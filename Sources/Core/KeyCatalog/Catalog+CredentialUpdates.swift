@@ -176,7 +176,7 @@ extension Catalog {
     private func derivation(
         _ record: CredentialRecord, _ type: CredentialType, binding number: UInt32
     ) -> CardKeySource? {
-        guard let binding = credentials.binding(number), let key = keys[binding.masterKey] else {
+        guard let binding = credentials.binding(number), let key = keys[binding.masterKey]?.master else {
             return nil
         }
         let derivation = type.asBound(by: number)

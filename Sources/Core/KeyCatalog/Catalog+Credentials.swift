@@ -51,7 +51,7 @@ extension Catalog {
 
     /// The master key that new credentials get keys of.
     package var activeMasterKey: MasterKey? {
-        activeKeyStore?.activeKey.flatMap { keys[$0] }
+        activeKeyStore?.activeKey.flatMap { keys[$0]?.master }
     }
 
     // MARK: Types and methods
@@ -107,7 +107,7 @@ extension Catalog {
     }
 
     private func usableMasterKey(_ operation: OperationID) throws(CredentialRefusal) -> MasterKey {
-        guard let key = keys[operation], key.state == .usable, key.application == nil else {
+        guard let key = keys[operation]?.master, key.state == .usable else {
             throw .masterKeyUnusable
         }
         return key

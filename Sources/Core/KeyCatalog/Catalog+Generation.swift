@@ -8,9 +8,9 @@ extension Catalog {
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let existing = key(ofRequest: intent.requestID), !planted("request-repeated") {
             let isSame =
-                existing.algorithm == intent.algorithm && existing.usage == intent.usage
+                existing.master?.algorithm == intent.algorithm && existing.master?.usage == intent.usage
                 && existing.importedCheckValue == importedCheckValue
-                && (intent.keyStore == nil || intent.keyStore == existing.keyStore)
+                && (intent.keyStore == nil || intent.keyStore == existing.master?.keyStore)
                 && (intent.label == nil || intent.label == existing.label)
             guard isSame else { throw .requestConflict(intent.requestID) }
             return .key(existing)
@@ -38,10 +38,10 @@ extension Catalog {
         let hasNoPlace = counters.lastSequence == nil || isCopied || intent.isFactoryKey == true
         let sequence = hasNoPlace ? nil : nextSequence()
         storeCounters(&changes)
-        var key = MasterKey(
-            operation: intent.operation, requestID: intent.requestID, keyStore: keyStore.name,
-            number: number,
-            algorithm: intent.algorithm, usage: intent.usage, comment: intent.comment,
+        var key = ManagedKey(
+            operation: intent.operation, requestID: intent.requestID, number: number,
+            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
+            comment: intent.comment,
             createdAt: intent.createdAt, minimumReplicas: keyStore.minimumReplicas,
             repairSources: keyStore.repairSources, state: .pending, attempts: [], replicas: [:])
         key.importedCheckValue = importedCheckValue
@@ -71,7 +71,7 @@ extension Catalog {
         try demandBounds(comment: intent.comment)
     }
 
-    private func pendingKey(_ operation: OperationID) throws(CatalogRefusal) -> MasterKey {
+    private func pendingKey(_ operation: OperationID) throws(CatalogRefusal) -> ManagedKey {
         guard let key = keys[operation] else { throw .operationUnknown(operation) }
         guard key.state == .pending else { throw .keyNotPending(operation) }
         return key
@@ -84,7 +84,7 @@ extension Catalog {
         if let generated = key.generated { throw .anotherAttemptWon(generated.identity) }
         guard try presentEndpoint(endpoint).withdrawal == nil else { throw .endpointWithdrawn(endpoint) }
         guard key.attempts.count < CatalogLimits.attempts else { throw .outOfBounds("too many attempts") }
-        let attempt = MasterKey.Attempt(
+        let attempt = ManagedKey.Attempt(
             identity: KeyIdentity(operation: operation, term: term, attempt: UInt16(key.attempts.count + 1)),
             endpoint: endpoint)
         key.attempts.append(attempt)
@@ -178,12 +178,10 @@ extension Catalog {
         key.state = .usable
         store(key, &changes)
         settleTakenOver(key, &changes)
-        guard key.isFactoryKey != true else { return .key(key) }
+        guard let master = key.master, key.isFactoryKey != true else { return .key(key) }
         // The `*` only ever moves forward: a key that was intended earlier but finished later does not take it back.
-        for name in Set([key.keyStore, activeKeyStore?.name ?? key.keyStore]).sorted() {
-            guard key.application == nil || name == key.keyStore, var keyStore = keyStores[name] else {
-                continue
-            }
+        for name in Set([master.keyStore, activeKeyStore?.name ?? master.keyStore]).sorted() {
+            guard var keyStore = keyStores[name] else { continue }
             let current = keyStore.activeKey.flatMap { keys[$0]?.order }
             if current.map({ key.order > $0 }) ?? true {
                 keyStore.activeKey = operation

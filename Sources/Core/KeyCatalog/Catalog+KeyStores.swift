@@ -7,7 +7,7 @@ import ClusterModel
 
 extension Catalog {
     /// Whether the key belongs on the HSM endpoints: a sealed one only when a store there is in use or to be filled.
-    func isWantedOnTokens(_ key: MasterKey) -> Bool {
+    func isWantedOnTokens(_ key: ManagedKey) -> Bool {
         key.sealed == nil
             || keyStores.values.contains { !$0.isSoftware && ($0.isActive || $0.isWanted == true) }
     }
@@ -210,7 +210,7 @@ extension Catalog {
         _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let existing = key(ofRequest: intent.requestID) {
-            guard existing.algorithm == intent.algorithm, existing.sealed != nil,
+            guard existing.master?.algorithm == intent.algorithm, existing.sealed != nil,
                 (existing.importedCheckValue != nil) == isImported,
                 !isImported || existing.importedCheckValue == proof.keyCheckValue
             else { throw .requestConflict(intent.requestID) }
@@ -238,9 +238,10 @@ extension Catalog {
             storeCounters(&changes)
         }
         let identity = KeyIdentity(operation: intent.operation, term: .zero, attempt: 1)
-        var key = MasterKey(
-            operation: intent.operation, requestID: intent.requestID, keyStore: keyStore.name, number: number,
-            algorithm: intent.algorithm, usage: intent.usage, comment: intent.comment,
+        var key = ManagedKey(
+            operation: intent.operation, requestID: intent.requestID, number: number,
+            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
+            comment: intent.comment,
             createdAt: intent.createdAt, minimumReplicas: active.isSoftware ? 0 : active.minimumReplicas,
             repairSources: active.repairSources, state: .pending, attempts: [], replicas: [:])
         key.sealed = sealed

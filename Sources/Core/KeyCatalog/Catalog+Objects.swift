@@ -30,7 +30,7 @@ package struct ObjectOrder: Hashable, Sendable, Codable {
     }
 }
 
-extension MasterKey {
+extension ManagedKey {
     /// The number of the public half of an application's pair.
     package var publicNumber: UInt64 { number + 1 }
 
@@ -55,7 +55,7 @@ extension MasterKey {
     }
 }
 
-extension MasterKey {
+extension ManagedKey {
     /// The record stays, so that its objects are known wherever they turn up; it gets small.
     mutating func giveUp(because reason: String) {
         state = .failed(reason: reason)
@@ -66,7 +66,14 @@ extension MasterKey {
 
 extension Catalog {
     /// The keys of the CMS by label number, without those of applications.
-    package var masterKeysInOrder: [MasterKey] { keysInOrder.filter { $0.application == nil } }
+    package var masterKeysInOrder: [ManagedKey] {
+        keys.values.filter { $0.application == nil }.sorted {
+            ($0.number, $0.operation) < ($1.number, $1.operation)
+        }
+    }
+
+    /// The same keys with their algorithms and uses.
+    package var masterKeys: [MasterKey] { masterKeysInOrder.compactMap(\.master) }
 
     /// The application objects that are no keys of tokens, by number.
     package var objectsInOrder: [ApplicationObject] { objects.values.sorted { $0.number < $1.number } }
@@ -112,12 +119,11 @@ extension Catalog {
             throw .requestConflict(order.requestID)
         }
         if let problem = application.problem { throw .objectRefused(problem) }
-        var key = MasterKey(
-            operation: order.operation, requestID: order.requestID, keyStore: "",
-            number: try takeNumbers(&changes), algorithm: .aes256, usage: .derive, comment: "",
+        var key = ManagedKey(
+            operation: order.operation, requestID: order.requestID,
+            number: try takeNumbers(&changes), kind: .application(application), comment: "",
             createdAt: order.createdAt, minimumReplicas: order.minimumReplicas,
             repairSources: order.repairSources, state: .pending, attempts: [], replicas: [:])
-        key.application = application
         key.importedCheckValue = importedCheckValue
         if importedCheckValue == nil { key.application?.publicAttributes = [] }
         store(key, &changes)
@@ -145,7 +151,7 @@ extension Catalog {
     }
 
     /// The key of which an application sees a half, or all, under this number.
-    func shownKey(_ number: UInt64) -> (key: MasterKey, isPublicHalf: Bool)? {
+    func shownKey(_ number: UInt64) -> (key: ManagedKey, isPublicHalf: Bool)? {
         for key in keys.values where key.application != nil && !key.isInternal {
             if key.number == number, key.isShown { return (key, false) }
             if key.publicNumber == number, key.isPublicHalfShown { return (key, true) }
@@ -193,7 +199,7 @@ extension Catalog {
         if isPublicHalf {
             key.application?.publicTemplate = nil
         } else {
-            key.giveUp(because: MasterKey.destroyed)
+            key.giveUp(because: ManagedKey.destroyed)
         }
         if !key.isPublicHalfShown, key.state != .usable { key.application?.publicAttributes = [] }
         store(key, &changes)

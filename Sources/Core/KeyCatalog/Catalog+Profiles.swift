@@ -12,14 +12,16 @@ extension Catalog {
     package func profile(of name: EndpointName) -> EndpointProfile { endpoints[name]?.profile ?? .full }
 
     /// Whether a copy of the key can come to the endpoint.
-    package func canHold(_ key: MasterKey, on name: EndpointName) -> Bool {
+    package func canHold(_ key: ManagedKey, on name: EndpointName) -> Bool {
         guard let profile = endpoints[name]?.profile else { return true }
-        guard let application = key.application else { return profile.holdsMasterKeys(key.algorithm) }
-        return application.kind.map(profile.takesCopies) ?? false
+        switch key.kind {
+        case .master(_, let algorithm, _): return profile.holdsMasterKeys(algorithm)
+        case .application(let application): return application.kind.map(profile.takesCopies) ?? false
+        }
     }
 
     /// Whether a verified replica is missing that the endpoint could have.
-    package func lacks(_ key: MasterKey, on name: EndpointName) -> Bool {
+    package func lacks(_ key: ManagedKey, on name: EndpointName) -> Bool {
         guard key.replicas[name]?.isVerified != true, canHold(key, on: name) else { return false }
         let sources = key.sources
         return sources.isEmpty || sources.contains { canSend(key, from: $0, to: name) }
@@ -27,7 +29,7 @@ extension Catalog {
 
     /// Whether both endpoints know a way to wrap the key. Secret keys can always be sent; a private one is too long to
     /// stand under RSA itself. Each endpoint makes what it opens.
-    package func canSend(_ key: MasterKey, from source: EndpointName, to target: EndpointName) -> Bool {
+    package func canSend(_ key: ManagedKey, from source: EndpointName, to target: EndpointName) -> Bool {
         guard key.application?.kind?.isPair == true else { return true }
         guard let ways = endpoints[source]?.transportKey, let opened = endpoints[target]?.transportKey else {
             return true
@@ -59,7 +61,7 @@ extension Catalog {
     }
 
     /// Whether the endpoint can make the key.
-    package func canMake(_ key: MasterKey, on name: EndpointName) -> Bool {
+    package func canMake(_ key: ManagedKey, on name: EndpointName) -> Bool {
         guard let application = key.application else { return canHold(key, on: name) }
         return application.kind.map(profile(of: name).makes) ?? false
     }

@@ -16,19 +16,19 @@ extension Catalog {
     }
 }
 
-extension Sequence<MasterKey> {
+extension Sequence<ManagedKey> {
     /// Why a key must not be imported as a master key next to these keys, or nil if it may be. Importing an old key
     /// again would make it the active one. Different keys have the same check value once in 16 million cases.
     package func objection(
         toImporting algorithm: KeyAlgorithm, checkValue: String, requestID: RequestID
     ) -> String? {
         if checkValue == algorithm.checkValueOfZeroKey { return "The key consists of zeros" }
-        let known = first { key in
+        let known = compactMap(\.master).first { key in
             if case .failed = key.state { return false }
             // A two-key triple DES key can also be written with three keys.
             let isSameCipher =
                 key.algorithm == algorithm || key.algorithm.isTripleDES && algorithm.isTripleDES
-            return key.application == nil && key.requestID != requestID && isSameCipher
+            return key.requestID != requestID && isSameCipher
                 && key.generated?.proof.keyCheckValue == checkValue
         }
         return known.map {

@@ -9,7 +9,7 @@ import WireFormat
 package struct Catalog: Hashable, Sendable {
     /// Key stores by name.
     package internal(set) var keyStores: [String: KeyStore] = [:]
-    package internal(set) var keys: [OperationID: MasterKey] = [:]
+    package internal(set) var keys: [OperationID: ManagedKey] = [:]
     package internal(set) var endpoints: [EndpointName: EndpointRecord] = [:]
     package internal(set) var orphans: [String: Orphan] = [:]
     /// Surplus objects of usable keys, by `Orphan.rowKey`.
@@ -74,7 +74,7 @@ package struct Catalog: Hashable, Sendable {
     }
 
     /// The keys still to be made, oldest first.
-    package var pendingKeys: [MasterKey] {
+    package var pendingKeys: [ManagedKey] {
         unfinishedKeys.compactMap { keys[$0] }.filter { $0.state == .pending }.sorted {
             $0.number < $1.number
         }
@@ -86,7 +86,7 @@ package struct Catalog: Hashable, Sendable {
     }
 
     /// The keys that have been generated and lack a verified replica on one of `targets`, oldest first.
-    package func keysNeedingCopies(on targets: [EndpointName]) -> [MasterKey] {
+    package func keysNeedingCopies(on targets: [EndpointName]) -> [ManagedKey] {
         let lacking = unfinishedKeys.compactMap { keys[$0] }.filter { key in
             guard key.generated != nil else { return false }
             return targets.contains { lacks(key, on: $0) }
@@ -94,7 +94,7 @@ package struct Catalog: Hashable, Sendable {
         return lacking.sorted { $0.number < $1.number }
     }
 
-    private func isUnfinished(_ key: MasterKey) -> Bool {
+    private func isUnfinished(_ key: ManagedKey) -> Bool {
         switch key.state {
         case .failed: false
         case .pending: true
@@ -105,7 +105,7 @@ package struct Catalog: Hashable, Sendable {
     }
 
     /// A key has changed.
-    mutating func noteWork(on key: MasterKey) {
+    mutating func noteWork(on key: ManagedKey) {
         if isUnfinished(key) {
             unfinishedKeys.insert(key.operation)
         } else {
@@ -120,12 +120,12 @@ package struct Catalog: Hashable, Sendable {
     }
 
     /// All keys by label number; one that was given up may have the number of another.
-    package var keysInOrder: [MasterKey] {
+    package var keysInOrder: [ManagedKey] {
         keys.values.sorted { ($0.number, $0.operation) < ($1.number, $1.operation) }
     }
 
     /// The key that a client request made, if any.
-    package func key(ofRequest requestID: RequestID) -> MasterKey? {
+    package func key(ofRequest requestID: RequestID) -> ManagedKey? {
         keyRequests[requestID].flatMap { keys[$0] }
     }
 }

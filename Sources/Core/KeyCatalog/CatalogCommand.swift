@@ -104,7 +104,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case beginSealed(KeyIntent, SealedKey, KeyProof, isImported: Bool)
     /// Intend a master key that another program made, under the number that its label has. Its attempts are copies of
     /// that object.
-    case beginAdoption(KeyIntent, MasterKey.AdoptedFrom, keyCheckValue: String)
+    case beginAdoption(KeyIntent, ManagedKey.AdoptedFrom, keyCheckValue: String)
     /// An operator says how the labels on the tokens are to be read. Once and for good.
     case decideNumbering(KeyLabel.Numbering)
     /// A step of a change of the software key store's passphrase.

@@ -9,13 +9,13 @@ package enum CatalogOutcome: Hashable, Sendable {
     /// The key store that the command made, or that the same request made before.
     case keyStore(KeyStore)
     /// The key that the command changed, or that the same request made before.
-    case key(MasterKey)
+    case key(ManagedKey)
     /// The object that the command made, or that the same request made before.
     case object(ApplicationObject)
     /// What came of a change of credentials.
     case credentials(CredentialOutcome)
     /// The attempt that the command began.
-    case attempt(MasterKey.Attempt, of: MasterKey)
+    case attempt(ManagedKey.Attempt, of: ManagedKey)
     /// Nothing was changed.
     case refused(CatalogRefusal)
 }

@@ -25,7 +25,7 @@ extension ApplicationKey {
 
 extension Catalog {
     /// The storage key, once it is usable.
-    package var storageKey: MasterKey? {
+    package var storageKey: ManagedKey? {
         key(ofRequest: storageKeyRequest).flatMap { $0.state == .usable ? $0 : nil }
     }
 

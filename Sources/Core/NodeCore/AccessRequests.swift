@@ -62,7 +62,7 @@ package struct AuditPage: Hashable, Sendable, Codable {
     /// CKA_EC_POINT of the key that signs, once there is one.
     package var signer: [UInt8]?
 
-    init(_ trail: AuditTrail, _ query: AuditQuery, signer key: MasterKey?) {
+    init(_ trail: AuditTrail, _ query: AuditQuery, signer key: ManagedKey?) {
         signer = key?.application?.publicAttributes.value(ObjectNumbers.ecPoint)
         first = trail.first
         next = trail.next

@@ -73,13 +73,13 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         /// Free text.
         package var comment: String
         /// Where it is.
-        package var source: MasterKey.AdoptedFrom
+        package var source: ManagedKey.AdoptedFrom
         /// What it must prove to be.
         package var keyCheckValue: String
         /// What it may do; nil for what the key store says. Nodes of before do not say.
         package var usage: KeyUsage?
         package init(
-            requestID: RequestID, algorithm: KeyAlgorithm, comment: String, source: MasterKey.AdoptedFrom,
+            requestID: RequestID, algorithm: KeyAlgorithm, comment: String, source: ManagedKey.AdoptedFrom,
             keyCheckValue: String
         ) {
             self.requestID = requestID
@@ -238,7 +238,7 @@ package enum ClientReply: Hashable, Sendable, Codable {
     /// To `addKeyStore` and `activateKeyStore`.
     case keyStore(KeyStore)
     /// To `generateKey`, `importKey` and `sealKey`, and to `objects` that generate: a usable key.
-    case key(MasterKey)
+    case key(ManagedKey)
     case object(ApplicationObject)
     /// To `readCatalog`.
     case catalog(CatalogView)
@@ -262,7 +262,7 @@ package struct CatalogView: Hashable, Sendable, Codable {
     /// Key stores by name.
     package var keyStores: [KeyStore]
     /// Master keys by label number.
-    package var keys: [MasterKey]
+    package var keys: [ManagedKey]
     /// Endpoints by name.
     package var endpoints: [EndpointRecord]
     /// Orphans that are not destroyed yet.

@@ -209,7 +209,7 @@ extension Node {
         followEndpoints()
     }
 
-    private mutating func noticeEnd(of key: MasterKey) {
+    private mutating func noticeEnd(of key: ManagedKey) {
         switch key.state {
         case .usable:
             let names = key.verifiedEndpoints.map(\.rawValue).joined(separator: ", ")

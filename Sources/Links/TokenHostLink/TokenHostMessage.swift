@@ -175,10 +175,10 @@ extension EndpointRequest {
     package func isAnswered(by reply: EndpointReply) -> Bool {
         switch (self, reply) {
         case (.inspect, .token), (.scan, .objects), (.transportKey, .transportKey), (.exportKey, .wrapped),
-            (.verify, .proof), (.destroy, .destroyed), (.removeDuplicates, .destroyed),
+            (.verify(.master, _), .proof), (.destroy, .destroyed), (.removeDuplicates, .destroyed),
             (.generate, .made), (.importKey, .made),
-            (.logIn, .done), (.forgetRejectedPIN, .done), (.restrict, .done), (.generateObject, .made),
-            (.importObject, .made), (.exportObject, .wrapped), (.proveObject, .objectProof),
+            (.logIn, .done), (.forgetRejectedPIN, .done), (.restrict, .done),
+            (.verify(.application, _), .objectProof),
             (.diversify, .derived), (.combine, .combined), (.computeForCard, .computed),
             (.signObject, .computed),
             (.vault(.create), .vaultCreated), (.vault(.generate), .sealed), (.vault(.combine), .sealed),

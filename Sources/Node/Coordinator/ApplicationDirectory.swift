@@ -24,7 +24,7 @@ extension DirectoryPublisher {
     private typealias Number = ObjectNumbers
 
     private static func key(
-        _ key: MasterKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind,
+        _ key: ManagedKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind,
         _ positions: [EndpointName: UInt32]
     ) -> Directory.Key {
         let template = application.template
@@ -49,7 +49,7 @@ extension DirectoryPublisher {
     }
 
     private static func publicHalf(
-        _ key: MasterKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind
+        _ key: ManagedKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind
     ) -> Directory.Key {
         let template = application.publicTemplate ?? []
         var attributes = further(template, beyond: managed.union(application.publicAttributes.map(\.type)))

@@ -20,7 +20,7 @@ final class DirectoryPublisher: @unchecked Sendable {
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
     private struct Inputs: Equatable {
-        var keys: [OperationID: MasterKey]
+        var keys: [OperationID: ManagedKey]
         var objects: [UInt64: ApplicationObject]
         var endpoints: [EndpointName: EndpointRecord]
         var served: [ServedEndpoint]
@@ -216,7 +216,7 @@ extension DirectoryPublisher {
                     return node.mechanisms(of: endpoint.name)
                 }),
             // A supplier's key is for cards: a CMS that looks for its master keys has no use for it.
-            keys: node.catalog.masterKeysInOrder.filter { $0.isFactoryKey != true }
+            keys: node.catalog.masterKeys.filter { $0.isFactoryKey != true }
                 .compactMap { key($0, positions) }.sorted { $0.number < $1.number }
                 + applicationObjects(node.catalog, positions))
     }

@@ -14,7 +14,7 @@ import TokenHostLink
 /// Writes the key policy for this node's token hosts whenever keys or endpoints change.
 final class KeyPolicyPublisher: Sendable {
     private struct Inputs: Equatable {
-        var keys: [OperationID: MasterKey]
+        var keys: [OperationID: ManagedKey]
         var endpoints: [EndpointName: EndpointRecord]
         var isCatchingUp: Bool
     }
@@ -117,11 +117,11 @@ extension KeyPolicy {
     }
 }
 
-extension MasterKey {
+extension ManagedKey {
     /// The template that the key was created with, or the equivalent of its uses if it had none.
     var requestedAttributes: [ObjectAttribute] {
         application?.template ?? template
-            ?? KeyUsage.attributes.filter { usage.contains($0.use) }
+            ?? KeyUsage.attributes.filter { master?.usage.contains($0.use) == true }
             .flatMap { $0.types.map { ObjectAttribute($0, true) } }
     }
 }

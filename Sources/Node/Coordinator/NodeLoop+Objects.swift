@@ -191,7 +191,7 @@ extension ObjectOutcome {
     }
 }
 
-extension MasterKey {
+extension ManagedKey {
     /// True for a pair that an application had generated.
     var hasPublicHalf: Bool { application?.publicTemplate != nil }
 }

@@ -19,7 +19,7 @@ extension EndpointRequest {
     var kind: CallKind? {
         switch self {
         case .diversify, .computeForCard: .derive
-        case .generate, .importKey, .generateObject, .importObject, .combine, .importWrapped, .adoptKey:
+        case .generate, .importKey, .combine, .importWrapped, .adoptKey:
             .generate
         case .inspect, .logIn, .forgetRejectedPIN: nil
         default: .other

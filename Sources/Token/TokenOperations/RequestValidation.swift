@@ -15,27 +15,19 @@ extension EndpointRequest {
                 labelPrefix.utf8.count <= EndpointLimits.attributeBytes, "the label prefix is too long")
         case .generate(let specification):
             try validate(specification)
-        case .exportKey(let identity, let destination):
-            try validate(identity)
+        case .exportKey(let replica, let destination):
+            try validate(replica)
             try validate(destination)
         case .importKey(let specification, let wrapped):
             try validate(specification)
             try validate(wrapped)
-        case .verify(let identity, _, let challenge):
-            try validate(identity)
+        case .verify(let replica, let challenge):
+            try validate(replica)
             try validate(challenge: challenge)
-        case .generateObject(let specification):
-            try validate(specification)
-        case .exportObject(let specification, let destination):
-            try validate(specification)
-            try validate(destination)
-        case .importObject(let specification, let wrapped):
-            try validate(specification)
-            try validate(wrapped)
-        case .proveObject(let specification, let challenge):
-            try validate(specification)
-            try demand(
-                challenge.count == ProbeLimits.objectChallengeBytes, "the challenge must have 32 bytes")
+            if case .application = replica {
+                try demand(
+                    challenge.count == ProbeLimits.objectChallengeBytes, "the challenge must have 32 bytes")
+            }
         case .packageForgotten(let key, let challenge, let destinations):
             try demand(KeyIdentity(bytes: key.identity) != nil, "the CKA_ID is none of the cluster's")
             try demand(
@@ -131,6 +123,20 @@ extension EndpointRequest {
             (1...CeremonyLimits.destinations).contains(destinations.count),
             "there must be 1 to \(CeremonyLimits.destinations) destinations")
         for destination in destinations { try validate(destination) }
+    }
+
+    private func validate(_ replica: ReplicaSpecification) throws(EndpointFailure) {
+        switch replica {
+        case .master(let key): try validate(key)
+        case .application(let object): try validate(object)
+        }
+    }
+
+    private func validate(_ replica: ReplicaReference) throws(EndpointFailure) {
+        switch replica {
+        case .master(let identity, _): try validate(identity)
+        case .application(let object): try validate(object)
+        }
     }
 
     private func validate(_ specification: KeySpecification) throws(EndpointFailure) {

@@ -112,15 +112,18 @@ package final class TokenOperator {
             throw EndpointFailure(.invalidRequest, detail: "\(request.name): the token host does this itself")
         case .scan(let labelPrefix):
             return .objects(try scan(labelPrefix: labelPrefix))
-        case .generate(let specification):
+        case .generate(.master(let specification)):
             return .made(adopted: try generate(specification))
         case .transportKey:
             return .transportKey(try transportKey())
-        case .exportKey(let identity, let destination):
+        case .exportKey(.master(let identity, _), let destination):
             return .wrapped(try exportKey(identity: identity, for: destination))
-        case .importKey(let specification, let wrapped):
+        case .importKey(.master(let specification), let wrapped):
             return .made(adopted: try importKey(specification, wrapped))
-        case .verify(let identity, let algorithm, let challenge):
+        case .verify(.master(let identity, let algorithm), let challenge):
+            guard let algorithm else {
+                throw EndpointFailure(.invalidRequest, detail: "verify: the algorithm is missing")
+            }
             return .proof(try proof(identity: identity, algorithm: algorithm, challenge: challenge))
         case .restrict(let identity):
             try restrict(identity: identity)
@@ -141,11 +144,11 @@ package final class TokenOperator {
             return .combined(try importWrapped(request))
         case .combine(let ceremony):
             return .combined(try combine(ceremony))
-        case .generateObject(let specification):
+        case .generate(.application(let specification)):
             return .made(adopted: try generateObject(specification))
-        case .exportObject(let specification, let destination):
+        case .exportKey(.application(let specification), let destination):
             return .wrapped(try exportObject(specification, for: destination))
-        case .importObject(let specification, let wrapped):
+        case .importKey(.application(let specification), let wrapped):
             return .made(adopted: try importObject(specification, wrapped))
         case .packageObject(let packaging):
             return .packaged(try package(packaging))
@@ -155,7 +158,7 @@ package final class TokenOperator {
             let digest = try session.digest(message, using: .digest(.sha256))
             return .computed(
                 try session.sign(digest, with: try existingObject(specification), using: .ecdsa))
-        case .proveObject(let specification, let challenge):
+        case .verify(.application(let specification), let challenge):
             let (proof, attributes) = try proveObject(specification, challenge: challenge)
             return .objectProof(proof, publicAttributes: attributes)
         }

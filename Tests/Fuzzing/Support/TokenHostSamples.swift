@@ -46,10 +46,10 @@ enum TokenHostSamples {
     }
 
     private static let requests: [EndpointRequest] = [
-        .inspect, .logIn, .forgetRejectedPIN, .scan(labelPrefix: "CMS MK"), .generate(specification),
-        .transportKey, .exportKey(identity: identity, destination: CatalogScenario.transportKey),
-        .importKey(specification, wrapped),
-        .verify(identity: identity, algorithm: .aes128, challenge: [UInt8](repeating: 1, count: 32)),
+        .inspect, .logIn, .forgetRejectedPIN, .scan(labelPrefix: "CMS MK"), .generate(.master(specification)),
+        .transportKey, .exportKey(.master(identity: identity), destination: CatalogScenario.transportKey),
+        .importKey(.master(specification), wrapped),
+        .verify(.master(identity: identity, algorithm: .aes128), challenge: [UInt8](repeating: 1, count: 32)),
         .restrict(identity: identity), .destroy(identity: identity, label: "CMS MK 4099"),
         .diversify(
             identity: identity, algorithm: .aes128, .init(method: .an10922, input: [4]), reveals: true),

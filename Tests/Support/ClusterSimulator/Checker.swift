@@ -301,7 +301,7 @@ struct Checker {
         }
     }
 
-    private mutating func activated(_ key: MasterKey, _ simulation: Simulation) {
+    private mutating func activated(_ key: ManagedKey, _ simulation: Simulation) {
         simulation.count("key activated")
         usableAt[key.operation] = applied
         if let other = usable[key.requestID] {
@@ -335,7 +335,7 @@ struct Checker {
     }
 
     /// All objects of a usable key are the same key.
-    private func checkSecrets(of key: MasterKey, _ simulation: Simulation) {
+    private func checkSecrets(of key: ManagedKey, _ simulation: Simulation) {
         guard let identity = key.generated?.identity.bytes else { return }
         let secrets = Set(simulation.tokens.flatMap { ($0.objects[identity] ?? []).map(\.secret) })
         if secrets.count > 1 { simulation.fail("the replicas of \(key.label) are not the same key") }
@@ -368,7 +368,7 @@ struct Checker {
             return
         case (_, .refused): return
         case (.generate(let request), .key(let key)):
-            guard key.requestID == request.requestID, key.algorithm == request.algorithm else {
+            guard key.requestID == request.requestID, key.master?.algorithm == request.algorithm else {
                 return simulation.fail(
                     "a client that asked for \(request.requestID) was given \(key.label) of \(key.requestID)")
             }
@@ -409,7 +409,7 @@ struct Checker {
         simulation.fail("\(operation.kind.brief) was answered with \(reply.brief)")
     }
 
-    private mutating func checkMade(_ key: MasterKey, _ request: RequestID, _ simulation: Simulation) {
+    private mutating func checkMade(_ key: ManagedKey, _ request: RequestID, _ simulation: Simulation) {
         guard key.requestID == request, key.state == .usable, let index = usableAt[key.operation] else {
             return simulation.fail("a client that brought \(request) in was given \(key.label)")
         }

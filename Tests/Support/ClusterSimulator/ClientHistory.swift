@@ -114,7 +114,7 @@ extension CatalogHistory {
 }
 
 extension CatalogHistory.Key {
-    fileprivate init(_ key: MasterKey) {
+    fileprivate init(_ key: ManagedKey) {
         let stage: CatalogHistory.Stage =
             switch key.state {
             case .pending: .pending
@@ -122,6 +122,7 @@ extension CatalogHistory.Key {
             case .failed: .failed
             }
         self.init(
-            request: "\(key.requestID)", number: key.number, variant: key.algorithm.rawValue, stage: stage)
+            request: "\(key.requestID)", number: key.number, variant: key.master?.algorithm.rawValue ?? "",
+            stage: stage)
     }
 }

@@ -191,7 +191,7 @@ extension Simulation {
     }
 
     /// A key has been generated at an attempt that was not its first: the other endpoints may hold objects of it.
-    func loseOriginOfLaterAttempt(_ key: MasterKey, _ name: EndpointName) {
+    func loseOriginOfLaterAttempt(_ key: ManagedKey, _ name: EndpointName) {
         guard isFaulty, key.attempts.count > 1, raceDice.chance(swarm.laterRaces.originLoss),
             let endpoint = tokens.firstIndex(where: { $0.name == name })
         else { return }

@@ -309,14 +309,14 @@ extension Simulation {
             }
             return .success(
                 .transportKey(TransportPublicKey(modulus: tokens[endpoint].modulus, publicExponent: [3])))
-        case .generate(let specification):
+        case .generate(.master(let specification)):
             return find(specification.identity, endpoint, number).flatMap { existing in
                 // A late one has been looked for long before, and the HSM itself makes a second.
                 if existing != nil, !isLate { return .success(.made(adopted: true)) }
                 add(specification, dice.next(), endpoint, number)
                 return .success(.made(adopted: false))
             }
-        case .exportKey(let identity, let destination):
+        case .exportKey(.master(let identity, _), let destination):
             return find(identity, endpoint, number).flatMap { object in
                 guard let object else { return .failure(.noKey) }
                 guard object.specification.isExtractable else {
@@ -328,9 +328,9 @@ extension Simulation {
                             encryptedWrappingKey: destination.modulus,
                             encryptedKey: ByteOrder.bigEndian(object.secret), usesSHA256: false)))
             }
-        case .importKey(let specification, let wrapped):
+        case .importKey(.master(let specification), let wrapped):
             return importKey(specification, wrapped, endpoint, number)
-        case .verify(let identity, _, let challenge):
+        case .verify(.master(let identity, _), let challenge):
             return find(identity, endpoint, number).flatMap { object in
                 guard let object else { return .failure(.noKey) }
                 let secret = options.bug == .skippedProof ? 0 : object.secret
@@ -387,16 +387,18 @@ extension Simulation {
                         })))
         case .vault, .examine, .adoptKey, .importWrapped, .signObject, .packageObject, .packageForgotten:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
-        case .generateObject(let object):
-            return performLoggedIn(.generate(object.simulated), on: endpoint, by: number, isLate)
-        case .exportObject(let object, let destination):
-            let request = EndpointRequest.exportKey(identity: object.identity, destination: destination)
+        case .generate(.application(let object)):
+            return performLoggedIn(.generate(.master(object.simulated)), on: endpoint, by: number, isLate)
+        case .exportKey(.application(let object), let destination):
+            let request = EndpointRequest.exportKey(
+                .master(identity: object.identity), destination: destination)
             return performLoggedIn(request, on: endpoint, by: number, isLate)
-        case .importObject(let object, let wrapped):
-            return performLoggedIn(.importKey(object.simulated, wrapped), on: endpoint, by: number, isLate)
-        case .proveObject(let object, let challenge):
+        case .importKey(.application(let object), let wrapped):
+            return performLoggedIn(
+                .importKey(.master(object.simulated), wrapped), on: endpoint, by: number, isLate)
+        case .verify(.application(let object), let challenge):
             let request = EndpointRequest.verify(
-                identity: object.identity, algorithm: .aes256, challenge: challenge)
+                .master(identity: object.identity, algorithm: .aes256), challenge: challenge)
             return performLoggedIn(request, on: endpoint, by: number, isLate).map { reply in
                 guard case .proof(let proof) = reply else { return reply }
                 return .objectProof(proof, publicAttributes: [])

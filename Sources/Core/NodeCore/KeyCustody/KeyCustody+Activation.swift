@@ -4,7 +4,7 @@ import KeyCatalog
 // The end of a key in the making: active once its minimum of copies is proved, given up when that takes too long.
 
 extension KeyCustody {
-    mutating func giveUpIfLate(_ key: MasterKey, _ work: KeyWork) -> Bool {
+    mutating func giveUpIfLate(_ key: ManagedKey, _ work: KeyWork) -> Bool {
         let isLate = moment.now - work.takenUpAt > settings.generationDeadline
         guard isLate || isHopeless(key, work) else { return false }
         let verified = key.verifiedEndpoints
@@ -24,14 +24,14 @@ extension KeyCustody {
     }
 
     /// Waiting changes nothing once every endpoint that could make the key has said that it lacks a mechanism for it.
-    private func isHopeless(_ key: MasterKey, _ work: KeyWork) -> Bool {
+    private func isHopeless(_ key: ManagedKey, _ work: KeyWork) -> Bool {
         guard key.generated == nil else { return false }
         let able = catalog.endpointsInService.filter { known.isUsable($0) && canMake(key, on: $0) }
         return !able.isEmpty
             && able.allSatisfy { work.failures[$0]?.failure.kind == .mechanismMissing }
     }
 
-    mutating func advanceActivation(_ key: MasterKey, _ work: KeyWork) {
+    mutating func advanceActivation(_ key: ManagedKey, _ work: KeyWork) {
         guard let generated = key.generated else { return }
         let verified = key.verifiedEndpoints
         if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty

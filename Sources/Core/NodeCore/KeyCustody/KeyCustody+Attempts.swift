@@ -24,7 +24,7 @@ extension KeyCustody {
         propose(command, for: .key(operation))
     }
 
-    private mutating func advanceGeneration(_ key: MasterKey, _ work: KeyWork) {
+    private mutating func advanceGeneration(_ key: ManagedKey, _ work: KeyWork) {
         guard !work.isCalling || settings.planted("last-generated-wins") else { return }
         if giveUpIfLate(key, work) { return }
         guard let last = key.attempts.last(where: { !$0.isDiscarded }) else { return beginAttempt(key, work) }
@@ -35,7 +35,7 @@ extension KeyCustody {
         lookForEarlierAttempts(key, work)
     }
 
-    private mutating func beginAttempt(_ key: MasterKey, _ work: KeyWork) {
+    private mutating func beginAttempt(_ key: ManagedKey, _ work: KeyWork) {
         let candidates = catalog.endpointsInService.filter { name in
             guard known.isUsable(name), canMake(key, on: name) else { return false }
             guard let failure = work.failures[name] else { return true }
@@ -52,7 +52,7 @@ extension KeyCustody {
     }
 
     /// The attempt's entry is committed in this leader's own term: a quorum followed it just now.
-    private mutating func generate(_ key: MasterKey, _ attempt: MasterKey.Attempt) {
+    private mutating func generate(_ key: ManagedKey, _ attempt: ManagedKey.Attempt) {
         works[key.operation]?.issued.insert(attempt.identity)
         guard let request = making(key, attempt) else { return }
         call(attempt.endpoint, request, for: .generate(key.operation, attempt))
@@ -60,7 +60,7 @@ extension KeyCustody {
     }
 
     mutating func generateAnswered(
-        _ operation: OperationID, _ attempt: MasterKey.Attempt,
+        _ operation: OperationID, _ attempt: ManagedKey.Attempt,
         _ result: Result<EndpointReply, EndpointFailure>
     ) {
         guard let key = catalog.keys[operation] else { return }
@@ -70,13 +70,13 @@ extension KeyCustody {
         }
     }
 
-    private mutating func prove(_ key: MasterKey, _ attempt: MasterKey.Attempt) {
+    private mutating func prove(_ key: ManagedKey, _ attempt: ManagedKey.Attempt) {
         call(attempt.endpoint, key.proving(attempt.identity), for: .proveGenerated(key.operation, attempt))
         works[key.operation]?.isCalling = true
     }
 
     mutating func proofAnswered(
-        _ operation: OperationID, _ attempt: MasterKey.Attempt,
+        _ operation: OperationID, _ attempt: ManagedKey.Attempt,
         _ result: Result<EndpointReply, EndpointFailure>
     ) {
         switch result {
@@ -122,7 +122,7 @@ extension KeyCustody {
 
     /// An attempt ended without an answer, or a former leader made it: look for its object before another is
     /// made. That only keeps orphans few; a late object can do no harm.
-    private mutating func lookForEarlierAttempts(_ key: MasterKey, _ work: KeyWork) {
+    private mutating func lookForEarlierAttempts(_ key: ManagedKey, _ work: KeyWork) {
         let open = key.attempts.filter { !$0.isDiscarded }
         let mark = work.endedAt ?? work.takenUpAt
         let isOwn = open.last.map { work.issued.contains($0.identity) } ?? false

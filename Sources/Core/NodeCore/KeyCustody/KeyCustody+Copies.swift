@@ -23,7 +23,7 @@ extension KeyCustody {
         return key.replicas[copyKey.endpoint]?.isVerified == true
     }
 
-    private mutating func startCopy(_ key: MasterKey, to target: EndpointName) {
+    private mutating func startCopy(_ key: ManagedKey, to target: EndpointName) {
         guard let generated = key.generated else { return }
         let copyKey = CopyKey(operation: key.operation, endpoint: target)
         var copy = copies[copyKey] ?? Copy()
@@ -36,10 +36,11 @@ extension KeyCustody {
             vault
             + key.sources.filter { known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: target) }
         let mayNotLeave = sources.isEmpty || copy.failure?.failure.kind == .keyNotExtractable
-        if mayNotLeave, let foreign = standingOriginal(of: key, on: target) {
+        if mayNotLeave, let foreign = standingOriginal(of: key, on: target),
+            let request = key.adopting(generated.identity, foreign)
+        {
             copy.identity = generated.identity
             copy.isExtractable = false
-            let request = key.adopting(generated.identity, foreign)
             call(target, request, for: .copy(copyKey))
             copy.stage = .importing
             copies[copyKey] = copy
@@ -66,7 +67,7 @@ extension KeyCustody {
 
     /// An adopted key that may not leave its token may have been put on others by their vendor: the object there that
     /// bears the same label. Whether it is the same key is for its proof to say.
-    private func standingOriginal(of key: MasterKey, on target: EndpointName) -> ForeignKey? {
+    private func standingOriginal(of key: ManagedKey, on target: EndpointName) -> ForeignKey? {
         guard key.adopted != nil else { return nil }
         let found = endpoints[target]?.scan?.objects.first { object in
             DecoratedLabel.plain(object.label) == key.label
@@ -78,7 +79,7 @@ extension KeyCustody {
     /// Nothing is left to copy from, because tokens that show objects late let too many replicas be taken from
     /// the catalog. One that a scan has found again need not be copied: it only has to prove itself.
     private mutating func adoptStanding(
-        _ key: MasterKey, _ copyKey: CopyKey, _ unstarted: Copy, _ generated: MasterKey.Generated
+        _ key: ManagedKey, _ copyKey: CopyKey, _ unstarted: Copy, _ generated: ManagedKey.Generated
     ) {
         let identity = generated.identity.bytes
         let found = endpoints[copyKey.endpoint]?.scan?.objects.first { $0.identity == identity }
@@ -144,7 +145,7 @@ extension KeyCustody {
     }
 
     private mutating func recordReplica(
-        _ copyKey: CopyKey, _ generated: MasterKey.Generated, _ proof: KeyProof, isExtractable: Bool
+        _ copyKey: CopyKey, _ generated: ManagedKey.Generated, _ proof: KeyProof, isExtractable: Bool
     ) {
         propose(
             .recordReplica(

@@ -11,7 +11,7 @@ extension KeyCustody {
         /// A client wants a key, whichever way it comes.
         case asked(ClientRequest, Asking)
         /// A client's command made this key, or found it: the answer is for when it is finished.
-        case keyAwaited(MasterKey, by: Ticket)
+        case keyAwaited(ManagedKey, by: Ticket)
         /// The same for a key store on its way to be the active one.
         case keyStoreAwaited(KeyStore, by: Ticket)
         /// The catalog has taken an entry of the log in.
@@ -59,8 +59,8 @@ extension KeyCustody {
     enum Errand: Sendable {
         case enrol(EndpointName, serialNumber: String?)
         case scan(EndpointName, askedAt: Instant)
-        case generate(OperationID, MasterKey.Attempt)
-        case proveGenerated(OperationID, MasterKey.Attempt)
+        case generate(OperationID, ManagedKey.Attempt)
+        case proveGenerated(OperationID, ManagedKey.Attempt)
         case copy(CopyKey)
         case destroyOrphan(String)
         case removeDuplicates(String)

@@ -66,7 +66,7 @@ extension KeyCustody {
     }
 
     /// The key of an import for this endpoint; nil when there is none.
-    private func package(of key: MasterKey, for endpoint: EndpointName) -> WrappedKey? {
+    private func package(of key: ManagedKey, for endpoint: EndpointName) -> WrappedKey? {
         guard let request = imports[key.requestID]?.request,
             request.keyCheckValue == key.importedCheckValue
         else { return nil }
@@ -74,14 +74,14 @@ extension KeyCustody {
     }
 
     /// Whether an attempt on this endpoint can be made now.
-    func canMake(_ key: MasterKey, on endpoint: EndpointName) -> Bool {
+    func canMake(_ key: ManagedKey, on endpoint: EndpointName) -> Bool {
         if let adopted = key.adopted { return adopted.endpoint == endpoint }
         guard key.importedCheckValue != nil else { return catalog.canMake(key, on: endpoint) }
         return catalog.canHold(key, on: endpoint) && package(of: key, for: endpoint) != nil
     }
 
     /// What makes the key on an endpoint: its generation, its import, or a copy of what stands there.
-    func making(_ key: MasterKey, _ attempt: MasterKey.Attempt) -> EndpointRequest? {
+    func making(_ key: ManagedKey, _ attempt: ManagedKey.Attempt) -> EndpointRequest? {
         if let adopted = key.adopted { return key.adopting(attempt.identity, adopted.object) }
         guard key.importedCheckValue != nil else {
             // Where no key leaves the token, nothing may be said to.
@@ -100,7 +100,7 @@ extension KeyCustody {
     }
 
     /// Why an import cannot go on, if it waits for its key.
-    func missingImport(_ key: MasterKey) -> String? {
+    func missingImport(_ key: ManagedKey) -> String? {
         guard key.importedCheckValue != nil, key.adopted == nil, key.generated == nil,
             imports[key.requestID] == nil
         else { return nil }

@@ -36,7 +36,7 @@ extension KeyCustody {
     }
 
     /// What this node's vault is asked to make a copy of a sealed key for an endpoint.
-    func packaging(_ key: MasterKey, for destination: TransportPublicKey) -> EndpointRequest? {
+    func packaging(_ key: ManagedKey, for destination: TransportPublicKey) -> EndpointRequest? {
         guard let sealed = key.sealed, let parameters = catalog.softwareKeyStore?.software else { return nil }
         return .vault(.package(parameters, sealed, destinations: [destination]))
     }

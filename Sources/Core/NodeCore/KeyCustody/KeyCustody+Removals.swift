@@ -105,7 +105,7 @@ extension KeyCustody {
         }
         // The call of an earlier leader may still take effect.
         guard moment.now - since > settings.callDeadline else { return }
-        guard let key = catalog.keys[duplicate.identity.operation], let generated = key.generated,
+        guard let key = catalog.keys[duplicate.identity.operation]?.master, let generated = key.generated,
             catalog.isReplica(duplicate.identity, on: duplicate.endpoint)
         else {
             // The replica was found missing meanwhile and is copied anew.

@@ -26,8 +26,9 @@ extension KeyCustody {
         isDirty = true
     }
 
-    private func isSame(_ request: ClientRequest.GenerateKey, _ key: MasterKey) -> Bool {
-        request.algorithm == key.algorithm && (request.keyStore == nil || request.keyStore == key.keyStore)
+    private func isSame(_ request: ClientRequest.GenerateKey, _ key: ManagedKey) -> Bool {
+        request.algorithm == key.master?.algorithm
+            && (request.keyStore == nil || request.keyStore == key.master?.keyStore)
             && (request.label == nil || request.label == key.label)
     }
 
@@ -152,7 +153,7 @@ extension KeyCustody {
     // MARK: Answering
 
     /// Answers when the key is finished, now or later.
-    mutating func awaitKey(_ key: MasterKey, for ticket: Ticket) {
+    mutating func awaitKey(_ key: ManagedKey, for ticket: Ticket) {
         switch key.state {
         case .usable: answer(ticket, .key(key))
         case .failed(let reason):
@@ -161,7 +162,7 @@ extension KeyCustody {
         }
     }
 
-    mutating func keyFinished(_ key: MasterKey) {
+    mutating func keyFinished(_ key: ManagedKey) {
         works[key.operation] = nil
         imports[key.requestID] = nil
         for ticket in waiters.removeValue(forKey: key.operation) ?? [] { awaitKey(key, for: ticket) }

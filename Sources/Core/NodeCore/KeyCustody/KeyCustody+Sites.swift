@@ -15,7 +15,7 @@ extension KeyCustody {
     }
 
     /// The sites that keep a pending key from being activated.
-    func missingSites(of key: MasterKey) -> [String] {
+    func missingSites(of key: ManagedKey) -> [String] {
         guard !known.endpointSites.isEmpty else { return [] }
         let verified = key.verifiedEndpoints
         return missingSites(
@@ -24,7 +24,7 @@ extension KeyCustody {
     }
 
     /// Whether a new copy on `target` stays wrappable; nil while that depends on a copy in progress.
-    func staysWrappable(_ key: MasterKey, on target: EndpointName) -> Bool? {
+    func staysWrappable(_ key: ManagedKey, on target: EndpointName) -> Bool? {
         let coming = copies.filter { copyKey, copy in
             copyKey.operation == key.operation && copyKey.endpoint != target && copy.isExtractable
                 && copy.isUnderWay

@@ -95,7 +95,7 @@ final class KeyBoard: Sendable {
     /// Takes a new directory over; its indexes are made when somebody asks.
     func publish(_ directory: Directory, _ node: Node) {
         var masters: [String: PublishedMaster] = [:]
-        for key in node.catalog.masterKeysInOrder where key.state == .usable {
+        for key in node.catalog.masterKeys where key.state == .usable {
             masters[key.label] = PublishedMaster(number: key.number, algorithm: key.algorithm)
         }
         let published = PublishedKeys(directory: directory, masters: masters)

@@ -110,7 +110,7 @@ extension ClusterCards {
 
     private func step(of campaign: Campaign, _ node: Node) async throws(ManagementError) -> CampaignStep {
         let page = node.catalog.campaignPage(campaign, limit: CampaignLimits.page)
-        let algorithm = node.catalog.keys[campaign.masterKey]?.algorithm ?? .aes256
+        let algorithm = node.catalog.keys[campaign.masterKey]?.master?.algorithm ?? .aes256
         var prepared: [CampaignStep.Prepared] = []
         var problems: [String] = []
         let results = await withTaskGroup(

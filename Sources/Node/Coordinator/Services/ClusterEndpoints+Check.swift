@@ -110,17 +110,14 @@ extension ClusterEndpoints {
                 continue
             }
             let isExpected = key.replicas[name]?.isVerified == true
-            let answer = await call(
-                name,
-                .verify(
-                    identity: generated.identity.bytes, algorithm: key.algorithm, challenge: key.challenge))
+            let answer = await call(name, key.proving(generated.identity))
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
         }
         return checked
     }
 
     private static func outcome(
-        _ answer: Result<EndpointReply, EndpointFailure>, _ key: MasterKey, _ proof: KeyProof,
+        _ answer: Result<EndpointReply, EndpointFailure>, _ key: ManagedKey, _ proof: KeyProof,
         isExpected: Bool
     ) -> EndpointCheck.Key {
         switch answer {

@@ -72,7 +72,7 @@ extension ClusterKeys {
     }
 
     /// Where a key that an application has in the cluster can be copied from, and how it is called there.
-    private static func standing(_ key: MasterKey) -> (EndpointName, KeyObject)? {
+    private static func standing(_ key: ManagedKey) -> (EndpointName, KeyObject)? {
         guard let name = key.sources.first ?? key.verifiedEndpoints.first, let generated = key.generated
         else {
             return nil
@@ -131,7 +131,7 @@ extension ClusterKeys {
     ) async throws(ManagementError) -> MasterKeyStatus {
         // A request that comes again may find the object changed or gone; what it made counts.
         if let known = try await catalogView().keys.first(where: { $0.requestID == requestID }),
-            let adopted = known.adopted, adopted.endpoint == request.endpoint
+            let known = known.master, let adopted = known.adopted, adopted.endpoint == request.endpoint
         {
             return try await finished(
                 .adoptKey(adoption(request, requestID, adopted.object, known.algorithm)), requestID)

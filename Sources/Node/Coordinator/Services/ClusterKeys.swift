@@ -18,7 +18,7 @@ struct ClusterKeys: KeyStoreService, ServicePart {
     package func masterKeys() async throws(ManagementError) -> [MasterKeyStatus] {
         let view = try await catalogView()
         let counts = view.credentialCounts ?? []
-        return view.keys.filter { $0.application == nil }.map { key in
+        return view.keys.compactMap(\.master).map { key in
             MasterKeyStatus(
                 key, in: view.keyStores,
                 credentials: counts.first { $0.masterKey == key.operation }?.credentials ?? 0)
@@ -50,10 +50,10 @@ struct ClusterKeys: KeyStoreService, ServicePart {
         _ request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
         let reply = try await ask(request, requestID: requestID)
-        guard case .key(let key) = reply else { throw unexpected(requestID) }
+        guard case .key(let record) = reply, let key = record.master else { throw unexpected(requestID) }
         // Whether it is the key in use, the catalog tells, which other nodes may have changed meanwhile.
         let view = try? await catalogView()
         return MasterKeyStatus(
-            view?.keys.first { $0.operation == key.operation } ?? key, in: view?.keyStores ?? [])
+            view?.keys.first { $0.operation == key.operation }?.master ?? key, in: view?.keyStores ?? [])
     }
 }

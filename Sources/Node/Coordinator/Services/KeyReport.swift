@@ -8,7 +8,7 @@ import NodeCore
 extension KeyStoreStatus {
     /// The stores, oldest first, each with its number of usable keys.
     static func list(
-        _ stores: [KeyStore], keys: [MasterKey], gaps: [KeyStoreGap], _ voters: [NodeID]
+        _ stores: [KeyStore], keys: [ManagedKey], gaps: [KeyStoreGap], _ voters: [NodeID]
     ) -> [KeyStoreStatus] {
         let usable = keys.filter { $0.state == .usable && $0.application == nil }
         return stores.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map { store in

@@ -41,8 +41,8 @@ extension KeyUse {
     func usableKey(
         in catalog: Catalog, where matches: (MasterKey) -> Bool
     ) async throws(ManagementError) -> UsableKey? {
-        func find(_ keys: some Sequence<MasterKey>) -> MasterKey? {
-            keys.first { $0.state == .usable && matches($0) }
+        func find(_ keys: some Sequence<ManagedKey>) -> MasterKey? {
+            keys.lazy.compactMap(\.master).first { $0.state == .usable && matches($0) }
         }
         if let key = find(catalog.keys.values) {
             return UsableKey(key: key, software: catalog.softwareKeyStore?.software)
@@ -160,7 +160,7 @@ extension KeyUse {
         _ operation: OperationID, _ node: Node
     ) async throws(ManagementError) -> UsableKey {
         // By its operation, without a look at every key.
-        if let key = node.catalog.keys[operation], key.state == .usable {
+        if let key = node.catalog.keys[operation]?.master, key.state == .usable {
             return UsableKey(key: key, software: node.catalog.softwareKeyStore?.software)
         }
         let key = try await usableKey(in: node.catalog) { $0.operation == operation }

@@ -59,7 +59,7 @@ struct StatusReport {
     }
 
     private var masterKeys: [MasterKeyStatus] {
-        node.catalog.masterKeysInOrder.map {
+        node.catalog.masterKeys.map {
             MasterKeyStatus(
                 $0, in: Array(node.catalog.keyStores.values),
                 credentials: node.catalog.credentials.count(on: $0.operation))

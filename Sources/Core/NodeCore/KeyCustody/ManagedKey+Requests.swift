@@ -1,0 +1,50 @@
+import ClusterModel
+import KeyCatalog
+
+// The endpoint requests that create, copy and verify the replicas of a key.
+
+extension ManagedKey {
+    package func specification(_ identity: KeyIdentity, isExtractable: Bool = true) -> ReplicaSpecification {
+        switch kind {
+        case .master(_, let algorithm, let usage):
+            .master(
+                KeySpecification(
+                    identity: identity.bytes, label: label, algorithm: algorithm, usage: usage,
+                    isExtractable: isExtractable))
+        case .application(let key):
+            .application(
+                ObjectSpecification(
+                    identity: identity.bytes, label: label, key: key, isExtractable: isExtractable))
+        }
+    }
+
+    func generation(_ identity: KeyIdentity, isExtractable: Bool) -> EndpointRequest {
+        .generate(specification(identity, isExtractable: isExtractable))
+    }
+
+    package func proving(_ identity: KeyIdentity) -> EndpointRequest {
+        .verify(specification(identity).reference, challenge: challenge)
+    }
+
+    /// Nil unless this is an EC key that has been generated.
+    package func signing(_ message: [UInt8]) -> EndpointRequest? {
+        guard let identity = generated?.identity, case .application(let object) = specification(identity),
+            object.key.kind == .ec
+        else { return nil }
+        return .signObject(object, message: message)
+    }
+
+    /// Copies another program's object. Nil unless this is a master key.
+    func adopting(_ identity: KeyIdentity, _ foreign: ForeignKey) -> EndpointRequest? {
+        guard case .master(let key) = specification(identity) else { return nil }
+        return .adoptKey(key, from: foreign)
+    }
+
+    func export(_ identity: KeyIdentity, to destination: TransportPublicKey) -> EndpointRequest {
+        .exportKey(specification(identity).reference, destination: destination)
+    }
+
+    func importing(_ identity: KeyIdentity, _ wrapped: WrappedKey, isExtractable: Bool) -> EndpointRequest {
+        .importKey(specification(identity, isExtractable: isExtractable), wrapped)
+    }
+}

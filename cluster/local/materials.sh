@@ -78,7 +78,7 @@ make_application_user() {
         umask 077
         password=$(openssl rand -hex 12)
         printf 'app:%s\n' "$password" >"$DIR/secrets/application.pin"
-        printf '%s\n' "$password" | openssl passwd -6 -stdin >"$DIR/secrets/application.hash"
+        printf '%s\n' "$password" | "$BIN/hsmcluster" users hash >"$DIR/secrets/application.hash"
     )
 }
 

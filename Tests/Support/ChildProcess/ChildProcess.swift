@@ -81,6 +81,15 @@ package final class ChildProcess: Sendable {
         status.withLock { if $0 == nil { kill(hasOwnGroup ? -identifier : identifier, signal) } }
     }
 
+    /// The process has not exited.
+    package var isRunning: Bool {
+        var information = siginfo_t()
+        return status.withLock { status in
+            status == nil && waitid(P_PID, id_t(identifier), &information, WEXITED | WNOWAIT | WNOHANG) == 0
+                && information.si_signo == 0
+        }
+    }
+
     /// Blocks until the process exits. Returns its exit code, or 128 plus the signal that ended it.
     @discardableResult
     package func wait() -> Int32 {

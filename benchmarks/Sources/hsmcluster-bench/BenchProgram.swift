@@ -7,11 +7,16 @@ import ManagementModel
 @main
 struct BenchProgram: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "hsmcluster-bench", abstract: "Measures a cluster.", version: SoftwareVersion.current,
-        subcommands: [
-            SuiteCommand.self, CheckCommand.self, DriveCommand.self, HSMsCommand.self, MakeKeys.self,
-            FailoverBench.self,
-            ProviderBench.self, CredentialBench.self, AskCommand.self,
-            LoadWorker.self, MakeKey.self,
+        commandName: "hsmcluster-bench", abstract: "Measure the throughput of HSMs and clusters.",
+        version: SoftwareVersion.current,
+        subcommands: [CompareCommand.self, MakeKeys.self, DriveCommand.self, RemoveKeys.self],
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Source tree",
+                subcommands: [
+                    SuiteCommand.self, CheckCommand.self, HSMsCommand.self, FailoverBench.self,
+                    ProviderBench.self,
+                    CredentialBench.self, AskCommand.self, LoadWorker.self, MakeKey.self, LoginsCommand.self,
+                ])
         ])
 }

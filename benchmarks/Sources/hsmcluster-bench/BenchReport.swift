@@ -141,3 +141,9 @@ func median(_ values: [Double]) -> Double {
     let sorted = values.sorted()
     return sorted.isEmpty ? 0 : sorted[sorted.count / 2]
 }
+
+/// The median of several rounds, with the lowest and the highest.
+func figureWithRange(_ values: [Double]) -> String {
+    guard let lowest = values.min(), let highest = values.max() else { return "–" }
+    return "\(figure(median(values))) (\(figure(lowest)) to \(figure(highest)))"
+}

@@ -50,6 +50,12 @@ final class ControlConnection {
         while !engine.isHandshakeComplete { try receive() }
     }
 
+    /// The server's side of an accepted connection.
+    init(accepted socket: Int32, _ context: TLSContext) throws {
+        self.socket = socket
+        engine = try TLSEngine(context: context, role: .server)
+    }
+
     deinit { close(socket) }
 
     func send(_ bytes: [UInt8]) throws {

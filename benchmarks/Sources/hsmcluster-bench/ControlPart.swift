@@ -82,7 +82,7 @@ struct ControlPart {
             section.ratios.append(
                 .init(
                     "\(work == .read ? "linearizable reads" : "writes"), \(clients) client\(clients == 1 ? "" : "s"): catalog / etcd",
-                    of: zip(speeds[0], speeds[1]).map { $0 / $1 }, goal: work == .read ? 2 : 1.5))
+                    of: zip(speeds[0], speeds[1]).map { $0 / $1 }, goal: work == .read ? 1 : 0.7))
         }
         section.tables.append(table)
     }

@@ -19,6 +19,8 @@ struct ModuleOptions: ParsableArguments {
     var token: String?
     @Option(help: "A file whose first line is the PIN; for the cluster's provider 'user:password'.")
     var pinFile: String?
+    @Option(help: "Text that precedes the labels of the benchmark's keys.")
+    var labelPrefix: String = ""
 
     func openToken() throws -> Token {
         let loaded = try Module(path: module)
@@ -32,11 +34,23 @@ struct ModuleOptions: ParsableArguments {
         return first
     }
 
+    /// A misread PIN would cost one of the HSM's login attempts.
+    private static func readPIN(_ path: String) throws -> [UInt8] {
+        guard let file = FileHandle(forReadingAtPath: path), let data = try? file.read(upToCount: 4_096)
+        else {
+            throw BenchError(description: "cannot read a PIN from \(path)")
+        }
+        guard !data.contains(0) else {
+            throw BenchError(description: "\(path) is not UTF-8 text; save it as UTF-8")
+        }
+        return Array(data.trimmingPrefix([0xEF, 0xBB, 0xBF]).prefix { $0 != 0x0A && $0 != 0x0D })
+    }
+
     /// Logs in when there is a PIN. The session keeps the login up.
     func logIn(_ token: Token, readWrite: Bool = false) throws -> Session {
         var session = try token.openSession(readWrite: readWrite)
         guard let pinFile else { return session }
-        var bytes = Array(try Data(contentsOf: URL(filePath: pinFile)).prefix { $0 != 0x0A })
+        var bytes = try Self.readPIN(pinFile)
         guard let pin = SecretBytes(moving: &bytes) else {
             throw BenchError(description: "\(pinFile) holds no PIN")
         }
@@ -49,11 +63,11 @@ struct DriveCommand: AsyncParsableCommand {
     enum Output: String, ExpressibleByArgument { case table, json }
 
     static let configuration = CommandConfiguration(
-        commandName: "drive", abstract: "Measures any PKCS#11 module.",
+        commandName: "drive", abstract: "Generate load on a PKCS#11 module.",
         discussion: """
-            'make-keys' makes the keys that it uses. Operations: \
-            \(KeyOperation.allCases.map(\.rawValue).joined(separator: ", ")). A mix names several with how \
-            often each comes, such as 'derive:1,aes-cmac:4'; 'issuing' is a day in which cards are issued.
+            Run 'make-keys' first. Operations: \
+            \(KeyOperation.allCases.map(\.rawValue).joined(separator: ", ")). A mix lists operations with their \
+            weights, such as 'derive:1,aes-cmac:4'. The mix 'issuing' models card issuance.
             """)
 
     @OptionGroup var options: ModuleOptions
@@ -81,6 +95,9 @@ struct DriveCommand: AsyncParsableCommand {
     var trace = false
     @Option(help: "A file that gets the figures with their histogram, in JSON, instead of a table.")
     var record: String?
+    /// The folder in which the processes of one measurement agree on its start.
+    @Option(help: .private)
+    var barrier: String?
 
     func validate() throws {
         guard (1...1_024).contains(threads), (1...256).contains(processes), (0...100_000).contains(sessions),
@@ -110,14 +127,22 @@ struct DriveCommand: AsyncParsableCommand {
         arguments += ["--processes", "1"]
         if let rate { arguments += ["--rate", "\(rate / Double(processes))"] }
         var total = LatencyRecord()
+        // One attempt, in case the PIN is wrong.
+        _ = try options.logIn(try options.openToken())
+        let folder = try TemporaryFolder()
+        defer { folder.remove() }
+        let barrier = try StartBarrier(in: folder.path)
+        barrier.close()
         let children = try (0..<processes).map { number in
-            let path = "/tmp/hc-drive-\(getpid())-\(number)"
-            let child = try ChildProcess(BenchPrograms.own(), arguments + ["--record", path])
+            let path = "\(folder.path)/\(number)"
+            let child = try ChildProcess(
+                BenchPrograms.own(), arguments + ["--record", path, "--barrier", folder.path])
+            while barrier.arrivals <= number, child.isRunning { usleep(1_000) }
             return (child, path)
         }
+        try barrier.open(startingAt: ThreadLoad.now() + Int64((warmUp + Double(processes) / 200) * 1e9))
         for (child, path) in children {
             let status = child.wait()
-            defer { unlink(path) }
             guard let data = FileManager.default.contents(atPath: path) else {
                 throw BenchError(description: "a process ended without figures (\(status))")
             }
@@ -154,11 +179,13 @@ struct DriveCommand: AsyncParsableCommand {
         let token = try options.openToken()
         var held = [Held(try options.logIn(token))]
         for _ in 0..<sessions { held.append(Held(try token.openSession(readWrite: false))) }
+        let start = try barrier.map { try StartBarrier(in: $0).wait() }
         let shared = Shared()
         shared.running.store(threads, ordering: .relaxed)
         for _ in 0..<threads {
             let load = ThreadLoad(
-                operations: operation, key: key, interval: rate.map { Double(threads) * 1e9 / $0 },
+                operations: operation, key: key, labelPrefix: options.labelPrefix,
+                interval: rate.map { Double(threads) * 1e9 / $0 },
                 nanoseconds: Int64(seconds * 1e9), keepsDots: trace)
             Thread.detachNewThread {
                 let record = Self.run(load, token, shared)
@@ -166,9 +193,9 @@ struct DriveCommand: AsyncParsableCommand {
                 shared.running.subtract(1, ordering: .releasing)
             }
         }
-        while shared.ready.load(ordering: .acquiring) < threads { usleep(500) }
-        shared.begin.store(ThreadLoad.now() + Int64(warmUp * 1e9), ordering: .releasing)
-        while shared.running.load(ordering: .acquiring) > 0 { usleep(2_000) }
+        while shared.ready.load(ordering: .acquiring) < threads { usleep(5_000) }
+        shared.begin.store(start ?? ThreadLoad.now() + Int64(warmUp * 1e9), ordering: .releasing)
+        while shared.running.load(ordering: .acquiring) > 0 { usleep(100_000) }
         withExtendedLifetime(held) {}
         return shared.total.withLock { $0 }
     }
@@ -184,7 +211,7 @@ struct DriveCommand: AsyncParsableCommand {
                 guard kind.keyKind != nil else { continue }
                 let wanted = Template {
                     $0[.objectClass] = kind.keyClass
-                    $0[.label] = load.key ?? kind.keyLabel
+                    $0[.label] = load.key ?? load.labelPrefix + kind.keyLabel
                 }
                 guard let key = try session.findObjects(matching: wanted, limit: 1).first else {
                     throw PKCS11Error(.findObjects, .keyHandleInvalid)
@@ -213,6 +240,7 @@ struct ThreadLoad: Sendable {
     var operations: OperationMix
     /// The label of the key; nil for the usual one.
     var key: String?
+    var labelPrefix: String = ""
     /// The mean time between two calls that are due; nil in a closed loop. Nanoseconds.
     var interval: Double?
     var nanoseconds: Int64

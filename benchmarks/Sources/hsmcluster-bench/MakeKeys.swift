@@ -5,7 +5,7 @@ import PKCS11
 
 struct MakeKeys: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "make-keys", abstract: "Makes the keys that 'drive' uses, where they are missing.")
+        commandName: "make-keys", abstract: "Generate the token keys that 'drive' uses.")
 
     @OptionGroup var options: ModuleOptions
     @Option(help: "The operations or mix that the keys are for; default: all.")
@@ -16,7 +16,7 @@ struct MakeKeys: ParsableCommand {
         let holder = SessionHolder(try options.logIn(token, readWrite: true))
         for one in operation?.kinds ?? KeyOperation.allCases {
             guard let kind = one.keyKind else { continue }
-            try Self.provide(kind, one, holder)
+            try Self.provide(kind, one, options.labelPrefix + one.keyLabel, holder)
         }
     }
 
@@ -26,27 +26,27 @@ struct MakeKeys: ParsableCommand {
     }
 
     private static func provide(
-        _ kind: KeyOperation.KeyKind, _ operation: KeyOperation, _ holder: SessionHolder
+        _ kind: KeyOperation.KeyKind, _ operation: KeyOperation, _ label: String, _ holder: SessionHolder
     ) throws(PKCS11Error) {
         var wanted = Template()
         wanted[.objectClass] = operation.keyClass
-        wanted[.label] = operation.keyLabel
+        wanted[.label] = label
         guard try holder.session.findObjects(matching: wanted, limit: 1).isEmpty else { return }
         do throws(PKCS11Error) {
-            try make(kind, operation, &holder.session)
-            print("made \(operation.keyLabel)")
+            try make(kind, label, &holder.session)
+            print("made \(label)")
         } catch {
             guard error.returnValue == .mechanismInvalid else { throw error }
-            print("no \(operation.keyLabel): the token cannot make such keys")
+            print("no \(label): the token cannot make such keys")
         }
     }
 
     private static func make(
-        _ kind: KeyOperation.KeyKind, _ operation: KeyOperation, _ session: inout Session
+        _ kind: KeyOperation.KeyKind, _ label: String, _ session: inout Session
     ) throws(PKCS11Error) {
         var publicTemplate = Template()
-        publicTemplate[.label] = operation.keyLabel
-        publicTemplate[.id] = Array(operation.keyLabel.utf8)
+        publicTemplate[.label] = label
+        publicTemplate[.id] = Array(label.utf8)
         publicTemplate[.token] = true
         publicTemplate[.verify] = true
         // Of a pair the private half; of a secret key all of it.

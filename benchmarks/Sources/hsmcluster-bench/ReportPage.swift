@@ -21,11 +21,12 @@ extension BenchReport {
         if !ratios.isEmpty {
             let rows = ratios.map { ratio in
                 "<tr><td>\(Self.escape(ratio.name))</td><td>\(figure(ratio.value))</td>"
+                    + "<td>\(ratio.range?.map(figure).joined(separator: " to ") ?? "")</td>"
                     + "<td>\(ratio.isMost ? "≤" : "≥") \(figure(ratio.goal))</td>"
                     + (ratio.isReached ? "<td>reached</td></tr>" : "<td class=miss>missed</td></tr>")
             }
             parts.append(
-                "<h2>Goals</h2><table><tr><th>what</th><th>measured</th><th>goal</th><th></th></tr>"
+                "<h2>Goals</h2><table><tr><th>what</th><th>measured</th><th>all rounds</th><th>goal</th><th></th></tr>"
                     + rows.joined(separator: "\n") + "</table>")
         }
         for section in sections {

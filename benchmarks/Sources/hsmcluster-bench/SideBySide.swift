@@ -1,5 +1,5 @@
 // The same keys and the same calls through everything that people put between an application and a token: nothing (the
-// limit), our provider over one and over three token hosts, p11-kit's server, and HAProxy before two of those. Each
+// limit), our provider over TLS and over shared memory, p11-kit's server, and HAProxy before two of those. Each
 // round measures all of them one after the other, and ratios are made within a round, so that whatever else the machine
 // does meets them alike.
 
@@ -13,28 +13,31 @@ struct SideBySide {
     private static let clientModule = "/usr/lib/x86_64-linux-gnu/pkcs11/p11-kit-client.so"
 
     private enum Way: CaseIterable {
-        case direct, three, one, remoting, balanced
+        case direct, network, three, one, remoting, balanced
 
         var name: String {
             switch self {
             case .direct: "SoftHSM directly"
-            case .one: "provider, 1 token host"
-            case .three: "provider, 3 token hosts"
+            case .network: "network (TLS)"
+            case .one: "shared memory, 1 token host"
+            case .three: "shared memory, 3 token hosts"
             case .remoting: "p11-kit server"
             case .balanced: "HAProxy, 2 p11-kit servers"
             }
         }
     }
 
-    func measure() async throws -> BenchReport.Section {
+    func measure(_ cluster: BenchCluster) async throws -> BenchReport.Section {
         var section = BenchReport.Section(
             name: "provider", title: "Through the provider, beside SoftHSM itself",
             method: """
-                Operations a second, median of \(context.rounds) rounds of \(figure(context.seconds)) s; in each round \
+                Operations a second, median and range of \(context.rounds) rounds of \(figure(context.seconds)) s; in each round \
                 every way is measured once. All results of deterministic operations are compared. '–': p11-kit's protocol \
-                does not carry the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject.
+                does not carry the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the goals, \
+                'network' is a remote client of a three-node cluster on loopback, and 'provider' is shared memory.
                 """)
         let operations = Self.operations
+        let remote = try context.remoteProvider(cluster, for: operations)
         let hsms = try ModelledHSMs(["hsm-a", "hsm-b", "hsm-c"], context.programs, isModelled: false) {
             try $0.makeKeys(for: operations)
         }
@@ -42,7 +45,7 @@ struct SideBySide {
         do {
             try await hsms.start()
             if context.scope != .gate { rivals = try? await Rivals(context, hsms) }
-            try await fill(&section, hsms, rivals)
+            try await fill(&section, hsms, remote, rivals)
         } catch {
             rivals?.stop()
             await hsms.end()
@@ -54,10 +57,10 @@ struct SideBySide {
     }
 
     private func fill(
-        _ section: inout BenchReport.Section, _ hsms: ModelledHSMs, _ rivals: Rivals?
+        _ section: inout BenchReport.Section, _ hsms: ModelledHSMs, _ remote: DrivenModule, _ rivals: Rivals?
     ) async throws {
         let direct = hsms.hsms[0]
-        let ways = context.scope == .gate ? [.direct, .three] : Way.allCases
+        let ways = context.scope == .gate ? [.direct, .network, .three] : Way.allCases
         let provider = DrivenModule(
             name: "provider", module: context.programs.provider,
             environment: ["HSMCLUSTER_PROVIDER_CONF": hsms.folder + "/provider.conf"])
@@ -74,6 +77,7 @@ struct SideBySide {
                             target = DrivenModule(
                                 name: way.name, module: context.programs.softHSM,
                                 environment: direct.environment, pinFile: direct.pinFile)
+                        case .network: target = remote
                         case .one:
                             try hsms.publish(first: 1, operations: Self.operations)
                             target = provider
@@ -95,7 +99,7 @@ struct SideBySide {
                 }
                 table.rows.append(
                     [operation.rawValue, "\(threads)"]
-                        + ways.map { way in figures[way].map { figure(median($0)) } ?? "–" })
+                        + ways.map { way in figures[way].map(figureWithRange) ?? "–" })
                 judge(&section, operation, threads, figures)
             }
         }
@@ -106,15 +110,17 @@ struct SideBySide {
         _ section: inout BenchReport.Section, _ operation: KeyOperation, _ threads: Int,
         _ figures: [Way: [Double]]
     ) {
-        let goals: [KeyOperation: [Int: Double]] = [
-            .rsa2048: [1: 0.95], .p256: [1: 0.75, 8: 0.9], .cmac: [1: 0.45, 8: 0.8], .derive: [8: 0.8],
+        let goals: [KeyOperation: (network: Double, local: Double)] = [
+            .rsa2048: (0.9, 0.95), .p256: (0.6, 0.85), .cmac: (0.35, 0.75), .derive: (0.6, 0.8),
         ]
-        guard let direct = figures[.direct], let three = figures[.three] else { return }
-        if let goal = goals[operation]?[threads] {
-            let name =
-                "\(operation.rawValue), \(threads == 1 ? "1 thread" : "\(threads) threads"): provider / SoftHSM"
-            section.ratios.append(.init(name, of: zip(three, direct).map { $0 / $1 }, goal: goal))
-        }
+        guard let direct = figures[.direct], let three = figures[.three], let network = figures[.network],
+            let goal = goals[operation]
+        else { return }
+        let load = "\(operation.rawValue), \(threads == 1 ? "1 thread" : "\(threads) threads")"
+        section.ratios += [
+            .init("\(load): network / SoftHSM", of: zip(network, direct).map(/), goal: goal.network),
+            .init("\(load): provider / SoftHSM", of: zip(three, direct).map(/), goal: goal.local),
+        ]
         if threads == 1, operation == .p256, let one = figures[.one] {
             section.ratios.append(
                 .init(

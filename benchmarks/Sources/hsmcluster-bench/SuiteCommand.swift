@@ -9,16 +9,16 @@ import NIOPosix
 
 struct SuiteCommand: AsyncParsableCommand {
     enum Part: String, ExpressibleByArgument, CaseIterable {
-        case provider, latency, scaling, control, derive, engine, idle
+        case provider, network, capacity, latency, scaling, control, derive, engine, idle
         /// Needs a running cluster.
-        var needsCluster: Bool { [.control, .derive, .engine, .idle].contains(self) }
+        var needsCluster: Bool { [.provider, .network, .control, .derive, .engine, .idle].contains(self) }
     }
 
     static let configuration = CommandConfiguration(
         commandName: "run",
         abstract: "Measures everything side by side; benchmarks/run builds it and starts it.")
 
-    @Flag(help: "Short measurements: under three minutes.")
+    @Flag(help: "Take short measurements.")
     var quick = false
     @Flag(help: "Only what benchmarks/check compares.")
     var gate = false
@@ -48,24 +48,21 @@ struct SuiteCommand: AsyncParsableCommand {
     func run() async throws {
         // The clients of both control planes cost less so, and what is left of the difference is the servers'.
         NIOSingletons.unsafeTryInstallSingletonPosixEventLoopGroupAsConcurrencyGlobalExecutor()
-        var template = Array("/tmp/hc-run.XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw BenchError(description: "no temporary folder in /tmp") }
-        let folder = String(
-            decoding: template.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let folder = try TemporaryFolder()
+        defer { folder.remove() }
         let programs = try BenchPrograms.find(bin: bin, provider: provider)
         let context = SuiteContext(
             programs: programs, repository: URL(filePath: repository).standardizedFileURL.path,
             bin: URL(filePath: programs.tokenHost).deletingLastPathComponent().path,
             scope: gate ? .gate : quick ? .quick : .full,
-            folder: folder)
+            folder: folder.path)
         var report = BenchReport(
             date: Date.now.formatted(.iso8601), commandLine: commandLine, machine: .present(),
             versions: versions(context))
         for part in Part.allCases where only.contains(part) && !part.needsCluster {
             await report.add(part) {
                 switch part {
-                case .provider: try await SideBySide(context: context).measure()
+                case .capacity: try await RemoteCapacityPart(context: context).measure(basePort: basePort)
                 case .latency: try await LatencyPart(context: context).measure()
                 default: try await ModelledPart(context: context).measure()
                 }
@@ -75,6 +72,8 @@ struct SuiteCommand: AsyncParsableCommand {
         if !parts.isEmpty {
             try await withCluster(context) { try await measure(parts, $0, context, &report) }
         }
+        report.sections = Part.allCases.flatMap { part in report.sections.filter { $0.name == part.rawValue }
+        }
         report.machine.end()
         try write(report)
     }
@@ -83,10 +82,12 @@ struct SuiteCommand: AsyncParsableCommand {
         _ parts: [Part], _ cluster: BenchCluster, _ context: SuiteContext, _ report: inout BenchReport
     ) async throws {
         // The idle cluster first, before anything has used memory.
-        for part in [Part.idle, .derive, .engine, .control] where parts.contains(part) {
+        for part in [Part.idle, .provider, .network, .derive, .engine, .control] where parts.contains(part) {
             await report.add(part) {
                 switch part {
                 case .idle: try await ClusterPart(context: context).idle(cluster)
+                case .provider: try await SideBySide(context: context).measure(cluster)
+                case .network: try await NetworkPart(context: context).measure(cluster)
                 case .derive: try await ClusterPart(context: context).derivations(cluster)
                 case .engine: ClusterPart(context: context).engine(cluster)
                 default: try await ControlPart(context: context).measure(cluster)
@@ -101,19 +102,7 @@ struct SuiteCommand: AsyncParsableCommand {
         if let cluster {
             return try await body(try BenchCluster(directory: cluster, repository: context.repository))
         }
-        let directory = context.folder + "/c"
-        context.progress("starting a cluster")
-        let scripts = context.repository + "/cluster/local"
-        try context.run(
-            scripts + "/up",
-            ["--dir", directory, "--base-port", "\(basePort)", "--bin", context.bin, "--yes"])
-        do {
-            try await body(try BenchCluster(directory: directory, repository: context.repository))
-        } catch {
-            _ = try? context.run(scripts + "/down", ["--wipe", "--dir", directory])
-            throw error
-        }
-        try context.run(scripts + "/down", ["--wipe", "--dir", directory])
+        try await context.withCluster(basePort: basePort, body)
     }
 
     private func versions(_ context: SuiteContext) -> [String: String] {

@@ -4,16 +4,6 @@ import ChildProcess
 import Foundation
 import Glibc
 
-/// A PKCS#11 module as an application is told of it.
-struct DrivenModule {
-    var name: String
-    var module: String
-    var environment: [String: String]
-    var pinFile: String?
-    /// The label of the key that is used; nil for the one that the benchmarks make.
-    var key: String?
-}
-
 struct SuiteContext {
     let programs: BenchPrograms
     let repository: String
@@ -36,29 +26,37 @@ struct SuiteContext {
         _ target: DrivenModule, _ mix: String, threads: Int = 1, processes: Int = 1, seconds: Double? = nil,
         rate: Double? = nil, trace: Bool = false, whileRunning body: () async throws -> Void = {}
     ) async throws -> LatencyRecord {
-        let path = "\(folder)/record"
-        unlink(path)
-        var arguments = [
-            "drive", "--module", target.module, "--operation", mix, "--threads", "\(threads)", "--processes",
-            "\(processes)", "--seconds", "\(seconds ?? self.seconds)", "--warm-up", "0.2", "--record", path,
-        ]
-        if let pin = target.pinFile { arguments += ["--pin-file", pin] }
-        if let key = target.key { arguments += ["--key", key] }
-        if let rate { arguments += ["--rate", "\(rate)"] }
-        if trace { arguments.append("--trace") }
-        let process = try ChildProcess(
-            BenchPrograms.own(), arguments, environment: ChildProcess.environment(adding: target.environment))
-        try await body()
-        process.wait()
-        guard let data = FileManager.default.contents(atPath: path) else {
-            throw BenchError(description: "\(target.name) could not be measured with \(mix)")
-        }
-        let record = try JSONDecoder().decode(LatencyRecord.self, from: data)
-        guard record.failed + record.wrong == 0 else {
-            throw BenchError(
-                description: "\(target.name), \(mix): \(record.wrong) wrong, failed: \(record.failures)")
-        }
-        return record
+        var options: [String] = ["--threads", "\(threads)", "--processes", "\(processes)"]
+        if let rate { options += ["--rate", "\(rate)"] }
+        if trace { options.append("--trace") }
+        return try await target.drive(mix, seconds: seconds ?? self.seconds, options, whileRunning: body)
+    }
+
+    /// Runs `body` with a new local cluster.
+    /// - Parameter configure: Edits the files in the cluster's folder before the nodes start.
+    func withCluster<Value>(
+        basePort: Int, topology: String = "shared", configure: (String) throws -> Void = { _ in },
+        _ body: (BenchCluster) async throws -> Value
+    ) async throws -> Value {
+        let (directory, scripts) = (folder + "/c", repository + "/cluster/local")
+        let options: [String] = ["--dir", directory, "--bin", bin, "--yes"]
+        progress("starting a cluster")
+        defer { _ = try? run(scripts + "/down", ["--wipe", "--dir", directory]) }
+        try run(
+            scripts + "/up", options + ["--no-start", "--base-port", "\(basePort)", "--topology", topology])
+        try configure(directory)
+        try run(scripts + "/up", options)
+        return try await body(try BenchCluster(directory: directory, repository: repository))
+    }
+
+    /// The provider as configured on another machine, with keys for these operations.
+    func remoteProvider(_ cluster: BenchCluster, for operations: [KeyOperation]) throws -> DrivenModule {
+        let provider = DrivenModule(
+            name: "network", module: programs.provider,
+            environment: ["HSMCLUSTER_PROVIDER_CONF": cluster.directory + "/client/provider-remote.conf"],
+            pinFile: cluster.directory + "/secrets/application.pin")
+        try provider.run("make-keys", ["--operation", operations.map(\.rawValue).joined(separator: ",")])
+        return provider
     }
 
     /// Runs a program to its end.

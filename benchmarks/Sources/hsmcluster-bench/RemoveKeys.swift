@@ -1,0 +1,24 @@
+import ArgumentParser
+import PKCS11
+
+// Only objects with both the label and the CKA_ID that `make-keys` assigns are destroyed.
+
+struct RemoveKeys: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove-keys", abstract: "Destroy the keys that 'make-keys' generated.")
+
+    @OptionGroup var options: ModuleOptions
+
+    func run() throws {
+        var session = try options.logIn(try options.openToken(), readWrite: true)
+        for label in Set(KeyOperation.allCases.map { options.labelPrefix + $0.keyLabel }).sorted() {
+            let wanted = Template {
+                $0[.label] = label
+                $0[.id] = Array(label.utf8)
+            }
+            let found = try session.findObjects(matching: wanted, limit: 2)
+            for object in found { try session.destroyObject(object) }
+            if !found.isEmpty { print("destroyed \(label)") }
+        }
+    }
+}

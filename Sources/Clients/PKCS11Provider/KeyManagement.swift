@@ -186,12 +186,12 @@ extension Library {
     }
 
     /// Destroys a session object on all token hosts other than `kept`.
-    func destroyCopies(of object: SessionObject, except kept: String? = nil, in view: DirectoryView) {
+    func destroyCopies(of object: SessionObject, except kept: [String] = [], in view: DirectoryView) {
         let placements = object.placements.withLock { placements in
-            defer { placements = placements.filter { $0.key == kept } }
+            defer { placements = placements.filter { kept.contains($0.key) } }
             return placements
         }
-        for (index, endpoint) in view.endpoints.enumerated() where endpoint.name != kept {
+        for (index, endpoint) in view.endpoints.enumerated() where !kept.contains(endpoint.name) {
             guard let reference = placements[endpoint.name] else { continue }
             tell(.destroyObject(reference), session: object.owner, to: index, of: view)
         }

@@ -211,8 +211,7 @@ extension Library {
                 }
             }
             object.forgetValue()
-            // Copies elsewhere lack the change: they are made anew when they are needed.
-            self.destroyCopies(of: object, except: view.endpoints[done.endpoint].name, in: view)
+            self.updateCopies(of: object, with: template, except: done.endpoint, in: view)
         }
     }
 

@@ -45,6 +45,26 @@ extension Library {
         }
     }
 
+    /// Call after changing an object on one token host. Other copies are destroyed where they can be recreated, and
+    /// changed where they cannot.
+    func updateCopies(
+        of object: SessionObject, with template: [WireAttribute], except changed: Int, in view: DirectoryView
+    ) {
+        let recreatable: EndpointSet = object.recipe.withLock { $0.sources }.reduce(view.usable) {
+            $0.intersection(view.able($1))
+        }
+        var kept: [String] = [view.endpoints[changed].name]
+        for route in view.placed([.session(object)]).subtracting(recreatable) where route != changed {
+            let name = view.endpoints[route].name
+            guard let reference = object.placements.withLock({ $0[name] }) else { continue }
+            let reply = try? exchange(
+                .setAttributes(reference, template: template), session: object.owner, with: route, of: view,
+                until: network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
+            if reply?.returnValue == 0 { kept.append(name) }
+        }
+        destroyCopies(of: object, except: kept, in: view)
+    }
+
     /// Visits the application's objects, and after each one the sources of its recipe.
     private func forEachReachableObject(_ visit: (SessionObject) -> Void) {
         var pending = objects.all().map { $0.1 }

@@ -1,5 +1,6 @@
 // The resources for whoever watches a node: load balancers and people.
 
+import ClusterModel
 import HTTPTypes
 import Hummingbird
 import ManagementModel
@@ -7,6 +8,8 @@ import ManagementModel
 private struct Readiness: Encodable {
     var status: String
     var routes: NodeFitness.RouteCounts?
+    /// The nodes through which each endpoint is reached. Anonymous callers learn no names.
+    var endpoints: [String: [NodeID]]?
 }
 
 extension Routes {
@@ -14,7 +17,16 @@ extension Routes {
     func ready(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let fitness = try await fitness()
         guard let obstacle = fitness.obstacle else {
-            return try JSONResponse.make(Readiness(status: "ready", routes: fitness.routes))
+            var readiness = Readiness(status: "ready", routes: fitness.routes)
+            if context.caller?.roles.isEmpty == false {
+                readiness.endpoints = try await read(through: statusGate) {
+                    [service] () async throws(ManagementError) in
+                    await service.nodes.status().endpoints.reduce(into: [:]) {
+                        $0[$1.name.rawValue] = $1.routes ?? []
+                    }
+                }
+            }
+            return try JSONResponse.make(readiness)
         }
         throw ManagementError(.notReady, detail: "This node cannot sign or derive: \(obstacle).")
     }

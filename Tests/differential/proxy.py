@@ -29,6 +29,8 @@ class Proxy:
         # For each client socket, an event that is set while its data may pass.
         self.connections = {}
         self.fault = None
+        # While this is a queue, responses are put there as (socket, data) instead of being sent.
+        self.withheld = None
         background(self.accept)
 
     def close(self):
@@ -83,18 +85,20 @@ class Proxy:
                     self.apply(client)
             passing.wait()
             with suppress(OSError), socket.create_connection((HOST, self.target)) as server:
-                responses = background(self.pump, server, client, passing)
+                responses = background(self.pump, server, client, passing, True)
                 self.pump(client, server, passing)
                 responses.join()
             with self.lock:
                 del self.connections[client]
 
-    @staticmethod
-    def pump(source, sink, passing):
+    def pump(self, source, sink, passing, is_response=False):
         with suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(65536):
                 passing.wait()
-                sink.sendall(data)
+                if is_response and (withheld := self.withheld) is not None:
+                    withheld.put((sink, data))
+                else:
+                    sink.sendall(data)
         passing.wait()
         shut_down(source, sink)

@@ -137,7 +137,7 @@ static inline int CSharedMemory_pidfd(int32_t process) { return (int)syscall(SYS
 
 // Every write to `descriptor` wakes one thread that waits.
 static inline int CSharedMemory_epoll_add(int set, int descriptor) {
-    struct epoll_event event = {.events = EPOLLIN | EPOLLET};
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.fd = descriptor};
     return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
 }
 static inline int CSharedMemory_epoll_remove(int set, int descriptor) {
@@ -159,12 +159,10 @@ static inline int CSharedMemory_epoll_watch(int set, int descriptor, int for_dat
     return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
 }
 enum { CSharedMemory_most_ready = 128 };
-// Stores the ready descriptors of such a set and returns their number. ppoll(2) provides the fine timeout.
-static inline int CSharedMemory_epoll_ready(int set, int64_t nanoseconds, int *descriptors) {
-    struct pollfd entry = {.fd = set, .events = POLLIN};
-    if (CSharedMemory_poll(&entry, 1, nanoseconds) <= 0) return 0;
+// Stores the ready descriptors of such a set and returns their number.
+static inline int CSharedMemory_epoll_ready(int set, int milliseconds, int *descriptors) {
     struct epoll_event events[CSharedMemory_most_ready];
-    int count = epoll_wait(set, events, CSharedMemory_most_ready, 0);
+    int count = epoll_wait(set, events, CSharedMemory_most_ready, milliseconds);
     for (int i = 0; i < count; i++) descriptors[i] = events[i].data.fd;
     return count < 0 ? 0 : count;
 }

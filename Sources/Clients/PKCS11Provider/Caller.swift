@@ -30,6 +30,7 @@ extension Library {
         only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(), preferring preferred: Int? = nil,
         operation: ([ObjectReference]) -> Operation
     ) throws(Refusal) -> Performed {
+        finishLogout()
         var eligible = view.usable.subtracting(excluded)
         for source in sources { eligible = eligible.intersection(view.able(source)) }
         if let only { eligible = eligible.intersection(EndpointSet(only)) }
@@ -62,6 +63,7 @@ extension Library {
     func exchange(
         _ request: [UInt8], with endpoint: Int, of view: DirectoryView, replyBytes: Int, nanoseconds: Int64
     ) throws(Refusal) -> OperationReply {
+        finishLogout()
         let sent: any PendingReply
         let end = network.now() + .nanoseconds(nanoseconds)
         do throws(HostUnreachable) {

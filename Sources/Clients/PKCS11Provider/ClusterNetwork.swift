@@ -22,7 +22,7 @@ final class ClusterNetwork: HostNetwork {
 
         let name: RouteName
         let site: String
-        let location = Mutex(Location())
+        let location = UnfairMutex(Location())
 
         init(_ route: RouteTable.Route) {
             name = route.name
@@ -163,6 +163,7 @@ final class ClusterNetwork: HostNetwork {
     /// While a reply is late, the links are set up, so that a hedge finds other nodes connected.
     func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
         let end = RingClock.now() + nanoseconds
+        links.flush()
         var slice = min(nanoseconds, Self.lateNanoseconds)
         while true {
             if let result = receive(pending, nanoseconds: slice) { return result }

@@ -23,6 +23,7 @@ final class Library: Sendable {
     /// Replies that came too late; see Tidying.swift.
     let lateReplies = Mutex<[LateReply]>([])
     let hasLate = Atomic<Bool>(false)
+    let pendingLogout = PendingLogout()
     let readKeys = ReadKeys()
     let generations = Mutex(GenerationHistory())
     let unfinished = UnfinishedRequests()
@@ -102,6 +103,7 @@ final class Library: Sendable {
             expected: Phase.running, desired: Phase.finished, ordering: .acquiringAndReleasing)
         guard exchanged else { throw .notInitialized }
         closeAllSessions(tellHosts: true)
+        finishLogout()
         network.close()
     }
 

@@ -89,6 +89,7 @@ extension Library {
         }
         let outcome = askAll(request, of: view, deadline: deadline)
         request.wipe()
+        finishLogout()
         guard outcome == CKR_OK else {
             credential.password.wipe()
             throw Refusal(outcome)
@@ -220,6 +221,6 @@ extension Library {
         let hosts = view.endpoints.indices.filter { position in
             view.endpoints[position].needsLogout.exchange(false, ordering: .relaxed)
         }
-        tellAndWait(.logOut, to: hosts, of: view)
+        beginLogout(from: hosts, of: view)
     }
 }

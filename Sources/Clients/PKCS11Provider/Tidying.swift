@@ -37,21 +37,8 @@ extension Library {
         }
     }
 
-    /// As `tell`, and waits a moment for the answer: what follows must not overtake it.
-    func tellAndWait(_ operation: Operation, to endpoints: [Int], of view: DirectoryView) {
-        let end = network.now() + ProviderLimits.tellPatience
-        var pending = endpoints.compactMap { try? post(operation, 0, to: $0, of: view, until: end) }
-        while !pending.isEmpty,
-            let (position, _) = network.wait(
-                for: pending, nanoseconds: max(0, (end - network.now()).wholeNanoseconds))
-        {
-            pending.remove(at: position)
-        }
-        for one in pending { network.abandon(one) }
-    }
-
     /// Sends a request without waiting for a connection.
-    private func post(
+    func post(
         _ operation: Operation, _ session: UInt64, to endpoint: Int, of view: DirectoryView,
         until end: Instant
     ) throws(HostUnreachable) -> any PendingReply {

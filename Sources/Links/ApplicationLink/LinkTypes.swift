@@ -60,6 +60,8 @@ package enum NodeLinkLimits {
     static let unsentBytes = 2 << 20
     /// How long a sleeping thread goes without a look, in nanoseconds.
     static let sliceNanoseconds: Int64 = 50_000_000
+    /// The same while the socket is full.
+    static let roomNanoseconds: Int64 = 1_000_000
     /// The longest pause between attempts while no node is connected, in nanoseconds.
     static let urgentPause: Int64 = 250_000_000
 }

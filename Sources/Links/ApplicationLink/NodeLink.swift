@@ -4,25 +4,25 @@ import RingLink
 import Synchronization
 import TransportSecurity
 
-// One link to one node, shared by all threads of an application. There is no thread of its own: whoever waits
-// for a reply reads the socket for all others, one at a time, and hands that on when its own reply has come.
-// Connecting, TLS and the greeting go on in passing, in steps that never wait.
+// The protocol state of one link to one node, shared by all threads of an application. The link has no thread of its
+// own: connecting, TLS and the greeting advance in steps that never wait. `NodeLink+Transfer` moves the bytes of an
+// established link.
 
 /// A link to one node. Safe to use from any thread.
 final class NodeLink: Sendable {
-    private enum Phase {
+    enum Phase {
         case down(since: Int64)
         case connecting(Int32, until: Int64)
         case greeting(SecureStream, until: Int64)
         case up(SecureStream)
     }
 
-    private struct Waiter {
+    struct Waiter {
         var word: WaitWord
-        var numbers: [UInt64]
+        var calls: [LinkCall]
     }
 
-    private struct State {
+    struct State {
         var phase = Phase.down(since: 0)
         /// The delay before the next attempt to connect.
         var pause: Int64 = 0
@@ -34,16 +34,23 @@ final class NodeLink: Sendable {
         var silentSince: Int64?
         var turn = 0
         var dialedAt: Int64 = 0
-        var calls: [UInt64: LinkCall] = [:]
+        /// Oldest first.
+        var calls: [LinkCall] = []
         var nextNumber: UInt64 = 1
         var waiters: [Waiter] = []
-        /// A thread is in poll(2) on the socket, which must not be closed under it.
-        var isWatched = false
+        /// Threads to wake once the lock is released.
+        var wakeUps: [WaitWord] = []
+        /// The number of threads that were woken and have not run yet.
+        var resuming = 0
+        /// A thread uses the socket outside the lock, so it must not be closed.
+        var isReading = false
+        var isWriting = false
+        /// The link has failed, and the last of those threads closes it.
         var isDoomed = false
         var heardAt: Int64 = 0
         /// The present calls began after a long silence.
         var wasIdle = false
-        var hosts: [String: ApplicationHostStatus] = [:]
+        var hosts: [(route: RouteName, status: ApplicationHostStatus)] = []
         var incoming: [UInt8] = []
         var incomingTotal = 0
         var directory: [UInt8]?
@@ -53,8 +60,10 @@ final class NodeLink: Sendable {
 
     let dialer: NodeDialer
     private let secret: [UInt8]
-    private let state = Mutex(State())
+    let state = UnfairMutex(State())
     private let epoch = Atomic<UInt64>(0)
+    /// Frames are queued.
+    let hasOutput = Atomic<Bool>(false)
     private let upFlag = Atomic<Bool>(false)
 
     init(_ dialer: NodeDialer, secret: [UInt8]) {
@@ -91,7 +100,9 @@ final class NodeLink: Sendable {
         guard isUp else { return nil }
         return state.withLock { state in
             let isRelayed = route.node != nil && route.node != state.node
-            let status = state.hosts[isRelayed ? route.description : route.endpoint]
+            let node: UInt64? = isRelayed ? route.node : nil
+            let status = state.hosts.first { $0.route.node == node && $0.route.endpoint == route.endpoint }?
+                .status
             guard status != nil || !isRelayed else { return nil }
             return LinkPath(
                 link: self, isRelayed: isRelayed,
@@ -105,7 +116,9 @@ final class NodeLink: Sendable {
     /// Takes in what has come and goes on connecting, where `connects` says so, without waiting.
     /// - Parameter isUrgent: Shortens the pause between attempts.
     func step(connects: Bool, isUrgent: Bool = false) {
-        state.withLock { state in
+        defer { flush() }
+        guard !isUp else { return readAvailable() }
+        update { state in
             let now = RingClock.now()
             do throws(LinkFailure) {
                 if case .down(let since) = state.phase {
@@ -123,7 +136,7 @@ final class NodeLink: Sendable {
 
     private func advance(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         switch state.phase {
-        case .down: break
+        case .down, .up: break
         case .connecting(let socket, let until):
             var entry = pollfd(fd: socket, events: Int16(POLLOUT), revents: 0)
             guard poll(&entry, 1, 0) > 0 else {
@@ -139,52 +152,42 @@ final class NodeLink: Sendable {
             if stream.isSecure { try greet(stream, &state, now) } else { try stream.begin() }
         case .greeting(let stream, _):
             // Read first: the delay may be the application's, which has not called for a while.
-            pump(stream, &state, now)
-            if case .greeting(_, let until) = state.phase, now >= until { throw .handshakeTimedOut }
-        case .up(let stream):
-            // Reading under a thread that polls the socket would leave it asleep with its reply delivered.
-            if !state.isWatched { pump(stream, &state, now) } else if !state.isDoomed { try stream.flush() }
-        }
-    }
-
-    /// Reads what is there, until there is no more.
-    private func pump(_ stream: SecureStream, _ state: inout State, _ now: Int64) {
-        do throws(LinkFailure) {
             var wasSecure = stream.isSecure
             while try stream.receive() {
-                state.heardAt = now
-                state.silentSince = nil
-                state.wasIdle = false
                 if !wasSecure, stream.isSecure {
                     wasSecure = true
                     try greet(stream, &state, now)
                 }
-                do throws(WireError) {
-                    while let frame = try stream.next() {
-                        if case .rejected(let reason) = frame {
-                            return fail(&state, .refusedByPeer(reason), now)
-                        }
-                        try take(frame, &state)
-                    }
-                } catch { throw .tlsFailed("the node says what is no frame") }
-                // Sending has failed, and the socket is closed.
-                if case .down = state.phase { return }
+                try takeFrames(stream, &state, now)
             }
             try stream.flush()
-            // What had come was read first, so this is silence and not a process that slept.
-            try checkSilence(&state, now)
-        } catch { fail(&state, error, now) }
+            if case .greeting(_, let until) = state.phase, now >= until { throw .handshakeTimedOut }
+        }
     }
 
-    private func checkSilence(_ state: inout State, _ now: Int64) throws(LinkFailure) {
+    /// Call after bytes have arrived.
+    func takeFrames(_ stream: SecureStream, _ state: inout State, _ now: Int64) throws(LinkFailure) {
+        state.heardAt = now
+        state.silentSince = nil
+        state.wasIdle = false
+        var rejection: String?
+        do throws(WireError) {
+            while rejection == nil, let frame = try stream.next() {
+                if case .rejected(let reason) = frame { rejection = reason } else { try take(frame, &state) }
+            }
+        } catch { throw .tlsFailed("the node sent an invalid frame") }
+        if let rejection { throw .refusedByPeer(rejection) }
+    }
+
+    func checkSilence(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         if let since = state.silentSince {
             if now - since > NodeLinkLimits.lostNanoseconds { throw .connectionLost(errno: ETIMEDOUT) }
-        } else if let oldest = state.calls.values.lazy.map({ $0.sentAt }).min(),
+        } else if let oldest = state.calls.first?.sentAt,
             now - max(oldest, state.heardAt) > NodeLinkLimits.suspectNanoseconds
         {
             if state.wasIdle { throw .connectionLost(errno: ETIMEDOUT) }
             state.silentSince = max(oldest, state.heardAt)
-            if state.hasExtensions { send(.ping, &state) }
+            if state.hasExtensions { queue(.ping, &state) }
         }
     }
 
@@ -201,9 +204,9 @@ final class NodeLink: Sendable {
     private func open(_ stream: SecureStream, _ state: inout State) {
         state.phase = .up(stream)
         state.lastFailure = nil
-        state.hasExtensions = state.hosts[ApplicationLinkLimits.extensions] != nil
+        state.hasExtensions = state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.extensions }
         upFlag.store(true, ordering: .relaxed)
-        if state.hasExtensions { send(.identify(secret: secret), &state) }
+        if state.hasExtensions { queue(.identify(secret: secret), &state) }
     }
 
     private func take(_ frame: ApplicationFrame, _ state: inout State) throws(WireError) {
@@ -214,8 +217,7 @@ final class NodeLink: Sendable {
         case .reply(let number, let reply): end(number, .reply(reply), &state)
         case .failed(let number, let failure): end(number, .failed(failure), &state)
         case .status(let hosts):
-            state.hosts = [:]
-            for host in hosts { state.hosts[host.endpoint] = host }
+            state.hosts = hosts.map { (RouteName(parsing: $0.endpoint), $0) }
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
             try take(directory: piece, offset: Int(offset), total: Int(total), &state)
@@ -241,13 +243,17 @@ final class NodeLink: Sendable {
     }
 
     private func end(_ number: UInt64, _ answer: LinkAnswer, _ state: inout State) {
-        guard let call = state.calls.removeValue(forKey: number) else { return }
+        guard let position = state.calls.firstIndex(where: { $0.number == number }) else { return }
+        let call = state.calls.remove(at: position)
         call.end(answer)
-        for waiter in state.waiters where waiter.numbers.contains(number) { waiter.word.wake() }
+        if let waiter = state.waiters.firstIndex(where: { $0.calls.contains { $0 === call } }) {
+            state.resume(waiter)
+        }
     }
 
     /// The link is over: its calls are lost, and it is made anew later.
-    private func fail(_ state: inout State, _ failure: LinkFailure, _ now: Int64) {
+    func fail(_ state: inout State, _ failure: LinkFailure, _ now: Int64) {
+        guard !state.isDoomed else { return }
         upFlag.store(false, ordering: .relaxed)
         state.lastFailure = failure
         scheduleRetry(&state, failure, now)
@@ -255,28 +261,23 @@ final class NodeLink: Sendable {
         case .down: break
         case .connecting(let socket, _): Glibc.close(socket)
         case .greeting(let stream, _), .up(let stream):
-            if state.isWatched {
+            if state.isReading || state.isWriting {
                 stream.shutDown()
                 state.isDoomed = true
             } else {
                 stream.close()
             }
         }
-        if !state.isDoomed { settle(&state, now) }
-        for (_, call) in state.calls { call.end(.lost) }
-        state.calls = [:]
+        if !state.isDoomed { state.phase = .down(since: now) }
+        for call in state.calls { call.end(.lost) }
+        state.calls = []
         state.incoming = []
-        state.hosts = [:]
+        state.hosts = []
         state.silentSince = nil
         state.directory = nil
         state.node = nil
         epoch.store(0, ordering: .releasing)
-        for waiter in state.waiters { waiter.word.wake() }
-    }
-
-    private func settle(_ state: inout State, _ now: Int64) {
-        state.isDoomed = false
-        state.phase = .down(since: now)
+        while !state.waiters.isEmpty { state.resume(0) }
     }
 
     /// Attempts that fail in quick succession back off. The end of an old connection is retried at once.
@@ -291,10 +292,10 @@ final class NodeLink: Sendable {
 
     // MARK: - Calls
 
-    /// Sends the frame that is built for the next call number.
+    /// Queues the frame that is built for the next call number. It is written by `flush`, `wait` or `step`.
     func begin(_ makeFrame: (UInt64) -> ApplicationFrame) throws(LinkRefusal) -> LinkCall {
         let result = state.withLock { state -> Result<LinkCall, LinkRefusal> in
-            guard case .up(let stream) = state.phase, !state.isDoomed else { return .failure(.unreachable) }
+            guard let stream = state.stream else { return .failure(.unreachable) }
             guard state.calls.count < ApplicationLinkLimits.calls,
                 stream.unsentBytes <= NodeLinkLimits.unsentBytes
             else { return .failure(.busy) }
@@ -306,14 +307,10 @@ final class NodeLink: Sendable {
             frame.wipe()
             defer { bytes.wipe() }
             if state.calls.isEmpty { state.wasIdle = now - state.heardAt > NodeLinkLimits.idleNanoseconds }
-            do throws(LinkFailure) {
-                try stream.send(bytes)
-            } catch {
-                fail(&state, error, now)
-                return .failure(.unreachable)
-            }
+            stream.queue(bytes)
+            hasOutput.store(true, ordering: .relaxed)
             let call = LinkCall(number: number, sentAt: now)
-            state.calls[number] = call
+            state.calls.append(call)
             return .success(call)
         }
         return try result.get()
@@ -322,83 +319,35 @@ final class NodeLink: Sendable {
     /// The reply is no longer wanted.
     func abandon(_ call: LinkCall) {
         state.withLock { state in
-            guard state.calls.removeValue(forKey: call.number) != nil else { return }
-            send(.cancel(number: call.number), &state)
+            guard let position = state.calls.firstIndex(where: { $0 === call }) else { return }
+            state.calls.remove(at: position)
+            queue(.cancel(number: call.number), &state)
         }
+        flush()
     }
 
     /// Says something that has no answer, if the link is up.
-    func tell(_ frame: ApplicationFrame) { state.withLock { send(frame, &$0) } }
+    func tell(_ frame: ApplicationFrame) {
+        state.withLock { queue(frame, &$0) }
+        flush()
+    }
 
-    private func send(_ frame: ApplicationFrame, _ state: inout State) {
-        guard case .up(let stream) = state.phase, !state.isDoomed,
-            stream.unsentBytes <= NodeLinkLimits.unsentBytes, let bytes = try? frame.encode()
+    private func queue(_ frame: ApplicationFrame, _ state: inout State) {
+        guard let stream = state.stream, stream.unsentBytes <= NodeLinkLimits.unsentBytes,
+            let bytes = try? frame.encode()
         else { return }
-        do throws(LinkFailure) { try stream.send(bytes) } catch { fail(&state, error, RingClock.now()) }
-    }
-
-    // MARK: - Waiting
-
-    private enum Turn {
-        case over(Int?)
-        case watch(Int32, forRoom: Bool)
-        case sleep
-    }
-
-    /// Waits until one of the calls, which are all of this link, is over.
-    /// - Returns: Its position; nil when `end` comes first.
-    func wait(for calls: [LinkCall], until end: Int64) -> Int? {
-        let word = WaitWord()
-        let numbers = calls.map { $0.number }
-        while true {
-            let turn = state.withLock { state -> Turn in
-                state.waiters.removeAll { $0.word === word }
-                let position = calls.firstIndex { $0.isOver }
-                guard position == nil, RingClock.now() < end else {
-                    // Somebody else has to read now.
-                    if !state.isWatched { state.waiters.first?.word.wake() }
-                    return .over(position)
-                }
-                if !state.isWatched, case .up(let stream) = state.phase, !state.isDoomed {
-                    state.isWatched = true
-                    return .watch(stream.descriptor, forRoom: stream.unsentBytes > 0)
-                }
-                word.reset()
-                state.waiters.append(Waiter(word: word, numbers: numbers))
-                return .sleep
-            }
-            let slice = min(end, RingClock.now() + NodeLinkLimits.sliceNanoseconds)
-            switch turn {
-            case .over(let position): return position
-            case .sleep: word.sleep(until: slice)
-            case .watch(let descriptor, let forRoom):
-                var watched = [WatchedDescriptor(descriptor, forRoom: forRoom)]
-                FinePoll.wait(&watched, nanoseconds: slice - RingClock.now())
-                state.withLock { state in unwatch(&state) }
-            }
-        }
-    }
-
-    private func unwatch(_ state: inout State) {
-        let now = RingClock.now()
-        state.isWatched = false
-        guard case .up(let stream) = state.phase else { return }
-        if state.isDoomed {
-            stream.close()
-            settle(&state, now)
-        } else {
-            pump(stream, &state, now)
-        }
+        stream.queue(bytes)
+        hasOutput.store(true, ordering: .relaxed)
     }
 
     /// Closes the link, until a step connects it again.
-    func rest() { state.withLock { fail(&$0, .stopped, RingClock.now()) } }
+    func rest() { update { fail(&$0, .stopped, RingClock.now()) } }
 
     /// Closes the link for good.
     func close() {
-        state.withLock { state in
+        update { state in
             state.isClosed = true
-            if state.hasExtensions { send(.goodbye(isFinal: true), &state) }
+            if state.hasExtensions { queue(.goodbye(isFinal: true), &state) }
             fail(&state, .stopped, RingClock.now())
         }
     }

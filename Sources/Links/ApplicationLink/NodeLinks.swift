@@ -181,7 +181,7 @@ package final class NodeLinks: Sendable {
 
     // MARK: - Calls
 
-    /// Sends a request to a token host.
+    /// Queues a request to a token host. Requests are written together, when the caller waits, polls or abandons.
     /// - Parameters:
     ///   - replyBytes: The largest expected reply.
     ///   - deadline: In nanoseconds of `RingClock`.
@@ -198,9 +198,13 @@ package final class NodeLinks: Sendable {
         return NodeCall(link: path.link, call: call)
     }
 
+    /// Writes the queued requests.
+    package func flush() { for link in links { link.flush() } }
+
     /// Waits until one of the calls is over.
     /// - Returns: Its position; nil if `end` comes first (nanoseconds of `RingClock`).
     package func wait(for calls: [NodeCall], until end: Int64) -> Int? {
+        flush()
         if let link = calls.first?.link, calls.allSatisfy({ $0.link === link }) {
             return link.wait(for: calls.map { $0.call }, until: end)
         }

@@ -13,12 +13,16 @@ package final class SecureStream {
     /// Nil on a Unix socket, which the kernel protects and authenticates.
     private let engine: TLSEngine?
     private var parser = ApplicationFrameParser()
+    /// Frames that are encrypted together, as one record, when output is next taken.
+    private var queued: [UInt8] = []
+    /// Output that the socket did not accept.
     private var unsent: [UInt8] = []
-    private var sent = 0
     private var isClosed = false
 
     /// Ciphertext that is taken in before the owner gets its turn again.
-    private static let readBytes = 64 << 10
+    private static let readBytes = 32 << 10
+    /// The largest output buffer that an idle stream keeps.
+    private static let keptBytes = 4 << 10
 
     /// TLS on a connected socket, which belongs to the stream from now on, also when this throws.
     package init(socket: Int32, context: TLSContext, role: TLSEngine.Role) throws(LinkFailure) {
@@ -44,7 +48,9 @@ package final class SecureStream {
     /// True once both sides' keys stand.
     package var isSecure: Bool { engine?.isHandshakeComplete ?? true }
     /// Bytes that wait until the socket takes them.
-    package var unsentBytes: Int { unsent.count - sent + (engine?.pendingCiphertextBytes ?? 0) }
+    package var unsentBytes: Int { queued.count + unsent.count + (engine?.pendingCiphertextBytes ?? 0) }
+    /// The socket did not accept all of the last write.
+    var isBlocked: Bool { !unsent.isEmpty }
     /// Bytes of a frame that is not complete yet.
     package var partialBytes: Int { parser.bufferedBytes }
 
@@ -64,35 +70,12 @@ package final class SecureStream {
     /// - Returns: Whether anything came.
     /// - Throws: Why the link is over, such as `.closedByPeer`.
     package func receive() throws(LinkFailure) -> Bool {
-        var failure: LinkFailure?
-        var count = 0
-        var chunk = [UInt8](unsafeUninitializedCapacity: Self.readBytes) { buffer, initialized in
-            count = recv(socket, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
-            initialized = max(0, count)
-        }
-        if count == 0 { throw .closedByPeer }
-        guard count > 0 else {
-            guard errno == EAGAIN || errno == EINTR else { throw .connectionLost(errno: errno) }
-            return false
-        }
-        guard let engine else {
-            parser.append(chunk)
-            chunk.wipe()
-            return true
-        }
-        chunk.withUnsafeBytes { bytes in
-            do throws(LinkFailure) { try engine.receive(bytes) } catch { failure = error }
-        }
-        if let failure {
+        guard var input = try Self.read(from: socket) else { return false }
+        do throws(LinkFailure) { try accept(&input) } catch {
             // An alert says why.
             try? flush()
-            throw failure
+            throw error
         }
-        chunk = []
-        try engine.readPlaintext(into: &chunk)
-        parser.append(chunk)
-        chunk.wipe()
-        if engine.isClosedByPeer { throw .closedByPeer }
         try flush()
         return true
     }
@@ -101,39 +84,99 @@ package final class SecureStream {
     /// - Throws: `WireError`: the other side says what is no frame.
     package func next() throws(WireError) -> ApplicationFrame? { try parser.next() }
 
+    /// Adds a frame to the next write.
+    package func queue(_ frame: [UInt8]) {
+        if queued.count + frame.count > queued.capacity {
+            // Growing in place would leave plaintext in freed memory.
+            var larger: [UInt8] = []
+            larger.reserveCapacity(max(Self.keptBytes / 2, 2 * queued.count + frame.count))
+            larger.append(contentsOf: queued)
+            queued.wipe()
+            queued = larger
+        }
+        queued.append(contentsOf: frame)
+    }
+
     /// Sends a frame, or keeps it until the socket takes it.
     package func send(_ frame: [UInt8]) throws(LinkFailure) {
-        if let engine {
-            try engine.write(frame[...])
-        } else {
-            unsent.removeFirst(sent)
-            sent = 0
-            unsent.append(contentsOf: frame)
-        }
+        queue(frame)
         try flush()
     }
 
     /// Gives the socket what it takes now.
     package func flush() throws(LinkFailure) {
-        while true {
-            if sent == unsent.count {
-                if engine == nil { unsent.wipe() }
-                unsent = engine?.takeCiphertext(upTo: Self.readBytes) ?? []
-                sent = 0
-                guard !unsent.isEmpty else { return }
-            }
-            let count = unsent.withUnsafeBytes { bytes in
-                Glibc.send(
-                    socket, bytes.baseAddress?.advanced(by: sent), bytes.count - sent,
-                    Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT))
-            }
-            guard count >= 0 else {
-                if errno == EAGAIN { return }
-                if errno == EINTR { continue }
-                throw .connectionLost(errno: errno)
-            }
-            sent += count
+        while var output = try takeOutput() {
+            guard finishWriting(&output, count: try Self.write(output, to: socket)) else { return }
         }
+    }
+
+    // MARK: - Steps for an owner that makes system calls outside its lock
+
+    /// Nil if nothing has arrived.
+    static func read(from socket: Int32) throws(LinkFailure) -> [UInt8]? {
+        var (count, problem): (Int, Int32) = (0, 0)
+        let input = [UInt8](unsafeUninitializedCapacity: readBytes) { buffer, initialized in
+            count = recv(socket, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
+            problem = errno
+            initialized = max(0, count)
+        }
+        if count > 0 { return input }
+        if count == 0 { throw .closedByPeer }
+        guard problem == EAGAIN || problem == EINTR else { throw .connectionLost(errno: problem) }
+        return nil
+    }
+
+    /// Decrypts what `read` returned, and wipes it.
+    func accept(_ input: inout [UInt8]) throws(LinkFailure) {
+        defer { input.wipe() }
+        if let engine {
+            var failure: LinkFailure?
+            input.withUnsafeBytes { bytes in
+                do throws(LinkFailure) { try engine.receive(bytes) } catch { failure = error }
+            }
+            if let failure { throw failure }
+            input.removeAll(keepingCapacity: true)
+            try engine.readPlaintext(into: &input)
+        }
+        parser.append(input)
+        if engine?.isClosedByPeer == true { throw .closedByPeer }
+    }
+
+    /// The next bytes to write; nil if there are none. Call `finishWriting` before taking more.
+    func takeOutput() throws(LinkFailure) -> [UInt8]? {
+        var output: [UInt8] = []
+        if !unsent.isEmpty {
+            swap(&output, &unsent)
+        } else if let engine {
+            if !queued.isEmpty {
+                try engine.write(queued[...])
+                queued.wipe()
+                queued.removeAll(keepingCapacity: queued.capacity <= Self.keptBytes)
+            }
+            output = engine.takeCiphertext(upTo: Self.readBytes)
+        } else {
+            swap(&output, &queued)
+        }
+        return output.isEmpty ? nil : output
+    }
+
+    /// Returns the number of bytes that the socket accepted.
+    static func write(_ output: [UInt8], to socket: Int32) throws(LinkFailure) -> Int {
+        while true {
+            let count = output.withUnsafeBytes {
+                Glibc.send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT))
+            }
+            if count >= 0 { return count }
+            if errno == EAGAIN { return 0 }
+            guard errno == EINTR else { throw .connectionLost(errno: errno) }
+        }
+    }
+
+    /// Keeps what was not written; false if the socket is full.
+    func finishWriting(_ output: inout [UInt8], count: Int) -> Bool {
+        if count < output.count { unsent = [] + output[count...] }
+        if engine == nil { output.wipe() }
+        return unsent.isEmpty
     }
 
     /// Wakes whoever waits for the socket, without closing it under them.
@@ -143,8 +186,10 @@ package final class SecureStream {
     package func close() {
         guard !isClosed else { return }
         isClosed = true
+        try? flush()
         engine?.close()
         try? flush()
+        queued.wipe()
         parser.wipe()
         Glibc.close(socket)
     }

@@ -44,20 +44,26 @@ final class HostConnection: Sendable {
     let rings: SharedMemory
     /// Where the client rings when no worker looks.
     let bell: Int32
+    private let socket: Int32
     private let busy = Atomic<UInt64>(0)
     private let serving = Atomic<Int>(0)
     private let isFaulty = Atomic<Bool>(false)
     /// The lane from which the next request is looked for.
     private let turn = Atomic<UInt64>(0)
 
-    init(number: UInt64, peer: RingPeer, rings: SharedMemory, bell: Int32) {
+    /// Takes ownership of both descriptors.
+    init(number: UInt64, peer: RingPeer, rings: SharedMemory, bell: Int32, socket: Int32) {
+        self.socket = socket
         self.number = number
         self.peer = peer
         self.rings = rings
         self.bell = bell
     }
 
-    deinit { close(bell) }
+    deinit {
+        close(bell)
+        close(socket)
+    }
 
     /// How often the client has turned away from this host, as it says.
     var failovers: UInt64 { rings.load64(RingLayout.failovers) }
@@ -116,14 +122,17 @@ final class HostConnection: Sendable {
     func processor(_ lane: Int) -> Int32? {
         let header = RingLayout.header(lane)
         let processor = Int32(truncatingIfNeeded: rings.load32(header + RingLayout.processor)) - 1
-        guard processor >= 0, rings.load32(header + RingLayout.replyState) == ReplyState.awaited else {
+        guard processor >= 0, rings.load32(header + RingLayout.replyState) == ReplyState.awaited,
+            rings.load32(RingLayout.wantsSignal) == 0
+        else {
             return nil
         }
         return processor
     }
 
     /// Answers a claimed request.
-    func reply(_ lane: Int, status: UInt32, _ bytes: UnsafeRawBufferPointer) {
+    /// - Parameter mayBatch: Requests are short, so one signal follows the last of those that are waiting.
+    func reply(_ lane: Int, status: UInt32, _ bytes: UnsafeRawBufferPointer, mayBatch: Bool = false) {
         let header = RingLayout.header(lane)
         var status = status
         var length = bytes.count
@@ -139,6 +148,9 @@ final class HostConnection: Sendable {
         let state = header + RingLayout.replyState
         if rings.exchange32(state, ReplyState.done) == ReplyState.sleeping {
             CSharedMemory_futex_wake(rings.word(state))
+        } else if !mayBatch || pendingCount == 0, rings.exchange32(RingLayout.wantsSignal, 0) != 0 {
+            var signal: UInt8 = 0
+            send(socket, &signal, 1, Int32(MSG_DONTWAIT | MSG_NOSIGNAL))
         }
     }
 }

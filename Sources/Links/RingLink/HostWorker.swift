@@ -268,7 +268,8 @@ struct HostWorker {
         learn(end - begin)
         if let deed = worker.lastDeed { shared.page.count(deed, nanoseconds: end - begin) }
         reply.withUnsafeMutableBytes { bytes in
-            connection.reply(claimed.lane, status: ReplyStatus.served, UnsafeRawBufferPointer(bytes))
+            connection.reply(
+                claimed.lane, status: ReplyStatus.served, UnsafeRawBufferPointer(bytes), mayBatch: isQuick)
             if let start = bytes.baseAddress { explicit_bzero(start, bytes.count) }
         }
     }

@@ -17,6 +17,9 @@ package final class RingClient: Sendable {
     private let free = Atomic<UInt64>(.max)
     private let abandoned = Atomic<UInt64>(0)
     private let isGone = Atomic<Bool>(false)
+    private let isRegistered = Atomic<Bool>(false)
+    /// A request is waiting for `submit`.
+    private let needsBell = Atomic<Bool>(false)
     private let isNoted = Atomic<Bool>(false)
     /// When the host was last woken by a nudge, in nanoseconds of `RingClock`.
     private let nudgedAt = Atomic<Int64>(0)
@@ -109,10 +112,11 @@ package final class RingClient: Sendable {
     ///   - replyBytes: The most bytes of the reply that is expected.
     ///   - deadline: When nobody waits any more, in nanoseconds of `RingClock`: the host doesn't begin later.
     ///   - sendBy: When to give up waiting for a free lane; nil for the deadline.
+    ///   - isBatched: The host is not woken before `submit`.
     /// - Throws: `.busy` when all lanes were taken.
     package func begin(
         _ request: [UInt8], replyBytes: Int = RingLimits.smallReplyBytes, deadline: Int64,
-        sendBy: Int64? = nil
+        sendBy: Int64? = nil, isBatched: Bool = false
     ) throws(RingError) -> RingCall {
         guard guardPage.isParent else { throw .forked }
         guard !isGone.load(ordering: .relaxed) else { throw .lost }
@@ -129,8 +133,21 @@ package final class RingClient: Sendable {
         rings.store64(header + RingLayout.deadline, UInt64(bitPattern: deadline))
         rings.store32(header + RingLayout.replyState, ReplyState.awaited)
         _ = rings.setBits(RingLayout.pending, 1 << UInt64(lane))
-        if !page.isWatched { ring() }
+        if isBatched { needsBell.store(true, ordering: .relaxed) } else if !page.isWatched { ring() }
         return RingCall(client: self, lane: lane)
+    }
+
+    /// Wakes the host once for all batched requests.
+    package func submit() {
+        if needsBell.exchange(false, ordering: .relaxed), !page.isWatched { ring() }
+    }
+
+    /// Asks the host to wake `set` after its next reply. Older hosts ignore this.
+    fileprivate func requestSignal(to set: DescriptorSet) {
+        if !isRegistered.load(ordering: .relaxed) {
+            isRegistered.store(set.watchSignals(on: socket), ordering: .relaxed)
+        }
+        if rings.load32(RingLayout.wantsSignal) == 0 { rings.store32(RingLayout.wantsSignal, 1) }
     }
 
     private func ring() {
@@ -329,6 +346,7 @@ package final class RingClient: Sendable {
 package final class RingCall: PolledCall {
     private let client: RingClient
     private let lane: Int
+    let sentAt: Int64 = RingClock.now()
     private let isOpen = Atomic<Bool>(true)
 
     init(client: RingClient, lane: Int) {
@@ -377,6 +395,8 @@ package final class RingCall: PolledCall {
 
     /// What a call usually takes at the host, in nanoseconds; 0 when unknown.
     package var expectedNanoseconds: Int64 { client.expectedNanoseconds }
+
+    func requestSignal(to set: DescriptorSet) { client.requestSignal(to: set) }
 
     /// Looks whether the host is still there.
     package func check() { client.check() }

@@ -41,6 +41,8 @@ enum RingLayout {
     static let originLength = 136
     /// 1 when a node works for itself.
     static let ownWork = 140
+    /// 1 while the client sleeps on its socket. The host clears it and sends one byte after a reply.
+    static let wantsSignal = 384
     static let origin = 192
     static let originBytes = 128
     private static let headers = 4_096

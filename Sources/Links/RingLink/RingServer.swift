@@ -213,7 +213,8 @@ package final class RingServer: Sendable {
             process = CSharedMemory_pidfd(peer.process)
         }
         deinit {
-            close(socket)
+            // A worker may still hold the connection, which owns the socket.
+            if connection == nil { close(socket) } else { shutdown(socket, Int32(SHUT_RDWR)) }
             if process >= 0 { close(process) }
         }
     }
@@ -308,7 +309,8 @@ package final class RingServer: Sendable {
             defer { table.nextNumber += 1 }
             return table.nextNumber
         }
-        let connection = HostConnection(number: number, peer: guest.peer, rings: rings, bell: bell)
+        let connection = HostConnection(
+            number: number, peer: guest.peer, rings: rings, bell: bell, socket: guest.socket)
         guest.connection = connection
         service.connected(number, guest.peer, RingClientNotes(rings))
         shared.add(connection)
@@ -322,7 +324,6 @@ package final class RingServer: Sendable {
         desk.guests.removeAll { $0 === guest }
         guard let connection = guest.connection else { return }
         desk.earlierFailovers &+= connection.failovers
-        guest.connection = nil
         shared.remove(connection)
         service.disconnected(connection.number)
     }

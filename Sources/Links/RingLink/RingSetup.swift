@@ -3,8 +3,8 @@ internal import Glibc
 
 // How a client and a host meet (unix(7)): the client connects and says which version it speaks; the host
 // looks at the kernel's word on who that is, makes the memory, and passes three descriptors: the rings, the
-// health page, and an eventfd(2) that wakes the host. After that nothing is said on the socket; when it
-// closes, the other side is gone.
+// health page, and an eventfd(2) that wakes the host. After that the socket carries only the wake-ups that a client
+// has asked for; when it closes, the other side is gone.
 
 /// Who is at the other end of a connection, by the kernel's word (SO_PEERCRED).
 package struct RingPeer: Hashable, Sendable {
@@ -89,11 +89,12 @@ enum SetupSocket {
         return RingPeer(process: credentials.process, user: credentials.user, group: credentials.group)
     }
 
-    /// True when the other side has closed the socket, or says what it mustn't.
+    /// True when the other side has closed the socket. Discards wake-ups.
     static func isOver(_ descriptor: Int32) -> Bool {
-        var byte: UInt8 = 0
-        let result = recv(descriptor, &byte, 1, Int32(MSG_PEEK | MSG_DONTWAIT))
-        return result >= 0 || (errno != EAGAIN && errno != EINTR)
+        withUnsafeTemporaryAllocation(byteCount: 512, alignment: 1) { buffer in
+            let result = recv(descriptor, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
+            return result == 0 || result < 0 && errno != EAGAIN && errno != EINTR
+        }
     }
 
     /// True when there is something to read, or the other side has gone.

@@ -88,6 +88,7 @@ package final class TLSEngine {
             }
             if result > 0 {
                 output.append(contentsOf: chunk)
+                if BIO_ctrl_pending(incoming) == 0, SSL_has_pending(ssl) == 0 { return }
             } else {
                 try judge(result)
                 if !isClosedByPeer { return }

@@ -25,6 +25,8 @@ final class GatewayConnection {
     private(set) var identity: GatewayClient
     /// What the descriptor set waits for.
     var registered: WatchedDescriptor?
+    /// It is in the loop's list of active connections.
+    var isListed = false
     private let state: GatewayState
     /// A local application reads the directory from its file.
     private let isLocal: Bool
@@ -47,7 +49,8 @@ final class GatewayConnection {
     private var sentStatus: UInt64 = 0
     private var sentDirectory: UInt64 = 0
     private var transfer: (bytes: [UInt8], offset: Int, generation: UInt64)?
-    private var failure: LinkFailure?
+    /// There is work that no event announces. The first frames may arrive with the handshake.
+    private var hasNews = true
 
     private static let piecesPerTurn = 8
 
@@ -66,7 +69,7 @@ final class GatewayConnection {
         heardAt = now
     }
 
-    private var isFull: Bool { stream.unsentBytes > state.settings.limits.unsentBytes }
+    var isFull: Bool { stream.unsentBytes > state.settings.limits.unsentBytes }
     private var pendingCount: Int { calls.count + relayed.count + synchronizations.count }
 
     var watched: WatchedDescriptor {
@@ -75,12 +78,16 @@ final class GatewayConnection {
     }
 
     /// It has work in progress that no event on its socket announces.
-    var isActive: Bool { pendingCount > 0 }
+    var isActive: Bool { pendingCount > 0 || hasNews }
+
+    /// It should be served without waiting.
+    var isDue: Bool { hasNews || calls.hasReply && !isFull }
 
     /// Reads requests and writes what is due.
     /// - Throws: Why the connection has to end.
     func serve(isReadable: Bool, at now: Int64) throws(LinkFailure) {
-        try stream.flush()
+        defer { calls.submit() }
+        if isFull { try stream.flush() }
         do throws(LinkFailure) {
             if isReadable, !isFull, try stream.receive() { heardAt = now }
         } catch {
@@ -89,16 +96,21 @@ final class GatewayConnection {
             throw error
         }
         try takeFrames(at: now)
+        calls.submit()
         if origin != nil, !isFull {
             calls.advance(state.directory, at: now) { response in
                 send(response)
                 return !isFull
             }
-            let isHeartbeatDue = isActive && now - statusSentAt >= ApplicationLinkLimits.heartbeatNanoseconds
+            let isHeartbeatDue =
+                pendingCount > 0 && now - statusSentAt >= ApplicationLinkLimits.heartbeatNanoseconds
             if sentStatus != state.statusGeneration || isHeartbeatDue { sendStatus(at: now) }
             sendDirectory()
             answerSynchronizations()
         }
+        let wasFull = isFull
+        try stream.flush()
+        hasNews = wasFull && !isFull
         try checkDeadlines(at: now)
     }
 
@@ -212,6 +224,7 @@ final class GatewayConnection {
     func endSynchronization(isConfirmed: Bool) {
         for case (let number, .reading) in synchronizations {
             synchronizations[number] = .read(generation: state.directory.generation, isConfirmed: isConfirmed)
+            hasNews = true
         }
     }
 
@@ -251,11 +264,11 @@ final class GatewayConnection {
         // All frames built here are within the limits.
         guard var bytes = try? frame.encode() else { return }
         defer { bytes.wipe() }
-        do throws(LinkFailure) { try stream.send(bytes) } catch { failure = failure ?? error }
+        stream.queue(bytes)
+        hasNews = true
     }
 
     private func checkDeadlines(at now: Int64) throws(LinkFailure) {
-        if let failure { throw failure }
         let limits = state.settings.limits
         if origin == nil, now - since > limits.handshakeNanoseconds { throw .helloTimedOut }
         if let partialSince, now - partialSince > limits.frameNanoseconds { throw .helloTimedOut }

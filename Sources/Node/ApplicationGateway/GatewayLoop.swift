@@ -6,9 +6,8 @@ import RingLink
 import Synchronization
 import TransportSecurity
 
-// The thread that moves frames between connections, peers and rings. Rings have no descriptor to wait for, so they are
-// polled while calls are in flight, at intervals that grow with the age of the newest call. Idle connections are
-// visited only for news and timeouts.
+// The thread that moves frames between connections, peers and rings. Token hosts wake it when they reply. A connection
+// is served when it has input or a reply, and otherwise only for news and timeouts.
 
 /// Confined to the thread that calls `run`.
 final class GatewayLoop {
@@ -17,7 +16,10 @@ final class GatewayLoop {
     private let descriptors: DescriptorSet
     private let logger: Logger
     private var connections: [Int32: GatewayConnection] = [:]
-    private var active: Set<Int32> = []
+    /// The connections with work in progress.
+    private var active: [GatewayConnection] = []
+    private var activeCheckedAt: Int64 = 0
+    private var inFlight: [RingCall] = []
     /// The number of served connections, by client name.
     private var counts: [String: Int] = [:]
     private var swept: (at: Int64, directory: UInt64, status: UInt64) = (0, 0, 0)
@@ -25,9 +27,10 @@ final class GatewayLoop {
     private var isSynchronizing = false
     private var isStopped = false
 
-    private static let pollNanoseconds: ClosedRange<Int64> = 20_000...1_000_000
-    private static let waitingTickNanoseconds: Int64 = 20_000_000
-    private static let idleTickNanoseconds: Int64 = 100_000_000
+    private static let idleMilliseconds: Int32 = 100
+    /// Bounds the delay when no signal comes, as from an older token host.
+    private static let busyMilliseconds = Int32(HostCalls.checkNanoseconds / 1_000_000)
+    private static let connectingMilliseconds: Int32 = 1
     private static let sweepNanoseconds: Int64 = 500_000_000
     private static let logNanoseconds: Int64 = 1_000_000_000
 
@@ -40,7 +43,6 @@ final class GatewayLoop {
 
     /// Serves until `GatewayEvent.stop`.
     func run() {
-        FinePoll.wakePunctually()
         state.advance(at: RingClock.now())
         while !isStopped { turn() }
         for connection in connections.values { connection.end() }
@@ -48,39 +50,58 @@ final class GatewayLoop {
     }
 
     private func turn() {
-        let ready = Set(descriptors.wait(nanoseconds: timeout))
+        let ready = wait()
         let now = RingClock.now()
         if ready.contains(mailbox.pipe.descriptor) {
             for event in mailbox.take() { handle(event, at: now) }
         }
         state.advance(at: now)
         mailbox.routes.withLock { [routes = state.routes] in $0 = routes }
-        var due = active.union(ready)
+        for descriptor in ready {
+            if let connection = connections[descriptor] { serve(connection, isReadable: true, at: now) }
+        }
         if now - swept.at >= Self.sweepNanoseconds || swept.directory != state.directory.generation
             || swept.status != state.statusGeneration
         {
             swept = (now, state.directory.generation, state.statusGeneration)
-            due = Set(connections.keys)
+            for connection in connections.values { serve(connection, isReadable: false, at: now) }
         }
-        for descriptor in due { serve(descriptor, isReadable: ready.contains(descriptor), at: now) }
+        let checksAll = now - activeCheckedAt >= HostCalls.checkNanoseconds
+        if checksAll { activeCheckedAt = now }
+        for connection in active where checksAll || connection.isDue || connection.calls.isConnecting {
+            serve(connection, isReadable: false, at: now)
+        }
+        active.removeAll { connection in
+            connection.isListed = connection.isActive
+            return !connection.isListed
+        }
         // One read serves all requests that arrived before it began.
-        if !isSynchronizing, active.count(where: { connections[$0]?.beginSynchronization() == true }) > 0 {
+        if !isSynchronizing, active.count(where: { $0.beginSynchronization() }) > 0 {
             isSynchronizing = true
             state.cluster.synchronize { [mailbox] in mailbox.post(.synchronized(isConfirmed: $0)) }
         }
     }
 
-    private var timeout: Int64 {
-        let starts: [Int64] =
-            active.compactMap { connections[$0]?.calls.newestStart }
-            + state.peers.values.compactMap(\.incoming.newestStart)
-        guard let newest = starts.max() else {
-            let isWaiting = !active.isEmpty || state.peers.values.contains(where: \.isWaiting)
-            return isWaiting ? Self.waitingTickNanoseconds : Self.idleTickNanoseconds
+    private func wait() -> [Int32] {
+        if active.contains(where: { $0.isDue }) { return descriptors.wait(milliseconds: 0, orFor: []) }
+        var timeout = active.isEmpty ? Self.idleMilliseconds : Self.busyMilliseconds
+        func include(_ calls: HostCalls) {
+            calls.collectInFlight(into: &inFlight)
+            if calls.isConnecting { timeout = Self.connectingMilliseconds }
         }
-        return min(
-            max((RingClock.now() - newest) / 8, Self.pollNanoseconds.lowerBound),
-            Self.pollNanoseconds.upperBound)
+        for connection in active where !connection.isFull { include(connection.calls) }
+        for peer in state.peers.values where peer.isWaiting || peer.incoming.count > 0 {
+            timeout = min(timeout, Self.busyMilliseconds)
+            include(peer.incoming)
+        }
+        defer { inFlight.removeAll(keepingCapacity: true) }
+        return descriptors.wait(milliseconds: timeout, orFor: inFlight)
+    }
+
+    private func activate(_ connection: GatewayConnection) {
+        guard connection.isActive, !connection.isListed else { return }
+        connection.isListed = true
+        active.append(connection)
     }
 
     private func handle(_ event: GatewayEvent, at now: Int64) {
@@ -103,13 +124,12 @@ final class GatewayLoop {
             isSynchronizing = false
             state.directory.expire()
             state.advance(at: now)
-            for descriptor in active { connections[descriptor]?.endSynchronization(isConfirmed: isConfirmed) }
+            for connection in active { connection.endSynchronization(isConfirmed: isConfirmed) }
         case .stop: isStopped = true
         }
     }
 
-    private func serve(_ descriptor: Int32, isReadable: Bool, at now: Int64) {
-        guard let connection = connections[descriptor] else { return }
+    private func serve(_ connection: GatewayConnection, isReadable: Bool, at now: Int64) {
         do throws(LinkFailure) {
             try connection.serve(isReadable: isReadable, at: now)
             let watched = connection.watched
@@ -117,15 +137,15 @@ final class GatewayLoop {
                 throw .connectionLost(errno: 0)
             }
             connection.registered = watched
-            if connection.isActive { active.insert(descriptor) } else { active.remove(descriptor) }
+            activate(connection)
         } catch {
             let isOrderly = error == .closedByPeer || connection.hasSaidGoodbye || connection.rejection != nil
             logger.log(
                 level: isOrderly ? .debug : .notice, "application disconnected: \(error)",
                 metadata: ["client": "\(connection.identity.name)", "address": "\(connection.address)"])
-            connections[descriptor] = nil
-            active.remove(descriptor)
-            descriptors.remove(descriptor)
+            connections[connection.stream.descriptor] = nil
+            active.removeAll { $0 === connection }
+            descriptors.remove(connection.stream.descriptor)
             if connection.rejection == nil { count(connection.identity.name, -1) }
             connection.end()
         }
@@ -153,10 +173,9 @@ final class GatewayLoop {
             logger.debug("application connected", metadata: metadata)
             count(accepted.name, 1)
         }
-        connections[accepted.stream.descriptor] = GatewayConnection(
-            accepted, state, rejection: rejection, at: now)
-        // Its first frames may have arrived with the handshake.
-        active.insert(accepted.stream.descriptor)
+        let connection = GatewayConnection(accepted, state, rejection: rejection, at: now)
+        connections[accepted.stream.descriptor] = connection
+        activate(connection)
     }
 
     private func rejection(of accepted: AcceptedConnection) -> String? {

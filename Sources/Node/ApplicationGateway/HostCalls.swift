@@ -37,24 +37,39 @@ final class HostCalls {
         var client: HostClient
         /// Nil while the ring connection is being set up.
         var sent: RingCall?
+        /// When to make sure that the token host has taken the request.
+        var checkAt: Int64
     }
+
+    static let checkNanoseconds: Int64 = 5_000_000
 
     private let waitingBytes: Int
     private var entries: [Entry] = []
+    private var unsubmitted: [RingClient] = []
 
     init(limits: GatewayLimits) { waitingBytes = limits.waitingBytes }
 
     var count: Int { entries.count }
 
-    /// When the newest call started; nil if there is none.
-    var newestStart: Int64? { entries.last?.call.startedAt }
+    /// A token host has replied.
+    var hasReply: Bool { entries.contains { $0.sent?.isOver == true } }
+
+    /// Some call waits for its ring connection.
+    var isConnecting: Bool { entries.contains { $0.sent == nil } }
+
+    func collectInFlight(into calls: inout [RingCall]) {
+        for index in entries.indices { if let sent = entries[index].sent { calls.append(sent) } }
+    }
+
+    /// Wakes the token hosts, once for all requests since the last time.
+    func submit() { while let ring = unsubmitted.popLast() { ring.submit() } }
 
     func contains(_ number: UInt64) -> Bool { entries.contains { $0.call.number == number } }
 
     /// Starts a call; returns the response if it has failed already.
     func begin(_ call: HostCall, for client: HostClient, _ directory: PublishedDirectory) -> ApplicationFrame?
     {
-        var entry = Entry(call: call, client: client)
+        var entry = Entry(call: call, client: client, checkAt: call.startedAt + Self.checkNanoseconds)
         if let response = send(&entry, directory, at: call.startedAt) { return response }
         guard entry.sent != nil || entries.reduce(0, { $0 + $1.call.request.count }) <= waitingBytes else {
             return .failed(number: call.number, .busy)
@@ -68,6 +83,7 @@ final class HostCalls {
 
     /// Delivers the responses that are ready, until `respond` returns false.
     func advance(_ directory: PublishedDirectory, at now: Int64, respond: (ApplicationFrame) -> Bool) {
+        defer { submit() }
         var index = 0
         while index < entries.count {
             guard var response = poll(&entries[index], directory, at: now) else {
@@ -87,7 +103,8 @@ final class HostCalls {
         let number = entry.call.number
         guard sent.isOver else {
             guard now <= entry.call.expiry else { return .failed(number: number, .lost) }
-            if now - entry.call.startedAt > RingCall.patience {
+            if now >= entry.checkAt {
+                entry.checkAt = now + Self.checkNanoseconds
                 sent.nudge()
                 // This also detects a token host that has ended.
                 _ = entry.client.ring(entry.call.route.endpoint, directory)
@@ -113,7 +130,8 @@ final class HostCalls {
         do throws(RingError) {
             entry.sent = try ring.begin(
                 entry.call.request, replyBytes: entry.call.replyBytes, deadline: entry.call.deadline,
-                sendBy: now)
+                sendBy: now, isBatched: true)
+            unsubmitted.append(ring)
             return nil
         } catch { return .failed(number: number, ApplicationCallFailure(error) ?? .unreachable) }
     }

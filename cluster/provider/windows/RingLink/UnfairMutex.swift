@@ -1,0 +1,3 @@
+// Sources/Links/RingLink/UnfairMutex.swift for Windows, whose `Mutex` is unfair already.
+
+package typealias UnfairMutex = Mutex

@@ -353,7 +353,7 @@ final class TestCluster {
             token.objects[specification.identity] = .init(specification: own, secret: secret)
             return .success(.made(adopted: false))
         case .inspect, .restrict, .diversify, .combine, .computeForCard, .vault, .examine,
-            .importWrapped, .signObject, .packageObject, .packageForgotten:
+            .importWrapped, .signObject, .packageObject, .hsm, .packageForgotten:
             return .success(.done)
         case .generate(.application(let object)):
             return perform(.generate(.master(object.plain)), on: &token, endpoint: endpoint, for: id)

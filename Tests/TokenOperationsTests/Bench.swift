@@ -8,6 +8,8 @@ import SoftHSMFixture
 
 /// One endpoint of a test.
 final class Bench {
+    /// Session keys that were offered to the cluster, by the number that the test gave them.
+    var offers: [UInt64: (key: SuppliedKey, number: UInt64)] = [:]
     let token: Token
     let endpoint: TokenOperator
     var observer: Session

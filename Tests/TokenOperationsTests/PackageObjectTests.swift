@@ -9,6 +9,11 @@ import Testing
 private typealias Number = ObjectNumbers
 
 extension Bench {
+    private func offer(_ handle: ObjectHandle, as number: UInt64) {
+        let key = SuppliedKey()
+        offers[number] = (key, key.offer(handle))
+    }
+
     /// A session object that was made by a mechanism of the key's kind, as it stands after an application has brought
     /// its value.
     fileprivate func offer(
@@ -17,7 +22,7 @@ extension Bench {
         let mechanism = Mechanism(MechanismType(rawValue: UInt(key.mechanism)))
         var template = Template {
             $0[.token] = false
-            $0[.id] = OfferedObject.identity(number)
+
             $0[.sensitive] = true
             $0[.extractable] = true
         }
@@ -30,7 +35,7 @@ extension Bench {
             if key.kind == .aes || key.kind == .genericSecret, let bytes = key.secretBytes {
                 template[.valueLength] = UInt(bytes)
             }
-            _ = try observer.generateKey(mechanism, template: template)
+            offer(try observer.generateKey(mechanism, template: template), as: number)
             return []
         }
         template[.sign] = true
@@ -40,6 +45,7 @@ extension Bench {
                 $0[.token] = false
                 if key.kind == .ec { $0[.ecParameters] = curve } else { $0[.modulusBits] = 2_048 }
             }, privateTemplate: template)
+        offer(pair.privateKey, as: number)
         let telling: AttributeKey<[UInt8]> = key.kind == .ec ? .ecPoint : .modulus
         let told = try observer.attribute(telling, of: pair.publicKey)
         try observer.destroyObject(pair.publicKey)
@@ -51,7 +57,8 @@ extension Bench {
     ) throws -> PackagedObject {
         let request = EndpointRequest.packageObject(
             ObjectPackaging(
-                object: number, key: key, challenge: Self.challenge, destinations: [try other.transportKey()])
+                object: offers[number]?.number ?? 0, key: key, challenge: Self.challenge,
+                destinations: [try other.transportKey()])
         )
         guard case .packaged(let packaged) = try endpoint.perform(request) else { throw Unexpected() }
         return packaged

@@ -53,11 +53,13 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     case packageObject(ObjectPackaging)
     /// Wrap a key on the token that the cluster made and its catalog no longer knows.
     case packageForgotten(ForeignKey, challenge: [UInt8], destinations: [TransportPublicKey])
+    case hsm(HSMRequest)
 
     /// True when the endpoint may have changed although no answer came: such a request is reconciled,
     /// never blindly repeated.
     package var mayHaveEffect: Bool {
         switch self {
+        case .hsm(let request): request.mayHaveEffect
         case .inspect, .scan, .verify, .exportKey, .logIn, .forgetRejectedPIN, .diversify, .combine,
             .signObject, .computeForCard, .vault, .examine, .importWrapped,
             .packageObject, .packageForgotten:
@@ -71,6 +73,7 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     package var name: String {
         switch self {
         case .inspect: "inspect"
+        case .hsm(let request): request.name
         case .logIn: "log in"
         case .forgetRejectedPIN: "forget rejected PIN"
         case .scan: "scan"
@@ -128,6 +131,8 @@ package struct TransportPublicKey: Hashable, Sendable, Codable {
     package var publicExponent: [UInt8]
     /// The wraps under a one-time key that its owner opens; nil for the usual ones (`usualWraps`).
     package var wraps: [KeyWrap]?
+    /// The hashes with which its owner unwraps RSA-OAEP; nil for SHA-1 only.
+    package var hashes: [OAEPHash]?
     package init(modulus: [UInt8], publicExponent: [UInt8], wraps: [KeyWrap]? = nil) {
         self.modulus = modulus
         self.publicExponent = publicExponent
@@ -149,6 +154,9 @@ package struct WrappedKey: Hashable, Sendable, Codable {
     package var mechanism: UInt64?
     /// How the key is wrapped; nil from a token host of an earlier version. See `way`.
     package var wrap: KeyWrap?
+    /// Set if `encryptedKey` came from outside and the destination must unwrap it with its own key of this label.
+    package var foreignKeyLabel: String?
+    package var foreignWrapping: ForeignWrapping?
     package init(
         encryptedWrappingKey: [UInt8], encryptedKey: [UInt8], usesSHA256: Bool, mechanism: UInt64? = nil,
         wrap: KeyWrap? = nil
@@ -191,6 +199,7 @@ package enum EndpointReply: Hashable, Sendable, Codable {
     case computed([UInt8])
     case examined(ForeignKeyReport)
     case packaged(PackagedObject)
+    case hsm(HSMReply)
     /// To `logIn`, `forgetRejectedPIN` and `restrict`, and to a vault's `opens`.
     case done
 }
@@ -214,6 +223,8 @@ package struct TokenDescription: Hashable, Sendable, Codable {
     /// What it can do for keys; nil as long as that has to be tried and nobody is logged in, and from a token host of
     /// an earlier version.
     package var profile: EndpointProfile?
+    /// Whether the token host understands `HSMRequest`.
+    package var servesHSMRequests: Bool?
     package init(
         label: String, serialNumber: String, manufacturer: String, model: String, mechanisms: [UInt64],
         isLoggedIn: Bool, mechanismDetails: [MechanismDescription]? = nil, profile: EndpointProfile? = nil
@@ -329,7 +340,7 @@ package struct EndpointFailure: Error, Hashable, Sendable, Codable {
 /// Bounds on what a request or an answer may hold.
 package enum EndpointLimits {
     /// The most objects in one `scan` answer.
-    package static let scanObjects = 10_000
+    package static let scanObjects = 100_000
     /// The most bytes of a label or identity.
     package static let attributeBytes = 512
     /// The most bytes of a wrapped key or modulus.

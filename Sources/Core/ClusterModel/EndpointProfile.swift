@@ -19,6 +19,8 @@ package struct EndpointProfile: Hashable, Sendable, Codable {
     package var level: Level
     /// The CKK_ numbers of the keys that the token makes, in ascending order.
     package var keyTypes: [UInt64]
+    /// The raw values of its `HSMRestriction`s; nil until the trials have run.
+    package var restrictions: [String]?
 
     package init(level: Level, keyTypes: [UInt64]) {
         self.level = level

@@ -24,6 +24,8 @@ package struct ForeignKeyReport: Hashable, Sendable, Codable {
     package var keyCheckValue: String?
     /// CKA_EXTRACTABLE.
     package var isExtractable: Bool
+    /// Nil from an older token host.
+    package var usage: KeyUsage?
 
     package init(algorithm: KeyAlgorithm?, keyCheckValue: String?, isExtractable: Bool) {
         self.algorithm = algorithm

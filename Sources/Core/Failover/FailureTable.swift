@@ -46,6 +46,7 @@ package struct FailureTable: Hashable, Sendable {
 
     /// The standard table and the values of the Securosys Primus provider.
     package static let primus = FailureTable(preset: [
+        Override(returnValue: 0x8000_0003, failureClass: .badRequest),  // duplicate name or ID
         Override(returnValue: 0x8000_000B, failureClass: .credential),  // wrong PIN
         Override(returnValue: 0x8000_000C, failureClass: .staleSession),  // not logged in
         Override(returnValue: 0x8000_0018, failureClass: .capacity),  // too many connections
@@ -56,6 +57,8 @@ package struct FailureTable: Hashable, Sendable {
         Override(returnValue: 0x8000_0069, failureClass: .gone),  // partition disabled
         Override(returnValue: 0x8000_5015, failureClass: .gone),  // address unreachable
         Override(returnValue: 0x8000_5017, failureClass: .credential),  // login to the HSM failed
+        Override(returnValue: 0x8000_5018, failureClass: .credential),  // setup password expired
+        Override(returnValue: 0x8000_5019, failureClass: .gone),  // partition disabled
     ])
 
     /// The names that `init(vendor:overrides:)` knows.

@@ -80,6 +80,7 @@ extension Catalog {
                 return try register(record, &changes)
             case .forgetNode(let node):
                 return forgetNode(node, &changes)
+            case .hsm(let command): return try apply(command, &changes)
             case .topology(let command):
                 return try apply(command, &changes)
             case .drainEndpoint(let name):
@@ -157,7 +158,9 @@ extension Catalog {
         _ name: EndpointName, _ isInService: Bool, _ reason: String?, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         guard var endpoint = endpoints[name] else { throw .endpointUnknown(name) }
-        guard !isInService || endpoint.withdrawal == nil else { throw .endpointWithdrawn(name) }
+        guard !isInService || endpoint.withdrawal == nil && undeclaredTwin(of: name) == nil else {
+            throw .endpointWithdrawn(name)
+        }
         let changed = endpoint.isInService != isInService
         endpoint.isInService = isInService
         endpoint.wasInService = endpoint.wasInService || isInService
@@ -176,6 +179,10 @@ extension Catalog {
         var endpoint = try presentEndpoint(name)
         if let rejectedBy = endpoint.rejectedBy { throw .pinRejected(by: rejectedBy) }
         if let claim = endpoint.loginClaim, claim.node != node { throw .loginClaimed(by: claim.node) }
+        // The paths to one store count wrong PINs together.
+        for path in otherPaths(of: name) {
+            if let claim = endpoints[path]?.loginClaim { throw .loginClaimed(by: claim.node) }
+        }
         endpoint.loginClaim = .init(node: node, index: index)
         store(endpoint, &changes)
         return .done
@@ -189,6 +196,11 @@ extension Catalog {
         if outcome == .rejected || outcome == .revoked {
             endpoint.rejectedBy = node
             endpoint.wasAcceptedBefore = endpoint.wasAcceptedBefore || outcome == .revoked
+            for var path in otherPaths(of: name).compactMap({ endpoints[$0] }) {
+                path.rejectedBy = node
+                path.wasAcceptedBefore = endpoint.wasAcceptedBefore
+                store(path, &changes)
+            }
         }
         store(endpoint, &changes)
         return .done

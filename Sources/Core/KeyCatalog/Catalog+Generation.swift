@@ -107,7 +107,7 @@ extension Catalog {
         _ = try presentEndpoint(endpoint)
         key.generated = .init(identity: identity, endpoint: endpoint, proof: proof)
         key.replicas[endpoint] = .init(
-            isVerified: true, isExtractable: profile(of: endpoint).level != .keeps, verifiedAt: time)
+            isVerified: true, isExtractable: canBeSource(key, on: endpoint), verifiedAt: time)
         store(key, &changes)
         return .key(key)
     }
@@ -141,6 +141,7 @@ extension Catalog {
         guard let generated = key.generated, generated.identity == identity else {
             throw .operationUnknown(operation)
         }
+        guard undeclaredTwin(of: endpoint) == nil else { throw .endpointWithdrawn(endpoint) }
         guard generated.proof == proof else { throw .proofDiffers(endpoint) }
         key.replicas[endpoint] = .init(isVerified: true, isExtractable: isExtractable, verifiedAt: time)
         store(key, &changes)

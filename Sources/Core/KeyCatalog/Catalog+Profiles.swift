@@ -22,7 +22,11 @@ extension Catalog {
 
     /// Whether a verified replica is missing that the endpoint could have.
     package func lacks(_ key: ManagedKey, on name: EndpointName) -> Bool {
-        guard key.replicas[name]?.isVerified != true, canHold(key, on: name) else { return false }
+        guard key.replicas[name]?.isVerified != true, undeclaredTwin(of: name) == nil else { return false }
+        if otherPaths(of: name).contains(where: { key.replicas[$0]?.isVerified == true }) { return true }
+        guard canHold(key, on: name),
+            !profile(of: name).has(.noImport) || key.replicas[name] != nil || key.adopted != nil
+        else { return false }
         let sources = key.sources
         return sources.isEmpty || sources.contains { canSend(key, from: $0, to: name) }
     }
@@ -30,6 +34,7 @@ extension Catalog {
     /// Whether both endpoints know a way to wrap the key. Secret keys can always be sent; a private one is too long to
     /// stand under RSA itself. Each endpoint makes what it opens.
     package func canSend(_ key: ManagedKey, from source: EndpointName, to target: EndpointName) -> Bool {
+        guard shareHash(source, target) else { return false }
         guard key.application?.kind?.isPair == true else { return true }
         guard let ways = endpoints[source]?.transportKey, let opened = endpoints[target]?.transportKey else {
             return true

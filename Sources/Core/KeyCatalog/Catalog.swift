@@ -42,6 +42,8 @@ package struct Catalog: Hashable, Sendable {
     /// The keys with work left: pending, or without a verified replica on some endpoint. Kept by whatever changes
     /// keys and endpoints, so that a leader need not look at every key all the time.
     var unfinishedKeys: Set<OperationID> = []
+    /// The pending ones among them.
+    var pendingOperations: Set<OperationID> = []
     /// The rows of `orphans` that are not destroyed yet.
     var unsettledOrphans: Set<String> = []
 
@@ -75,7 +77,7 @@ package struct Catalog: Hashable, Sendable {
 
     /// The keys still to be made, oldest first.
     package var pendingKeys: [ManagedKey] {
-        unfinishedKeys.compactMap { keys[$0] }.filter { $0.state == .pending }.sorted {
+        pendingOperations.compactMap { keys[$0] }.sorted {
             $0.number < $1.number
         }
     }
@@ -106,6 +108,11 @@ package struct Catalog: Hashable, Sendable {
 
     /// A key has changed.
     mutating func noteWork(on key: ManagedKey) {
+        if key.state == .pending {
+            pendingOperations.insert(key.operation)
+        } else {
+            pendingOperations.remove(key.operation)
+        }
         if isUnfinished(key) {
             unfinishedKeys.insert(key.operation)
         } else {
@@ -115,6 +122,7 @@ package struct Catalog: Hashable, Sendable {
 
     /// An endpoint was added, removed or put back, or everything is new.
     mutating func findUnfinished() {
+        pendingOperations = Set(keys.values.filter { $0.state == .pending }.map(\.operation))
         unfinishedKeys = Set(keys.values.filter(isUnfinished).map(\.operation))
         unsettledOrphans = Set(orphans.filter { $0.value.state != .destroyed }.keys)
     }

@@ -68,6 +68,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case forgetNode(NodeID)
     /// Record where nodes and HSMs are, or declare a site down.
     case topology(TopologyCommand)
+    case hsm(HSMCommand)
     /// An operator takes an endpoint out of service until `enableEndpoint`.
     case drainEndpoint(EndpointName)
     /// An operator lets an endpoint take part again that was drained or removed.
@@ -125,7 +126,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 10
+    package static let newestVersion: UInt64 = 11
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {
@@ -140,6 +141,7 @@ extension CatalogCommand {
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
         case .topology: TopologyCommand.version
+        case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,
             .tryEndpoint(_, let definition?) where definition.nodes != nil || definition.site != nil:
@@ -184,6 +186,7 @@ extension Catalog {
         case .abandonKeyStore(let name): ("key-store.given-up", name)
         case .removeKeyStore(let name): ("key-store.remove", name)
         case .topology(let command): command.auditEntry
+        case .hsm(let command): description(of: command)
         case .noteTransfer: ("leadership.transfer", "")
         case .registerNode(let record): ("node.register", "\(record.id)")
         case .forgetNode(let node): ("node.forget", "\(node)")

@@ -73,6 +73,11 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     package var mechanisms: [MechanismDescription]?
     /// The request that added it, so that one that comes again, late, does not add it again.
     package var addedBy: RequestID?
+    /// The vendor-replicated key store that an operator has declared it a path to.
+    package var sharedStore: String?
+    /// An endpoint whose key store it was found to share.
+    package var sameStoreAs: EndpointName?
+    package var verification: ReplicaVerification?
 
     /// How an operator took an endpoint out.
     package enum Withdrawal: String, Hashable, Sendable, Codable {

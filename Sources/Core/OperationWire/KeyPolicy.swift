@@ -61,9 +61,12 @@ package struct KeyPolicy: Hashable, Sendable {
             writer.write(name)
             writer.write(key.modulus)
             writer.write(key.publicExponent)
-            let wraps = key.wraps ?? TransportPublicKey.usualWraps
+            // Older readers skip the names that they do not know.
+            let wraps =
+                (key.wraps ?? TransportPublicKey.usualWraps).map { $0.rawValue }
+                + (key.hashes ?? []).map { $0.rawValue }
             writer.write(UInt32(wraps.count))
-            for wrap in wraps { writer.write(wrap.rawValue) }
+            for wrap in wraps { writer.write(wrap) }
         }
         writer.write(storageKey ?? [])
         writer.write(storageKeyRequest?.bytes ?? [])
@@ -95,6 +98,7 @@ package struct KeyPolicy: Hashable, Sendable {
             for _ in 0..<(try reader.count(limit: DirectoryLimits.mechanisms)) {
                 let text = try reader.text(limit: DirectoryLimits.textBytes)
                 if let wrap = KeyWrap(rawValue: text) { key.wraps?.append(wrap) }
+                if let hash = OAEPHash(rawValue: text) { key.hashes = (key.hashes ?? []) + [hash] }
             }
             transportKeys[name] = key
         }

@@ -62,6 +62,8 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     package var isVault: Bool?
     /// The file with the `KeyPolicy`. Nil in files of earlier versions.
     package var keyPolicyPath: String?
+    /// Whether a lost login is left to the node, which asks the cluster first, as long as the node responds.
+    package var defersLogins: Bool?
 
     /// Puts a configuration together; all paths are absolute.
     package init(

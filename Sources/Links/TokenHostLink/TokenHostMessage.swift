@@ -174,6 +174,7 @@ extension EndpointRequest {
     /// True when `reply` is of the kind that answers this request; a token host that answers otherwise lies.
     package func isAnswered(by reply: EndpointReply) -> Bool {
         switch (self, reply) {
+        case (.hsm(let request), _): request.isAnswered(by: reply)
         case (.inspect, .token), (.scan, .objects), (.transportKey, .transportKey), (.exportKey, .wrapped),
             (.verify(.master, _), .proof), (.destroy, .destroyed), (.removeDuplicates, .destroyed),
             (.generate, .made), (.importKey, .made),

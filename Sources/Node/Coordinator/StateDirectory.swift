@@ -129,6 +129,7 @@ enum StateDirectory {
                 return ApplicationUser(name: user.name, role: role, passwordHash: user.passwordHash)
             })
         configuration.keyPolicyPath = keyPolicy(in: state)
+        configuration.defersLogins = true
         configuration.failureVendor = routing.vendor(ofModule: endpoint.module)
         configuration.failureOverrides = routing.overrides.isEmpty ? nil : routing.overrides
         return (configuration, "\(directory)/configuration.cbor")

@@ -28,7 +28,8 @@ extension Session {
         var privateKey: CK_OBJECT_HANDLE = 0
         try module.call(
             .generateKeyPair, module.functions.pointee.C_GenerateKeyPair,
-            isListing: publicTemplate[.token] == true || privateTemplate[.token] == true
+            isListing: publicTemplate[.token] == true || privateTemplate[.token] == true,
+            allowance: publicTemplate[.modulusBits] ?? 0 > 2_048 ? ModuleCalls.primeSearchMilliseconds : 0
         ) { entry in
             mechanism.withCKMechanism { mechanism in
                 publicTemplate.withCKAttributes { publicAttributes, publicCount in

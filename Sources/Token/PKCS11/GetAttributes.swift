@@ -11,6 +11,17 @@ extension Session {
         try readValues(object, lengths(of: types, in: object))
     }
 
+    /// The same in one call instead of two, if no value is longer than stated.
+    package mutating func attributes(
+        of object: ObjectHandle, sized types: [(type: AttributeType, length: Int)]
+    ) throws(PKCS11Error) -> Template {
+        do {
+            return try readValues(object, types)
+        } catch  where [.bufferTooSmall, .answerOutOfBounds].contains(error.returnValue) {
+            return try attributes(of: object, types.map(\.type))
+        }
+    }
+
     /// How long the value of an attribute is; nil when the object lacks or hides it. The value stays in the token.
     package mutating func length(
         of type: AttributeType, in object: ObjectHandle

@@ -83,10 +83,12 @@ package final class Module: Sendable {
     /// leaves out counts as CKR_FUNCTION_NOT_SUPPORTED. `isListing`: it reads or changes the list of token objects.
     @inline(__always)
     func call<Entry>(
-        _ function: Function, _ entry: Entry?, isListing: Bool = false, _ body: (Entry) -> CK_RV
+        _ function: Function, _ entry: Entry?, isListing: Bool = false, allowance: Int64 = 0,
+        _ body: (Entry) -> CK_RV
     ) throws(PKCS11Error) {
         guard let entry else { throw PKCS11Error(function, .functionNotSupported) }
-        let result = isListing ? objectStore.take { body(entry) } : body(entry)
+        func tracked() -> CK_RV { ModuleCalls.track(allowance: allowance) { body(entry) } }
+        let result = isListing ? objectStore.take(tracked) : tracked()
         guard result == CKR_OK else { throw PKCS11Error(function, ReturnValue(result)) }
     }
 }

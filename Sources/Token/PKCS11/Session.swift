@@ -32,7 +32,7 @@ package struct Session: ~Copyable, Sendable {
     deinit {
         // An error has no one to go to here, and nothing can be done about it.
         guard let openHandle else { return }
-        _ = module.functions.pointee.C_CloseSession?(openHandle)
+        try? module.call(.closeSession, module.functions.pointee.C_CloseSession) { $0(openHandle) }
     }
 
     /// The state of the session, and through it whether the token is logged in (C_GetSessionInfo).

@@ -16,7 +16,9 @@ extension Module {
         for isLastTry in [false, true] {
             var length = CK_ULONG(bytes.count)
             let result = ReturnValue(
-                bytes.withUnsafeMutableBufferPointer { body(entry, $0.baseAddress, &length) })
+                ModuleCalls.track {
+                    bytes.withUnsafeMutableBufferPointer { body(entry, $0.baseAddress, &length) }
+                })
             switch result {
             case .ok:
                 guard length <= bytes.count else { throw PKCS11Error(function, .answerOutOfBounds) }

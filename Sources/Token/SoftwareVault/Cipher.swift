@@ -109,8 +109,21 @@ enum Cipher {
     }
 
     /// AES key wrap.
-    static func wrap(_ key: [UInt8], under wrappingKey: [UInt8]) throws(EndpointFailure) -> [UInt8] {
-        try transform(key, wrappingKey, EVP_aes_256_wrap(), growsBy: 8, what: "wrapping a key")
+    static func wrap(_ key: [UInt8], under wrappingKey: [UInt8], _ way: KeyWrap = .plain)
+        throws(EndpointFailure) -> [UInt8]
+    {
+        if way == .padded {
+            return try transform(
+                key, wrappingKey, EVP_aes_256_wrap_pad(), growsBy: 8 + (8 - key.count % 8) % 8,
+                what: "wrapping a key")
+        }
+        if way == .cbc {
+            let padding = 16 - key.count % 16
+            var padded = key + repeatElement(UInt8(padding), count: padding)
+            defer { padded.zero() }
+            return try compute(.encrypt(padded), with: wrappingKey, .aes256)
+        }
+        return try transform(key, wrappingKey, EVP_aes_256_wrap(), growsBy: 8, what: "wrapping a key")
     }
 
     /// What a card's administration key makes of whole blocks, in CBC with a zero vector.
@@ -161,7 +174,7 @@ enum Cipher {
 
     /// RSA-OAEP with SHA-1, as every token opens it.
     static func encrypt(
-        _ plaintext: [UInt8], for destination: TransportPublicKey
+        _ plaintext: [UInt8], for destination: TransportPublicKey, hash: OAEPHash = .sha1
     ) throws(EndpointFailure) -> [UInt8] {
         let encoded = DER.publicKey(destination)
         let key = encoded.withUnsafeBufferPointer { buffer in
@@ -183,6 +196,7 @@ enum Cipher {
         var length = output.count
         guard EVP_PKEY_encrypt_init(context) == 1,
             EVP_PKEY_CTX_set_rsa_padding(context, RSA_PKCS1_OAEP_PADDING) == 1,
+            EVP_PKEY_CTX_set_rsa_oaep_md(context, hash == .sha256 ? EVP_sha256() : EVP_sha1()) == 1,
             EVP_PKEY_encrypt(context, &output, &length, plaintext, plaintext.count) == 1,
             length == output.count
         else { throw failure("encrypting for a transport key") }
@@ -197,17 +211,17 @@ private enum TransportKeyRule {
 }
 
 /// RSAPublicKey (RFC 8017, appendix A.1.1) in DER.
-private enum DER {
+enum DER {
     static func publicKey(_ key: TransportPublicKey) -> [UInt8] {
         element(0x30, integer(key.modulus) + integer(key.publicExponent))
     }
 
-    private static func integer(_ bytes: [UInt8]) -> [UInt8] {
+    static func integer(_ bytes: [UInt8]) -> [UInt8] {
         let digits = Array(bytes.drop { $0 == 0 })
         return element(0x02, (digits.first ?? 0x80) & 0x80 == 0 ? digits : [0] + digits)
     }
 
-    private static func element(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
+    static func element(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
         let count = content.count
         let length: [UInt8]
         switch count {

@@ -162,18 +162,7 @@ package final class SoftwareVault: Sendable {
             throw EndpointFailure(.invalidRequest, detail: "there is no destination, or there are too many")
         }
         return try withKey(sealed, parameters) { key in
-            let packages = try destinations.map { destination in
-                guard destination.opens(.plain) else {
-                    return WrappedKey(
-                        encryptedWrappingKey: [], encryptedKey: try Cipher.encrypt(key, for: destination),
-                        usesSHA256: false, wrap: .direct)
-                }
-                var oneTime = try Cipher.random(KeyAlgorithm.aes256.keyBytes)
-                defer { oneTime.zero() }
-                return WrappedKey(
-                    encryptedWrappingKey: try Cipher.encrypt(oneTime, for: destination),
-                    encryptedKey: try Cipher.wrap(key, under: oneTime), usesSHA256: false)
-            }
+            let packages = try destinations.map { try Self.wrap(key, in: [.plain, .direct], for: $0) }
             return CombinedKey(
                 keyCheckValue: try Self.checkValue(of: key, sealed.algorithm), packages: packages)
         }

@@ -14,6 +14,12 @@ import TokenHostLink
 final class Custodian: Sendable {
     /// The most requests that wait for the custodian.
     private static let queueBound = 64
+    /// The node pings twice a second; after this silence the token host logs in by itself.
+    private static let nodeSilenceMilliseconds: Int64 = 1_500
+    /// How long requests wait for the node to restore a lost login before they fail.
+    private static let deferredLoginMilliseconds: Int64 = 1_500
+    /// Of this many routine health checks, all but one take a single call.
+    private static let inspectionPeriod = 24
 
     private struct State {
         var jobs: [EndpointJob] = []
@@ -26,6 +32,9 @@ final class Custodian: Sendable {
         var restoresWanted = 0
         var restoresAnswered = 0
         var restoreFailure: EndpointFailure?
+        /// Until when logins are left to the node, and since when one has been.
+        var deferUntil: HostInstant?
+        var deferredSince: HostInstant?
         var busySince: HostInstant?
         /// `busySince` is about loading the module and finding the token.
         var isOpening = false
@@ -79,6 +88,14 @@ final class Custodian: Sendable {
     func waitUntilStopped(_ end: HostInstant) -> Bool {
         shared.wait(until: end) { $0.isStopped ? true : nil } ?? false
     }
+
+    /// The node is responding, so it decides when a PIN is sent. The PIN may have changed on the HSM, and then only one
+    /// token host in the cluster may find that out.
+    func deferLogins() {
+        shared.change { $0.deferUntil = HostInstant.now.adding(milliseconds: Self.nodeSilenceMilliseconds) }
+    }
+
+    var longestCallMilliseconds: Int64? { backend.longestCallMilliseconds }
 
     /// Asks for a look at the token now, because a call to it failed.
     func lookSoon() { shared.change { $0.mustLook = true } }
@@ -138,6 +155,10 @@ final class Custodian: Sendable {
         guard let answer else {
             throw EndpointFailure(.deadlineExceeded, detail: "the lost login wasn't restored in time")
         }
+        if case .failure = answer, let since = shared.look({ $0.deferredSince }) {
+            let limit = min(end, since.adding(milliseconds: Self.deferredLoginMilliseconds))
+            if shared.wait(until: limit, { $0.isLoggedIn ? true : nil }) == true { return }
+        }
         try answer.get()
     }
 
@@ -155,6 +176,7 @@ final class Custodian: Sendable {
         var failuresInARow = 0
         var goneSince: HostInstant?
         var hasServed = false
+        var probes = 0
         var description: TokenDescription?
         /// A login once succeeded, so a lost one is restored.
         var wantsLogin = false
@@ -167,6 +189,7 @@ final class Custodian: Sendable {
         case job(EndpointJob)
         case restore(tickets: Int)
         case look
+        case probe
     }
 
     private func run(_ watch: inout TokenWatch) {
@@ -179,8 +202,8 @@ final class Custodian: Sendable {
                 } else if !state.jobs.isEmpty {
                     duty = .job(state.jobs.removeFirst())
                 } else if state.mustLook || watch.nextLook <= HostInstant.now {
+                    duty = state.mustLook ? .look : .probe
                     state.mustLook = false
-                    duty = .look
                 } else {
                     return nil
                 }
@@ -192,6 +215,7 @@ final class Custodian: Sendable {
             case .job(let job): carryOut(job, &watch)
             case .restore(let tickets): restore(tickets, &watch)
             case .look: look(&watch)
+            case .probe: probe(&watch)
             case nil: break
             }
             shared.change { $0.busySince = nil }
@@ -290,6 +314,7 @@ final class Custodian: Sendable {
             }
         }
         shared.change {
+            $0.deferredSince = nil
             $0.isLoggedIn = true
             $0.loginNumber += 1
         }
@@ -324,6 +349,11 @@ final class Custodian: Sendable {
                 $0.isLoggedIn = true
                 $0.loginNumber += 1
             }
+        }
+        if let until = shared.look({ $0.deferUntil }), HostInstant.now < until {
+            shared.change { $0.deferredSince = $0.deferredSince ?? .now }
+            throw EndpointFailure(
+                .notLoggedIn, detail: "the login was lost, and the node has not restored it yet")
         }
         try sendPIN(onlyAccepted: true, &watch)
         log.line("the login was lost and has been restored")
@@ -365,6 +395,16 @@ final class Custodian: Sendable {
     }
 
     // MARK: - Watching
+
+    private func probe(_ watch: inout TokenWatch) {
+        watch.probes += 1
+        guard !watch.probes.isMultiple(of: Self.inspectionPeriod), let token = watch.description,
+            token.profile != nil,
+            login().stands, backend.isPresent(token)
+        else { return look(&watch) }
+        watch.nextLook = HostInstant.now.adding(milliseconds: timing.probeMilliseconds)
+        publish(&watch)
+    }
 
     private func look(_ watch: inout TokenWatch) {
         do throws(EndpointFailure) {

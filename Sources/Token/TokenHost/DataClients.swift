@@ -4,6 +4,7 @@ import PKCS11
 import RingLink
 import Synchronization
 import TokenHostLink
+import TokenOperations
 
 // What a token host keeps for each client: the session objects that it made. Each session of an application
 // that makes objects has one session of the module behind it, since that is what their life hangs on (PKCS#11
@@ -46,6 +47,7 @@ final class DataClient: Sendable {
         var history: [ObjectAttribute] = []
         /// See `SessionKeyPackage`.
         var sealedPackage: [UInt8]?
+        var supplied = SuppliedKey()
     }
 
     /// Clients name objects by numbers that are never reused. Modules reuse handles, so a stale handle could select

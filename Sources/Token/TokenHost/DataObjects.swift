@@ -80,7 +80,8 @@ extension DataWorker {
                 rulesOfOriginal: rules,
                 needsAuthentication: original?.needsAuthentication == true
                     || template.flag(ObjectNumbers.alwaysAuthenticate),
-                isWeak: original?.isWeak ?? OfferedObject.isWeak(template), history: original?.history ?? [])
+                isWeak: original?.isWeak ?? OfferedObject.isWeak(template), history: original?.history ?? [],
+                supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []))
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
     }
@@ -97,6 +98,21 @@ extension DataWorker {
     /// An object that cannot be destroyed now is unreachable and ends with its session.
     func destroy(_ handles: [ObjectHandle], in owner: Monitor<DataSession>) {
         owner.look { owner in for handle in handles { try? owner.session.destroyObject(handle) } }
+    }
+
+    /// C_CreateObject, in the form that the HSM accepts.
+    func create(_ template: Template, _ attributes: [ObjectAttribute], in owner: DataSession) throws
+        -> ObjectHandle
+    {
+        do {
+            return try TemplateForms.create(template, keepsLock: true) {
+                try owner.session.createObject($0[0])
+            }
+        } catch let error as PKCS11Error where EndpointFailure(error, during: "").isPolicyRefusal {
+            guard let key = try tokenOperator().createByUnwrapping(template, attributes, in: &owner.session)
+            else { throw error }
+            return key
+        }
     }
 
     func maker(
@@ -121,13 +137,15 @@ extension DataWorker {
             let privateTemplate = try DataTranslation.sessionObject(
                 privateWire, ObjectNumbers.privateKeyClass)
             return { session in
-                let pair = try session.session.generateKeyPair(
-                    mechanism, publicTemplate: publicTemplate, privateTemplate: privateTemplate)
+                let pair = try TemplateForms.create(publicTemplate, privateTemplate, keepsLock: true) {
+                    try session.session.generateKeyPair(
+                        mechanism, publicTemplate: $0[0], privateTemplate: $0[1])
+                }
                 return [pair.publicKey, pair.privateKey]
             }
         case .createObject(let wireTemplate):
             let template = try DataTranslation.sessionObject(wireTemplate)
-            return { [try $0.session.createObject(template)] }
+            return { [try self.create(template, wireTemplate.flattened, in: $0)] }
         case .copyObject(let reference, var wireTemplate):
             let object = try find(reference, client, .objectHandle)
             // With a CKA_ID of the client's choice, the copy could pass for another object that it offers to the node.
@@ -140,6 +158,8 @@ extension DataWorker {
 }
 
 extension OperationWire.Operation {
+    fileprivate var suppliesValue: Bool { if case .createObject = self { true } else { false } }
+
     /// The templates of the objects that it creates, in the order of their handles.
     fileprivate var templates: [[WireAttribute]] {
         switch self {

@@ -13,6 +13,10 @@ package protocol EndpointBackend: Sendable {
     func open() throws(EndpointFailure) -> TokenDescription
     /// Asks the token to describe itself; fails when it is gone. `isLoggedIn` is the token's own word.
     func inspect() throws(EndpointFailure) -> TokenDescription
+    /// Whether this token is still present. Cheaper than `inspect()`, which follows if it returns false.
+    func isPresent(_ token: TokenDescription) -> Bool
+    /// The age of the oldest call into the module; nil if the backend does not track calls. Called by any thread.
+    var longestCallMilliseconds: Int64? { get }
     /// C_Login with exactly this PIN, once.
     func logIn(_ pin: borrowing SecretBytes) throws(EndpointFailure)
     /// Opens a session for one thread.
@@ -27,6 +31,8 @@ package protocol EndpointBackend: Sendable {
 extension EndpointBackend {
     /// Backends without a module have no token for applications.
     package func dataToken() -> Token? { nil }
+    package func isPresent(_ token: TokenDescription) -> Bool { false }
+    package var longestCallMilliseconds: Int64? { nil }
 }
 
 /// Carries requests out on one session. Made, used and dropped by one session thread.

@@ -4,7 +4,7 @@ import PKCS11
 import TokenOperations
 
 // Session objects that are to become keys of the cluster. The node that is asked for one comes back to this token host
-// to have the value wrapped, and names the object by a number that was drawn for this and written into its CKA_ID:
+// to have the value wrapped, and names the object by a number that was drawn for this purpose:
 // modules use handles again, and another client's object must never be taken for this one.
 
 extension DataWorker {
@@ -32,12 +32,7 @@ extension DataWorker {
         if owned.needsAuthentication {
             key.template.set(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
         }
-        let number = UInt64.random(in: 1 ... .max)
-        try run(try owner(owned.session, client)) {
-            try $0.session.setAttributes(
-                Template { $0[.id] = OfferedObject.identity(number) }, of: owned.handle)
-        }
-        return .keep(key, object: number)
+        return .keep(key, object: owned.supplied.offer(owned.handle))
     }
 
     /// A copy may do no more than its original. CKA_MODIFIABLE and CKA_DESTROYABLE protect the object, not the key, so

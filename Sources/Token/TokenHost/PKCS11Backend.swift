@@ -12,7 +12,10 @@ package final class PKCS11Backend: EndpointBackend {
     private final class Anchor: @unchecked Sendable {
         // Safe: only the custodian's thread calls the operator.
         let operation: TokenOperator
-        init(_ token: Token) throws(EndpointFailure) { operation = try TokenOperator(token: token) }
+        let cache = TokenCache()
+        init(_ token: Token) throws(EndpointFailure) {
+            operation = try TokenOperator(token: token, cache: cache)
+        }
     }
 
     private struct State {
@@ -51,6 +54,12 @@ package final class PKCS11Backend: EndpointBackend {
         try Self.describe(try anchor())
     }
 
+    package func isPresent(_ token: TokenDescription) -> Bool {
+        (try? anchor())?.operation.isPresent(serialNumber: token.serialNumber) == true
+    }
+
+    package var longestCallMilliseconds: Int64? { ModuleCalls.longestMilliseconds }
+
     /// C_Login with exactly this PIN, once.
     package func logIn(_ pin: borrowing SecretBytes) throws(EndpointFailure) {
         try anchor().operation.logIn(pin)
@@ -59,7 +68,7 @@ package final class PKCS11Backend: EndpointBackend {
     /// Opens a read-write session.
     package func makePerformer() throws(EndpointFailure) -> any EndpointPerformer {
         guard let token = shared.look({ $0.token }) else { throw Self.notOpen }
-        return try TokenOperator(token: token)
+        return try TokenOperator(token: token, cache: anchor().cache)
     }
 
     /// The token while it is open.

@@ -130,15 +130,20 @@ extension DataWorker {
         let isLocked = contents.contains { content in
             Self.locks.contains { content.template.value($0) == [0] }
         }
-        if isLocked || !support.isVerified {
+        // On an HSM without C_SetAttributeValue, the key gets its final attributes by being restored.
+        func restrict() throws -> Bool {
+            try isExtractable
+                || unlessPolicyRefuses {
+                    try run(owner) {
+                        try $0.session.setAttributes(Template { $0[.extractable] = false }, of: handles[last])
+                    }
+                } != nil
+        }
+        if try isLocked || !support.isVerified || !restrict() {
             // The provider gives up the original after an error, so restoring must be known to work.
             discard()
             for content in contents { handles.append(try instantiate(content, in: owner)) }
             support.isVerified = true
-        } else if !isExtractable {
-            try run(owner) {
-                try $0.session.setAttributes(Template { $0[.extractable] = false }, of: handles[last])
-            }
         }
         guard try isExtractable || ownSession().session.attribute(.extractable, of: handles[last]) == false
         else {

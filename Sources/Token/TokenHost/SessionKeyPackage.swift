@@ -78,7 +78,7 @@ extension DataWorker {
         template[.modifiable] = nil
         template[.modifiable] = isModifiable
         guard let all = content.wrapped else {
-            return try run(owner) { try $0.session.createObject(template) }
+            return try run(owner) { try create(template, content.template, in: $0) }
         }
         guard let wrapped = all[service.endpoint.rawValue] else { throw DataRefusal(.functionNotSupported) }
         let transfer = try tokenOperator()

@@ -232,7 +232,7 @@ extension EndpointReply {
     /// True for answers that would be smaller if the token hid something.
     fileprivate var mayOmit: Bool {
         switch self {
-        case .objects, .destroyed: true
+        case .hsm, .objects, .destroyed: true
         default: false
         }
     }

@@ -188,6 +188,7 @@ package final class TokenHostServer {
             dataPath.nodes.change { $0[connection.number] = connection.process }
             _ = connection.send(.state(state))
         case .ping(let sequence) where connection.isGreeted:
+            if configuration.defersLogins == true { custodian.deferLogins() }
             _ = connection.send(.pong(sequence: sequence, vitals: vitals()))
         case .request(let id, let request, let deadline) where connection.isGreeted:
             accept(request, id: id, deadlineMilliseconds: deadline, connection)
@@ -247,7 +248,13 @@ package final class TokenHostServer {
         let sessions = pool.vitals(now: now)
         let custody = custodian.busyMilliseconds(now: now)
         let data = dataPath.vitals()
-        let longest = max(sessions.longestMilliseconds, custody.working, data.longestMilliseconds)
+        var longest = max(sessions.longestMilliseconds, custody.working, data.longestMilliseconds)
+        // A request that makes progress is not hung, unless it has outlived every deadline.
+        if let call = custodian.longestCallMilliseconds,
+            longest < TokenHostLimits.longestDeadline.wholeMilliseconds
+        {
+            longest = min(longest, call)
+        }
         return TokenHostVitals(
             busyThreads: sessions.busy + data.busy, stuckThreads: sessions.stuck,
             queuedRequests: sessions.queued,

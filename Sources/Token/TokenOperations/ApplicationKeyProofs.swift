@@ -34,7 +34,7 @@ extension TokenOperator {
             detail: "no key on the token bears the identity \(Hex.encode(specification.identity))")
     }
 
-    private static func proof(_ digest: [UInt8]) -> KeyProof {
+    static func proof(_ digest: [UInt8]) -> KeyProof {
         KeyProof(
             keyCheckValue: Hex.encode(Array(digest.prefix(3))).uppercased(),
             probe: Hex.encode(Array(digest.dropFirst(3).prefix(16))))
@@ -144,7 +144,9 @@ extension TokenOperator {
     ) throws -> Bool {
         let publicKey: ObjectHandle
         do {
-            publicKey = try session.createObject(Self.publicKey(kind, attributes))
+            publicKey = try TemplateForms.create(Self.publicKey(kind, attributes)) {
+                try session.createObject($0[0])
+            }
         } catch {
             let identity = try session.attribute(.id, of: key) ?? []
             guard let made = try keys(.publicKey, identity: identity).first else { throw error }
@@ -176,14 +178,15 @@ extension TokenOperator {
 
     /// For a key that may only unwrap: a secret made for this crosses from the public half to the private one.
     private func unwrapsForPublicHalf(_ key: ObjectHandle, _ publicKey: ObjectHandle) throws -> Bool {
-        let secret = try session.generateKey(.genericSecretKeyGeneration, template: Self.throwaway(bytes: 32))
+        let secret = try session.generateKey(.aesKeyGeneration, template: Self.throwaway(bytes: 32))
         return try withTemporary(secret) { secret in
             let wrapped = try session.wrapKey(secret, under: publicKey, using: .rsaPKCS)
-            let unwrapped = try session.unwrapKey(
-                wrapped, with: key, using: .rsaPKCS, template: Self.throwaway(bytes: nil))
+            let unwrapped = try UnwrapForms(Self.throwaway(bytes: nil), secretBytes: 32).unwrap {
+                template throws(PKCS11Error) in
+                try session.unwrapKey(wrapped, with: key, using: .rsaPKCS, template: template)
+            }
             return try withTemporary(unwrapped) {
-                let value = try session.attribute(.value, of: secret)
-                return try value != nil && session.attribute(.value, of: $0) == value
+                try leadingBytes($0, .aes256) == leadingBytes(secret, .aes256)
             }
         }
     }
@@ -193,7 +196,7 @@ extension TokenOperator {
         guard let parameters = attributes.value(ObjectNumbers.ecParameters),
             let point = attributes.value(ObjectNumbers.ecPoint)
         else { return false }
-        let pair = try session.generateKeyPair(
+        let pair = try generateKeyPair(
             .ecKeyPairGeneration,
             publicTemplate: Template {
                 $0[.token] = false
@@ -224,7 +227,7 @@ extension TokenOperator {
             ])
         let secret = try session.deriveKey(
             from: key, using: mechanism, template: Self.throwaway(bytes: Self.agreedBytes))
-        return try withTemporary(secret) { try session.attribute(.value, of: $0) ?? [] }
+        return try withTemporary(secret) { try leadingBytes($0, .aes128) }
     }
 
     private static var agreedBytes: Int { 16 }
@@ -241,10 +244,11 @@ extension TokenOperator {
     private static func throwaway(bytes: Int?) -> Template {
         Template {
             $0[.objectClass] = .secretKey
-            $0[.keyType] = .genericSecret
+            $0[.keyType] = .aes
             if let bytes { $0[.valueLength] = UInt(bytes) }
             $0[.token] = false
-            $0[.sensitive] = false
+            $0[.sensitive] = true
+            $0[.encrypt] = true
             $0[.extractable] = true
         }
     }

@@ -21,18 +21,17 @@ extension TokenOperator {
             if key.kind == .aes || key.kind == .genericSecret, let length = key.secretBytes {
                 template[.valueLength] = UInt(length)
             }
-            try confirmObject(try session.generateKey(mechanism, template: template), specification)
+            try confirmObject(try generateKey(mechanism, template), specification)
             return false
         }
         var publicTemplate = try specification.publicTemplate()
         var privateTemplate = try specification.template(namesClass: false)
-        if !specification.isExtractable {
-            // Only a token that keeps its keys is asked like this. A TPM knows itself what its keys do, and refuses to
-            // hear that they do less.
+        if !specification.isExtractable, try privateTransportKeys().isEmpty {
+            // Only a token that keeps its keys has no transport key. A TPM rejects templates that deny a use.
             publicTemplate.removeDenials()
             privateTemplate.removeDenials()
         }
-        let pair = try session.generateKeyPair(
+        let pair = try generateKeyPair(
             mechanism, publicTemplate: publicTemplate, privateTemplate: privateTemplate)
         do {
             try confirmObject(pair.privateKey, specification)
@@ -110,7 +109,8 @@ extension TokenOperator {
     private func template(of specification: ObjectSpecification) throws -> Template {
         var template = try specification.template()
         let kind = try specification.kind()
-        if [.aes, .tripleDES, .twoKeyTripleDES].contains(kind), template[.derive] == true, try !derives(kind)
+        if [.aes, .tripleDES, .twoKeyTripleDES].contains(kind), template[.derive] == true,
+            template[.encrypt] != true, try !derives(kind)
         {
             template[.encrypt] = true
         }
@@ -151,7 +151,7 @@ extension TokenOperator {
     }
 
     /// Reads a new object back. A token that ignored what it was told must not keep the key.
-    private func confirmObject(_ key: ObjectHandle, _ specification: ObjectSpecification) throws {
+    func confirmObject(_ key: ObjectHandle, _ specification: ObjectSpecification) throws {
         let attributes = try session.attributes(of: key, ObjectLimits.described)
         guard attributes[.id] == specification.identity,
             attributes[.keyType] == (try specification.keyType()), attributes[.sensitive] == true,

@@ -17,6 +17,7 @@ extension TokenOperator {
     /// The same for one object.
     func restrict(_ key: ObjectHandle) throws {
         guard try session.attribute(.extractable, of: key) != false else { return }
+        defer { noteModified(key) }
         try session.setAttributes(Template { $0[.extractable] = false }, of: key)
         guard try session.attribute(.extractable, of: key) == false else {
             throw EndpointFailure(
@@ -43,9 +44,10 @@ extension TokenOperator {
         }
         for key in keys {
             guard let found = try session.attribute(.label, of: key),
-                DecoratedLabel.plain(found) == DecoratedLabel.plain(label)
+                DecoratedLabel.plain(ReplicaLabel.original(found)) == DecoratedLabel.plain(label)
             else { continue }
             try session.destroyObject(key)
+            noteModified(key)
             count += 1
         }
         return count

@@ -1,28 +1,39 @@
-// The end of a key ceremony: the components become one key. Each component's check value is computed by the token and
-// compared before anything else happens. A token that has CKM_XOR_BASE_AND_DATA puts the key together itself, so that
-// it never stands in this process's memory; elsewhere (SoftHSM) the exclusive or is taken here. The key then is an
-// object for the length of this request, is wrapped for each endpoint's transport key, and is destroyed; everything in
-// clear is zeroed.
+// Combines the components of a key ceremony and wraps the key for each endpoint. A token that has CKM_XOR_BASE_AND_DATA
+// and allows import and export does this itself, so the key is never in this process's memory. Otherwise the key is
+// computed and wrapped here, and then zeroed.
 
 import ClusterModel
 import Diversification
 import PKCS11
+import SoftwareVault
 
 extension TokenOperator {
     /// The key that the components amount to, wrapped for each destination.
     func combine(_ ceremony: KeyComponents) throws -> CombinedKey {
         let algorithm = ceremony.algorithm
-        let object = try combineInside(ceremony) ?? combineHere(ceremony)
-        return try withTemporary(object) { object in
-            try KeyCeremony.verifyWhole(ceremony) { try encryption(of: $0, with: object, algorithm) }
-            return try package(object, algorithm, for: ceremony.destinations)
+        let combined = try unlessPolicyRefuses {
+            try combineInside(ceremony).map { object in
+                try withTemporary(object) { object in
+                    try KeyCeremony.verifyWhole(ceremony) { try encryption(of: $0, with: object, algorithm) }
+                    return try package(object, algorithm, for: ceremony.destinations)
+                }
+            }
         }
+        return try combined.flatMap(\.self) ?? combineHere(ceremony)
     }
 
-    private func combineHere(_ ceremony: KeyComponents) throws -> ObjectHandle {
-        var key = try KeyCeremony.combine(ceremony) { try encryption(of: $1, under: $0, ceremony.algorithm) }
+    private func combineHere(_ ceremony: KeyComponents) throws -> CombinedKey {
+        let algorithm = ceremony.algorithm
+        var key = try KeyCeremony.combine(ceremony) { try SoftwareVault.encrypt($1, under: $0, algorithm) }
         defer { key.zero() }
-        return try create(key, ceremony.algorithm) { $0[.extractable] = true }
+        var block = try SoftwareVault.encrypt(
+            [UInt8](repeating: 0, count: algorithm.blockBytes), under: key, algorithm)
+        defer { block.zero() }
+        return CombinedKey(
+            keyCheckValue: Hex.encode(block.prefix(Self.checkValueBytes)).uppercased(),
+            packages: try ceremony.destinations.map {
+                try SoftwareVault.wrap(key, in: [.plain, .direct], for: $0)
+            })
     }
 
     /// The key put together by the token, or nil where it has no mechanism for that or refuses to use it so.
@@ -31,7 +42,7 @@ extension TokenOperator {
         guard ceremony.components.count > 1, try token.mechanisms().contains(.xorBaseAndData) else {
             return nil
         }
-        try KeyCeremony.verify(ceremony) { try encryption(of: $1, under: $0, algorithm) }
+        try KeyCeremony.verify(ceremony) { try SoftwareVault.encrypt($1, under: $0, algorithm) }
         var components = ceremony.components.map { $0.value.bytes() }
         defer { for index in components.indices { components[index].zero() } }
         // Parts of the way are plain secrets: nobody may correct the parity of a component.
@@ -76,23 +87,6 @@ extension TokenOperator {
         defer { template.wipe() }
         change(&template)
         return try session.createObject(template)
-    }
-
-    private func create(
-        _ value: [UInt8], _ algorithm: KeyAlgorithm, _ change: (inout Template) -> Void = { _ in }
-    ) throws -> ObjectHandle {
-        var bytes = value
-        defer { bytes.zero() }
-        // A token may refuse a key with wrong parity; a component has none of its own.
-        if algorithm.isTripleDES { TripleDES.setOddParity(&bytes) }
-        return try create(bytes, algorithm.keyType, change)
-    }
-
-    /// A block encrypted under a key of these bytes, for check values of components.
-    private func encryption(
-        of block: [UInt8], under key: [UInt8], _ algorithm: KeyAlgorithm
-    ) throws -> [UInt8] {
-        try withTemporary(try create(key, algorithm)) { try encryption(of: block, with: $0, algorithm) }
     }
 
     private func encryption(

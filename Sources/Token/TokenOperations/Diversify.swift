@@ -86,7 +86,7 @@ extension TokenOperator {
             ])
         return MasterObject(
             handle: handle, algorithm: algorithm,
-            mayDerive: try permissions[.derive] == true && derives(algorithm.kind),
+            mayDerive: permissions[.derive] == true,
             mayEncrypt: permissions[.encrypt] == true, maySign: permissions[.sign] == true)
     }
 
@@ -155,7 +155,10 @@ extension TokenOperator {
         do {
             return try session.deriveKey(
                 from: master.handle, using: master.algorithm.derivation(data: data), template: template)
-        } catch  where Self.isAboutTheForm(error) {
+        } catch
+            where Self.isAboutTheForm(error)
+            || master.mayEncrypt && !Self.transient.contains(error.returnValue)
+        {
             return nil
         }
     }
@@ -220,11 +223,22 @@ extension TokenOperator {
                     "diversify: this master key may neither derive nor encrypt, and what it may do does not "
                     + "give this key; use sp800-108-cmac with a key that may sign, or another master key")
         }
-        do {
-            return try read(blocks, master, as: .genericSecret)
-        } catch let error as PKCS11Error where error.function == .deriveKey && Self.isAboutTheForm(error) {
-            return try pairwise(blocks, master)
+        let ciphertext = try unlessPolicyRefuses {
+            do {
+                return try read(blocks, master, as: .genericSecret)
+            } catch let error as PKCS11Error where error.function == .deriveKey && Self.isAboutTheForm(error)
+            {
+                return try pairwise(blocks, master)
+            }
         }
+        guard let ciphertext else {
+            throw EndpointFailure(
+                .mechanismMissing,
+                detail:
+                    "diversify: the HSM does not reveal derived keys, and this master key may not encrypt; "
+                    + "use a master key with --use derive,encrypt,sign")
+        }
+        return ciphertext
     }
 
     /// The same through AES keys of 16 bytes, for a token that derives no secrets of any length.

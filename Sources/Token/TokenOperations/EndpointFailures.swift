@@ -29,7 +29,7 @@ extension EndpointFailure {
             advice = "check that the token is connected"
         default:
             kind = .returnValue
-            advice = ""
+            advice = PrimusReturnValue.explanation(error.returnValue) ?? ""
         }
         self.init(
             kind, function: error.function.rawValue, returnValue: UInt64(error.returnValue.rawValue),
@@ -43,7 +43,7 @@ extension EndpointFailure {
         }
         self.init(
             .moduleUnavailable, function: Function.initialize.rawValue, returnValue: UInt64(result.rawValue),
-            detail: error.description)
+            detail: error.description + (PrimusReturnValue.explanation(result).map { "; \($0)" } ?? ""))
     }
 
     package init(_ error: TokenLookupError) {

@@ -3,8 +3,7 @@
 // are session objects and are destroyed before the answer leaves. Where the two tokens have no key wrap in common, a
 // secret key stands under the RSA key itself.
 //
-// OAEP uses SHA-1, which is all that SoftHSM has. That is no weakness: OAEP does not rest on collision resistance,
-// and the source can't know what the destination's token offers.
+// OAEP uses SHA-256 where both tokens support it, and otherwise SHA-1, which is all that SoftHSM has.
 
 import ClusterModel
 import PKCS11
@@ -34,40 +33,42 @@ extension TokenOperator {
         _ key: ObjectHandle, in ways: [KeyWrap], for destination: TransportPublicKey
     ) throws -> WrappedKey? {
         guard let (way, mechanism) = try commonWrap(ways, with: destination) else { return nil }
-        if mechanism.type == .rsaAESKeyWrap { return try wrapInOneStep(key, mechanism, for: destination) }
+        if mechanism.type == .rsaAESKeyWrap { return try wrapInOneStep(key, for: destination) }
         let wrappingKey = try session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source)
         return try withTemporary(wrappingKey) { wrappingKey in
             let encryptedKey = try session.wrapKey(key, under: wrappingKey, using: mechanism)
             return WrappedKey(
                 encryptedWrappingKey: try encrypt(wrappingKey, for: destination), encryptedKey: encryptedKey,
-                usesSHA256: false,
+                usesSHA256: try oaepHash(for: destination) == .sha256,
                 mechanism: way == .plain ? nil : UInt64(mechanism.type.rawValue), wrap: way)
         }
     }
 
     /// The token makes the one-time key itself.
     private func wrapInOneStep(
-        _ key: ObjectHandle, _ mechanism: Mechanism, for destination: TransportPublicKey
+        _ key: ObjectHandle, for destination: TransportPublicKey
     ) throws -> WrappedKey {
-        let both = try wrap(key, under: destination, using: mechanism)
+        let both = try wrap(
+            key, under: destination, using: .rsaAESKeyWrap(hash: oaepHash(for: destination).function))
         let first = destination.modulus.drop { $0 == 0 }.count
         return WrappedKey(
             encryptedWrappingKey: Array(both.prefix(first)), encryptedKey: Array(both.dropFirst(first)),
-            usesSHA256: false, wrap: .padded)
+            usesSHA256: try oaepHash(for: destination) == .sha256, wrap: .padded)
     }
 
     /// A secret key without a one-time key.
     func wrapDirectly(_ key: ObjectHandle, for destination: TransportPublicKey) throws -> WrappedKey {
         WrappedKey(
-            encryptedWrappingKey: [], encryptedKey: try encrypt(key, for: destination), usesSHA256: false,
+            encryptedWrappingKey: [], encryptedKey: try encrypt(key, for: destination),
+            usesSHA256: try oaepHash(for: destination) == .sha256,
             wrap: .direct)
     }
 
     func encrypt(_ key: ObjectHandle, for destination: TransportPublicKey) throws -> [UInt8] {
-        try wrap(key, under: destination, using: .rsaOAEP(hash: .sha1))
+        try wrap(key, under: destination, using: .rsaOAEP(hash: oaepHash(for: destination).function))
     }
 
-    private func wrap(
+    func wrap(
         _ key: ObjectHandle, under destination: TransportPublicKey, using mechanism: Mechanism
     ) throws -> [UInt8] {
         let publicKey = try session.createObject(WrappingKeyTemplate.publicKey(destination))

@@ -15,10 +15,14 @@ extension TokenOperator {
         let object = try foreignObject(foreign)
         let attributes = try session.attributes(of: object, ObjectLimits.described)
         let permissions = try session.attributes(
-            of: object, [AttributeKey<Bool>.derive.type, AttributeKey<Bool>.encrypt.type])
+            of: object, KeyUsage().permissions.map(\.0.type))
         var report = ForeignKeyReport(
             algorithm: attributes.algorithm, keyCheckValue: nil,
             isExtractable: attributes[.extractable] ?? false)
+        report.usage = KeyUsage(
+            KeyUsage.attributes.filter {
+                permissions[AttributeKey<Bool>(AttributeType(rawValue: UInt($0.types[0])))] == true
+            }.map(\.use))
         guard permissions[.derive] == true || permissions[.encrypt] == true else { return report }
         // Only the cipher matters to a check value, and all AES lengths share it.
         let cipher: KeyAlgorithm
@@ -29,54 +33,24 @@ extension TokenOperator {
         }
         let challenge = [UInt8](repeating: 0, count: Self.foreignChallengeBytes)
         report.keyCheckValue = try proof(of: object, cipher, challenge: challenge).keyCheckValue
+        if report.keyCheckValue == "" { report.keyCheckValue = nil }
         return report
-    }
-
-    /// Copies a foreign key to an object of ours; true when that one stood there already.
-    func adoptKey(_ specification: KeySpecification, from foreign: ForeignKey) throws -> Bool {
-        if try adopt(specification) != nil { return true }
-        let object = try foreignObject(foreign)
-        try demand(object, is: specification.algorithm, identity: foreign.identity)
-        var fitting = specification
-        fitting.usage = try usage(of: specification)
-        let changes = try Self.changes(from: session.attributes(of: object, Self.adopted), to: fitting)
-        let copy = try session.copyObject(object, changing: changes)
-        // Whether it may be wrapped, it has from the original.
-        var expected = specification
-        expected.isExtractable = try session.attribute(.extractable, of: object) ?? false
-        try confirm(copy, expected)
-        return false
-    }
-
-    /// What a copy of ours has and the original lacks. Nothing else: SoftHSM refuses to make sensitive what is so
-    /// already.
-    private static func changes(from original: Template, to specification: KeySpecification) -> Template {
-        var changes = Template {
-            $0[.label] = specification.label
-            $0[.id] = specification.identity
-        }
-        for wanted in [AttributeKey<Bool>.private, .sensitive] where original[wanted] != true {
-            changes[wanted] = true
-        }
-        for (permission, isGiven) in specification.usage.permissions where original[permission] != isGiven {
-            changes[permission] = isGiven
-        }
-        return changes
-    }
-
-    private static var adopted: [AttributeType] {
-        [AttributeKey<Bool>.private.type, AttributeKey<Bool>.sensitive.type]
-            + KeyUsage().permissions.map(\.0.type)
     }
 
     private static var foreignChallengeBytes: Int { 32 }
 
-    /// The one secret key with this label and CKA_ID.
-    private func foreignObject(_ foreign: ForeignKey) throws -> ObjectHandle {
+    /// The one object of this class with this label and CKA_ID.
+    func foreignObject(_ foreign: ForeignKey, _ objectClass: ObjectClass = .secretKey) throws -> ObjectHandle
+    {
         let template = Template {
-            $0[.objectClass] = .secretKey
+            $0[.objectClass] = objectClass
             $0[.token] = true
-            $0[.label] = foreign.label
+            if foreign.identity.isEmpty
+                || objectClass == .secretKey && KeyIdentity(bytes: foreign.identity) == nil
+            {
+                $0[.label] = foreign.label
+            }
+            if !foreign.identity.isEmpty { $0[.id] = foreign.identity }
         }
         let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
             try isForeign($0, foreign)
@@ -94,7 +68,7 @@ extension TokenOperator {
 
     private func isForeign(_ object: ObjectHandle, _ foreign: ForeignKey) throws -> Bool {
         let attributes = try session.attributes(of: object, ObjectLimits.described)
-        guard let label = attributes[.label], label == foreign.label else { return false }
+        guard ReplicaLabel.original(attributes[.label] ?? "") == foreign.label else { return false }
         return attributes[.id] ?? [] == foreign.identity
     }
 
@@ -109,7 +83,7 @@ extension TokenOperator {
 
     /// Unwraps a key that came from outside and wraps it for each destination.
     func importWrapped(_ request: WrappedMasterKey) throws -> CombinedKey {
-        let wrappingKey = try foreignWrappingKey(request)
+        let wrappingKey = try foreignWrappingKey(request.wrappingKey, request.wrapping)
         let mechanism = try foreignMechanism(request.wrapping)
         var template = DerivedTemplate.unreadable(request.algorithm.keyType)
         template[.extractable] = true
@@ -127,7 +101,24 @@ extension TokenOperator {
                 .componentRefused,
                 detail: "the wrapped key has another check value than the one that was given")
         }
-        let combined = try package(object, algorithm, for: request.destinations)
+        guard
+            let combined = try unlessPolicyRefuses({
+                try package(object, algorithm, for: request.destinations)
+            })
+        else {
+            // Without export, each HSM unwraps the key with its own copy of the wrapping key.
+            var original = WrappedKey(
+                encryptedWrappingKey: [], encryptedKey: request.wrapped, usesSHA256: false, wrap: .direct)
+            original.foreignKeyLabel = request.wrappingKey
+            original.foreignWrapping = request.wrapping
+            guard request.wrapping.isRSA || request.wrapped.count == algorithm.keyBytes + 8 else {
+                throw EndpointFailure(
+                    .componentRefused, detail: "the wrapped key is not \(algorithm.displayName)")
+            }
+            return CombinedKey(
+                keyCheckValue: Hex.encode(computed.prefix(Self.checkValueBytes)).uppercased(),
+                packages: request.destinations.map { _ in original })
+        }
         // A token need not tell the length of what it unwrapped, but AES key wrap adds just 8 bytes.
         for package in combined.packages where !package.mayHold(bytes: algorithm.keyBytes) {
             throw EndpointFailure(
@@ -141,8 +132,10 @@ extension TokenOperator {
         _ template: Template
     ) throws -> ObjectHandle {
         do {
-            return try session.unwrapKey(
-                request.wrapped, with: wrappingKey, using: mechanism, template: template)
+            return try UnwrapForms(template, secretBytes: request.algorithm.keyBytes).unwrap {
+                form throws(PKCS11Error) in
+                try session.unwrapKey(request.wrapped, with: wrappingKey, using: mechanism, template: form)
+            }
         } catch {
             throw Self.refusal(of: request, error)
         }
@@ -169,27 +162,44 @@ extension TokenOperator {
         }
     }
 
-    private func foreignWrappingKey(_ request: WrappedMasterKey) throws -> ObjectHandle {
-        let objectClass: ObjectClass = request.wrapping.isRSA ? .privateKey : .secretKey
+    /// Unwraps a key that no HSM could wrap again.
+    func unwrapForeign(
+        _ blob: [UInt8], withKey label: String, _ wrapping: ForeignWrapping, _ forms: UnwrapForms
+    ) throws -> ObjectHandle {
+        let mechanism = try foreignMechanism(wrapping)
+        do {
+            let key = try foreignWrappingKey(label, wrapping)
+            return try forms.unwrap { form throws(PKCS11Error) in
+                try session.unwrapKey(blob, with: key, using: mechanism, template: form)
+            }
+        } catch let failure as EndpointFailure {
+            throw EndpointFailure(
+                .keyNotExtractable,
+                detail: "without key export, every HSM needs the wrapping key: \(failure.detail)")
+        }
+    }
+
+    private func foreignWrappingKey(_ label: String, _ wrapping: ForeignWrapping) throws -> ObjectHandle {
+        let objectClass: ObjectClass = wrapping.isRSA ? .privateKey : .secretKey
         let template = Template {
             $0[.objectClass] = objectClass
             $0[.token] = true
-            $0[.label] = request.wrappingKey
+            $0[.label] = label
         }
         let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            try mayUnwrap($0, labelled: request.wrappingKey)
+            try mayUnwrap($0, labelled: label)
         }
         guard let key = found.first else {
             throw EndpointFailure(
                 .keyNotFound,
                 detail:
-                    "no \(request.wrapping.isRSA ? "private" : "secret") key labelled '\(request.wrappingKey)' that may "
+                    "no \(wrapping.isRSA ? "private" : "secret") key labelled '\(label)' that may "
                     + "unwrap")
         }
         guard found.count == 1 else {
             throw EndpointFailure(
                 .keyMismatch,
-                detail: "\(found.count) keys that may unwrap are labelled '\(request.wrappingKey)'")
+                detail: "\(found.count) keys that may unwrap are labelled '\(label)'")
         }
         return key
     }

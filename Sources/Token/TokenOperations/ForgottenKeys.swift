@@ -19,7 +19,7 @@ extension TokenOperator {
         return packaged
     }
 
-    private func describe(
+    func describe(
         _ object: ObjectHandle, _ label: String, _ destinations: [TransportPublicKey]
     ) throws -> (ApplicationKey, ApplicationKey.Kind) {
         let attributes = try session.attributes(of: object, ObjectLimits.described)
@@ -63,7 +63,9 @@ extension TokenOperator {
             try keys($0, identity: forgotten.identity)
         }
         guard
-            let object = try found.first(where: { try session.attribute(.label, of: $0) == forgotten.label })
+            let object = try found.first(where: {
+                try session.attribute(.label, of: $0).map(ReplicaLabel.original) == forgotten.label
+            })
         else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key labelled '\(forgotten.label)' with that CKA_ID")

@@ -13,7 +13,7 @@ extension TokenOperator {
         if !specification.algorithm.isTripleDES {
             template[.valueLength] = UInt(specification.algorithm.keyBytes)
         }
-        let key = try session.generateKey(specification.algorithm.generation, template: template)
+        let key = try generateKey(specification.algorithm.generation, template)
         try confirm(key, specification)
         return false
     }

@@ -17,16 +17,22 @@ extension TokenOperator {
                 .invalidRequest,
                 detail: "import: the wrapped key is not \(specification.algorithm.displayName)")
         }
-        guard let existing = try adopt(specification) else {
-            let key = try unwrap(wrapped, template: try template(of: specification), secretBytes: bytes)
+        func create() throws -> ObjectHandle {
+            var template = try template(of: specification)
+            template[.label] = try replicaLabel(specification)
+            let key = try unwrap(wrapped, template: template, secretBytes: bytes)
             try confirm(key, specification)
-            return try yield(key, specification)
+            return key
         }
+        guard let existing = try adopt(specification) else { return try yield(create(), specification) }
         var probe = specification
         probe.isExtractable = false
+        // Some HSMs allow each CKA_ID only once.
+        probe.identity = try session.randomBytes(16)
         let incoming = try unwrap(
             wrapped, template: try template(of: probe, isTokenObject: false), secretBytes: bytes)
         try withTemporary(incoming) { try demandSameKey(existing, $0, specification) }
+        try align(existing, with: specification, replacement: create)
         return true
     }
 
@@ -44,14 +50,14 @@ extension TokenOperator {
         return true
     }
 
-    private func demandSameKey(
+    func demandSameKey(
         _ existing: ObjectHandle, _ incoming: ObjectHandle, _ specification: KeySpecification
     ) throws {
         let challenge = try session.randomBytes(Self.adoptionChallengeBytes)
         let algorithm = specification.algorithm
         guard
-            try proof(of: existing, algorithm, challenge: challenge)
-                == proof(of: incoming, algorithm, challenge: challenge)
+            try proof(of: existing, algorithm, challenge: challenge).probe
+                == proof(of: incoming, algorithm, challenge: challenge).probe
         else {
             let identity = Hex.encode(specification.identity)
             throw EndpointFailure(.keyMismatch, detail: "another key already bears the identity \(identity)")
@@ -65,8 +71,9 @@ extension TokenOperator {
     func unwrap(
         _ wrapped: WrappedKey, template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute] = []
     ) throws -> ObjectHandle {
-        let key = try open(
-            wrapped, UnwrapForms(template, secretBytes: secretBytes, publicHalf: publicHalf))
+        let key = try TemplateForms.create(template, keepsLock: template[.token] != true) {
+            try open(wrapped, UnwrapForms($0[0], secretBytes: secretBytes, publicHalf: publicHalf))
+        }
         let found = try session.attributes(of: key, Self.guarding)
         let isReadable = template[.sensitive] == true && found[.sensitive] != true
         guard isReadable || (template[.extractable] == false && found[.extractable] != false) else {
@@ -97,6 +104,9 @@ extension TokenOperator {
     }
 
     private func open(_ wrapped: WrappedKey, _ forms: UnwrapForms) throws -> ObjectHandle {
+        if let label = wrapped.foreignKeyLabel, let wrapping = wrapped.foreignWrapping {
+            return try unwrapForeign(wrapped.encryptedKey, withKey: label, wrapping, forms)
+        }
         let hash: HashFunction = wrapped.usesSHA256 ? .sha256 : .sha1
         guard wrapped.way != .direct else {
             return try unwrapForToken(wrapped.encryptedKey, "key", using: .rsaOAEP(hash: hash), forms)
@@ -137,7 +147,8 @@ extension TokenOperator {
                     try session.unwrapKey(blob, with: transportKey, using: mechanism, template: template)
                 }
             } catch {
-                refused = error
+                // The wrong key must not hide what the right one reported.
+                if refused.map({ Self.mayMeanBadBlob.contains($0.returnValue) }) != false { refused = error }
             }
         }
         guard let refused else {

@@ -34,7 +34,7 @@ extension TokenOperator {
         let proofs = try keys.map {
             try proof(of: $0, isTripleDES ? .desEDE3 : .aes256, challenge: challenge)
         }
-        guard proofs.allSatisfy({ $0 == proofs[0] }) else {
+        guard proofs.allSatisfy({ $0.probe == proofs[0].probe }) else {
             throw EndpointFailure(
                 .keyMismatch, detail: "different keys bear the identity \(Hex.encode(identity))")
         }
@@ -62,46 +62,6 @@ extension TokenOperator {
         }
     }
 
-    /// The secret keys whose label starts with `labelPrefix`, and the secret and private keys of applications.
-    func scan(labelPrefix: String) throws -> [KeyObject] {
-        var keys: [ObjectHandle] = []
-        var objects: [KeyObject] = []
-        for objectClass in [ObjectClass.secretKey, .privateKey] {
-            let template = Template {
-                $0[.objectClass] = objectClass
-                $0[.token] = true
-            }
-            let found = try session.findObjects(matching: template, limit: ObjectLimits.scanned + 1)
-            for key in found {
-                guard let object = try describe(key) else { continue }
-                let isWanted = objectClass == .secretKey && object.label.hasPrefix(labelPrefix)
-                if isWanted || object.label.hasPrefix(ObjectLabel.prefix) { objects.append(object) }
-            }
-            keys += found
-        }
-        // Half a list would look like lost keys.
-        guard keys.count <= ObjectLimits.scanned, objects.count <= EndpointLimits.scanObjects else {
-            throw EndpointFailure(
-                .invalidRequest, detail: "scan: the token holds too many secret keys to list them all")
-        }
-        return objects
-    }
-
-    /// Nil when the object went away meanwhile, or when its label or identity is longer than any of ours.
-    private func describe(_ key: ObjectHandle) throws -> KeyObject? {
-        let attributes: Template
-        do {
-            attributes = try session.attributes(of: key, ObjectLimits.described)
-        } catch  where error.returnValue == .objectHandleInvalid {
-            return nil
-        }
-        let (label, identity) = (attributes[.label] ?? "", attributes[.id] ?? [])
-        guard max(label.utf8.count, identity.count) <= EndpointLimits.attributeBytes else { return nil }
-        return KeyObject(
-            label: label, identity: identity, algorithm: attributes.algorithm,
-            isSensitive: attributes[.sensitive] ?? false, isExtractable: attributes[.extractable] ?? true)
-    }
-
     /// Runs `body` with a session object and destroys the object afterwards, whatever happens.
     func withTemporary<Result>(_ object: ObjectHandle, _ body: (ObjectHandle) throws -> Result) throws
         -> Result
@@ -121,8 +81,8 @@ extension TokenOperator {
 
 /// Bounds on looking for objects.
 enum ObjectLimits {
-    /// The most secret keys on a token that a scan goes through.
-    static let scanned = 100_000
+    /// The most objects on a token that a scan goes through.
+    static let scanned = EndpointLimits.scanObjects
     /// The most objects with one CKA_ID that are looked at.
     static let duplicates = 16
     /// What is read of every key.

@@ -1,5 +1,5 @@
-// Proving which key an object is without giving it away. CKA_CHECK_VALUE is not used: it is optional, and SoftHSM
-// leaves it empty on an unwrapped key. Instead the token computes
+// Proving which key an object is without giving it away. CKA_CHECK_VALUE is a last resort: it is optional, and
+// SoftHSM leaves it empty on an unwrapped key. The token computes
 //   - the check value: the first three bytes of the encryption of a zero block (PKCS#11 v2.40 mechanisms,
 //     secret key objects);
 //   - a probe: from the challenge the token derives a key that never leaves it, and encrypts a zero block with that.
@@ -22,7 +22,7 @@ extension TokenOperator {
         for key in keys { try demand(key, is: algorithm, identity: identity) }
         let proof = try proof(of: first, algorithm, challenge: challenge)
         for key in keys.dropFirst() {
-            guard try self.proof(of: key, algorithm, challenge: challenge) == proof else {
+            guard try self.proof(of: key, algorithm, challenge: challenge).probe == proof.probe else {
                 throw EndpointFailure(
                     .keyMismatch, detail: "different keys bear the identity \(Hex.encode(identity))")
             }
@@ -37,12 +37,19 @@ extension TokenOperator {
         let mayDerive = permissions[.derive] == true
         let checkValue =
             permissions[.encrypt] == true
-            ? try checkValueByEncryption(key, algorithm) : try checkValueByDerivation(key, algorithm)
+            ? try checkValueByEncryption(key, algorithm)
+            : try unlessPolicyRefuses { try checkValueByDerivation(key, algorithm) } ?? storedCheckValue(key)
         let probe =
             mayDerive
             ? try probeByDerivation(key, algorithm, challenge)
             : try probeByEncryption(key, algorithm, challenge)
         return KeyProof(keyCheckValue: Hex.encode(checkValue).uppercased(), probe: Hex.encode(probe))
+    }
+
+    /// For a key that may only derive, on an HSM that hides derived keys. Empty if the HSM has none.
+    private func storedCheckValue(_ key: ObjectHandle) throws -> [UInt8] {
+        let value = try session.attribute(.checkValue, of: key) ?? []
+        return value.count == Self.checkValueBytes ? value : []
     }
 
     private func checkValueByEncryption(_ key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8] {
@@ -55,7 +62,7 @@ extension TokenOperator {
 
     /// For a key that may only derive. The three bytes are derived as a secret of that length; a token that
     /// refuses so short a one derives a whole AES block.
-    private func checkValueByDerivation(_ key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8] {
+    func checkValueByDerivation(_ key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8] {
         do {
             return try checkValue(key, algorithm, derivedAs: .genericSecret, bytes: Self.checkValueBytes)
         } catch let error as PKCS11Error where error.function == .deriveKey && Self.isAboutTheForm(error) {
@@ -76,7 +83,10 @@ extension TokenOperator {
         let derived = try session.deriveKey(
             from: key, using: algorithm.derivation(data: zeros), template: template)
         return try withTemporary(derived) { derived in
-            var value = try session.attribute(.value, of: derived) ?? []
+            guard var value = try session.attribute(.value, of: derived) else {
+                throw EndpointFailure(
+                    .keyNotExtractable, detail: "the HSM does not reveal the value of a derived key")
+            }
             defer { value.wipe() }
             guard value.count == bytes else {
                 throw EndpointFailure(
@@ -91,19 +101,26 @@ extension TokenOperator {
     ) throws -> [UInt8] {
         let probeKey: KeyAlgorithm = challenge.count >= KeyAlgorithm.aes256.keyBytes ? .aes256 : .aes128
         let zeros = [UInt8](repeating: 0, count: 16)
-        guard try derives(algorithm.kind) else {
-            var value = try session.encrypt(challenge, with: key, using: algorithm.codebook)
-            defer { value.wipe() }
-            value.removeLast(max(0, value.count - probeKey.keyBytes))
-            return try SoftwareVault.encrypt(zeros, under: value, probeKey)
-        }
+
         let template = derivedTemplate(.aes, bytes: probeKey.keyBytes) {
             $0[.sensitive] = true
             $0[.extractable] = false
             $0[.encrypt] = true
         }
-        let derived = try session.deriveKey(
-            from: key, using: algorithm.derivation(data: challenge), template: template)
+        let derived: ObjectHandle
+        do {
+            derived = try session.deriveKey(
+                from: key, using: algorithm.derivation(data: challenge), template: template)
+        } catch  where !Self.transient.contains(error.returnValue) {
+            guard try session.attribute(.encrypt, of: key) == true else {
+                cache.derivations.withLock { $0 = [:] }
+                throw error
+            }
+            var value = try session.encrypt(challenge, with: key, using: algorithm.codebook)
+            defer { value.wipe() }
+            value.removeLast(max(0, value.count - probeKey.keyBytes))
+            return try SoftwareVault.encrypt(zeros, under: value, probeKey)
+        }
         return try withTemporary(derived) {
             try session.encrypt(zeros, with: $0, using: .aesECB)
         }

@@ -49,12 +49,17 @@ extension TokenOperator {
                 let subject = try session.generateKey(
                     .aesKeyGeneration, template: WrappingKeyTemplate.source)
                 return try withTemporary(subject) { subject in
-                    let wrapped = try session.wrapKey(subject, under: wrappingKey, using: mechanism)
+                    let wrapped: [UInt8]
+                    do throws(PKCS11Error) {
+                        wrapped = try session.wrapKey(subject, under: wrappingKey, using: mechanism)
+                    } catch
+                        where [.keyNotWrappable, .keyUnextractable, .actionProhibited].contains(
+                            error.returnValue)
+                    {
+                        return try unwraps(wrap, using: mechanism)
+                    }
                     guard wrapped.count == KeyAlgorithm.aes256.keyBytes + wrap.growth else { return false }
-                    let unwrapped = try session.unwrapKey(
-                        wrapped, with: wrappingKey, using: mechanism,
-                        template: WrappingKeyTemplate.destination)
-                    try session.destroyObject(unwrapped)
+                    try session.destroyObject(unwrapOneTimeKey(wrapped, with: wrappingKey, using: mechanism))
                     return true
                 }
             }
@@ -62,33 +67,13 @@ extension TokenOperator {
     }
 
     private func wrapsInOneStep() throws -> Bool {
-        try crosses(using: .rsaAESKeyWrap(hash: .sha1)) { wrapped in
-            wrapped == Int(TransportKeyLimits.minimumBits / 8) + KeyAlgorithm.aes256.keyBytes
-                + KeyWrap.padded.growth
-        }
-    }
-
-    /// Whether a key crosses to this token under an RSA key that may only unwrap, and is then as long as it should be.
-    func crosses(using mechanism: Mechanism, isRight: (_ wrappedBytes: Int) -> Bool) throws -> Bool {
-        try succeeds {
-            let pair = try session.generateKeyPair(
-                .rsaKeyPairGeneration,
-                publicTemplate: TransportTemplate.publicHalf(
-                    bits: TransportKeyLimits.minimumBits, isTokenObject: false),
-                privateTemplate: TransportTemplate.privateHalf(isTokenObject: false))
-            return try withTemporary(pair.publicKey) { publicKey in
-                try withTemporary(pair.privateKey) { privateKey in
-                    let key = try session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source)
-                    return try withTemporary(key) { key in
-                        let wrapped = try session.wrapKey(key, under: publicKey, using: mechanism)
-                        guard isRight(wrapped.count) else { return false }
-                        let copy = try session.unwrapKey(
-                            wrapped, with: privateKey, using: mechanism,
-                            template: WrappingKeyTemplate.destination)
-                        try session.destroyObject(copy)
-                        return true
-                    }
-                }
+        try OAEPHash.allCases.contains { hash in
+            try succeeds {
+                let transport = try trialTransportKey()
+                defer { release(transport) }
+                return try crosses(to: transport, using: .rsaAESKeyWrap(hash: hash.function))
+                    == transport.publicKey.modulus.drop { $0 == 0 }.count + KeyAlgorithm.aes256.keyBytes
+                    + KeyWrap.padded.growth
             }
         }
     }
@@ -96,14 +81,8 @@ extension TokenOperator {
     /// What `body` says, or false when the token refuses it. A token that refuses and does not work otherwise either is
     /// broken, which says nothing about what it can do.
     func succeeds(_ body: () throws -> Bool) throws -> Bool {
-        do {
-            return try body()
-        } catch let error as PKCS11Error {
-            guard error.returnValue != .userNotLoggedIn else { throw error }
-            _ = try session.randomBytes(1)
-            _ = try session.info()
-            return false
-        }
+        var result = false
+        return try rejection { result = try body() } == nil && result
     }
 }
 

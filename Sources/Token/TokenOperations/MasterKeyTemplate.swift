@@ -59,7 +59,7 @@ extension KeySpecification {
             for (permission, isGiven) in usage.permissions { $0[permission] = isGiven }
             // CKA_EXTRACTABLE can be taken back later only on an object that may be modified at all. This comes last:
             // SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
-            $0[.modifiable] = isExtractable
+            $0[.modifiable] = isExtractable || !isTokenObject
         }
     }
 }

@@ -8,10 +8,8 @@ import Diversification
 import PKCS11
 import SoftwareVault
 
-/// How a session object is named by which a node is to find it.
+/// Checks on a key that an application offers to the cluster.
 package enum OfferedObject {
-    /// Its CKA_ID.
-    package static func identity(_ number: UInt64) -> [UInt8] { ByteOrder.bigEndian(number) }
 
     /// Whether a template holds a triple DES key that is equivalent to single DES, which a key ceremony also rejects.
     package static func isWeak(_ template: [ObjectAttribute]) -> Bool {
@@ -29,7 +27,29 @@ extension TokenOperator {
         guard let kind = packaging.key.kind else {
             throw EndpointFailure(.invalidRequest, detail: "keys of this mechanism cannot be copied")
         }
-        return try package(try offeredObject(packaging.object, kind), kind, packaging)
+        guard let (object, value) = SuppliedKey.offered(as: packaging.object),
+            try session.attribute(.keyType, of: object) == KeyType(rawValue: UInt(kind.keyType)),
+            try session.attribute(.objectClass, of: object) == (kind.isPair ? .privateKey : .secretKey)
+        else {
+            throw EndpointFailure(
+                .keyNotFound, detail: "the application's object no longer exists or is of another type")
+        }
+        guard let value else { return try package(object, kind, packaging) }
+        // An HSM's own PKCS #8 encoding is preferred, because it may include the public key.
+        if kind.isPair, let packaged = try unlessPolicyRefuses({ try package(object, kind, packaging) }) {
+            return packaged
+        }
+        guard kind.isPair || value.count == packaging.key.secretBytes else {
+            throw EndpointFailure(
+                .keyMismatch, detail: "the application's key does not have the stated length")
+        }
+        var unwrapped = packaging
+        unwrapped.destinations = []
+        var packaged = try package(object, kind, unwrapped)
+        packaged.packages = try packaging.destinations.map {
+            try wrapInSoftware(value, isPair: kind.isPair, for: $0)
+        }
+        return packaged
     }
 
     func package(
@@ -77,21 +97,6 @@ extension TokenOperator {
         return packages
     }
 
-    private func offeredObject(_ number: UInt64, _ kind: ApplicationKey.Kind) throws -> ObjectHandle {
-        let template = Template {
-            $0[.objectClass] = kind.isPair ? .privateKey : .secretKey
-            $0[.keyType] = KeyType(rawValue: UInt(kind.keyType))
-            $0[.token] = false
-            $0[.id] = OfferedObject.identity(number)
-        }
-        guard let object = try session.findObjects(matching: template, limit: 1).first else {
-            throw EndpointFailure(
-                .keyNotFound,
-                detail: "the application's object is gone, or is no key of the kind that was said")
-        }
-        return object
-    }
-
     /// Where the package shows its length, it shows whether the key is what it was said to be.
     private func checked(_ wrapped: WrappedKey, bytes: Int) throws -> WrappedKey {
         guard wrapped.mayHold(bytes: bytes) else {
@@ -102,7 +107,7 @@ extension TokenOperator {
 
     // MARK: Public halves
 
-    private func rsaPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
+    func rsaPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
         guard let modulus = try session.attribute(.modulus, of: key), !modulus.isEmpty else {
             throw EndpointFailure(.keyMismatch, detail: "the token does not tell the modulus of an RSA key")
         }
@@ -114,7 +119,7 @@ extension TokenOperator {
         ]
     }
 
-    private func ecPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
+    func ecPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
         guard let parameters = try session.attribute(.ecParameters, of: key) else {
             throw EndpointFailure(.keyMismatch, detail: "the token does not tell the curve of a key")
         }

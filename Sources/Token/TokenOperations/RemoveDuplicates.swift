@@ -13,7 +13,8 @@ extension TokenOperator {
     ) throws -> Int {
         let keys = try keys(identity: specification.identity).filter { key in
             guard let label = try session.attribute(.label, of: key) else { return false }
-            return DecoratedLabel.plain(label) == DecoratedLabel.plain(specification.label)
+            return DecoratedLabel.plain(ReplicaLabel.original(label))
+                == DecoratedLabel.plain(specification.label)
         }
         guard keys.count > 1 else { return 0 }
         let preferred = try keys.filter {
@@ -21,7 +22,7 @@ extension TokenOperator {
         }
         let others = keys.filter { !preferred.contains($0) }
         let kept = (preferred + others).first { key in
-            (try? proof(of: key, specification.algorithm, challenge: challenge)) == expected
+            (try? proof(of: key, specification.algorithm, challenge: challenge))?.matches(expected) == true
         }
         guard let kept else {
             throw EndpointFailure(

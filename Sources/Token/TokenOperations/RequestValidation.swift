@@ -10,6 +10,7 @@ extension EndpointRequest {
         switch self {
         case .inspect, .logIn, .forgetRejectedPIN, .transportKey:
             break
+        case .hsm(let request): try validate(request)
         case .scan(let labelPrefix):
             try demand(
                 labelPrefix.utf8.count <= EndpointLimits.attributeBytes, "the label prefix is too long")
@@ -63,6 +64,20 @@ extension EndpointRequest {
             try demand(false, "this endpoint is a token and no software key store")
         case .computeForCard(let key, let computation):
             try validate(key, computation)
+        }
+    }
+
+    private func validate(_ request: HSMRequest) throws(EndpointFailure) {
+        switch request {
+        case .qualify, .listForeign: break
+        case .inventory(let query):
+            try demand(
+                query.labels.count + query.identities.count <= InventoryQuery.searches, "too many searches")
+            for label in query.labels { try validate(label: label) }
+            for identity in query.identities { try validate(identity) }
+        case .packageRandomKey(let packaging): try validate(packaging)
+        case .describeForeign(_, let challenge): try validate(challenge: challenge)
+        case .adoptObject(let specification, _): try validate(specification)
         }
     }
 

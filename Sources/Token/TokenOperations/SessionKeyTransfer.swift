@@ -28,6 +28,7 @@ extension TokenOperator {
         var encrypted: [KeyWrap: [UInt8]] = [:]
         return try destinations.compactMapValues { destination in
             try EndpointRequest.transportKey.validate(destination)
+            guard try canWrap(for: destination) else { return nil }
             guard
                 let (way, mechanism) = try commonWrap(
                     Self.wraps(secretBytes: secretBytes), with: destination),
@@ -43,7 +44,8 @@ extension TokenOperator {
             let bytes = try encrypted[way] ?? session.wrapKey(key, under: handle, using: mechanism)
             encrypted[way] = bytes
             return WrappedKey(
-                encryptedWrappingKey: wrappedIntermediate, encryptedKey: bytes, usesSHA256: false, wrap: way)
+                encryptedWrappingKey: wrappedIntermediate, encryptedKey: bytes,
+                usesSHA256: try oaepHash(for: destination) == .sha256, wrap: way)
         }
     }
 

@@ -13,7 +13,9 @@ import PKCS11
 package final class TokenOperator {
     let token: Token
     var session: Session
+    let cache: TokenCache
     private var lastInfo: TokenInfo?
+    private var checksLogin = false
     /// Master keys that cards' keys were derived from, by CKA_ID: they need not be looked for each time.
     var masters: [[UInt8]: MasterObject] = [:]
     private var lastDetails: (mechanisms: [MechanismType], details: [MechanismDescription])?
@@ -21,15 +23,15 @@ package final class TokenOperator {
     var wrapMechanisms: [KeyWrap: Mechanism?] = [:]
     /// Wraps session keys; generated on first use.
     var intermediateKey: IntermediateKey?
-    /// Whether the token derives from AES keys and from triple DES keys, as far as it was asked for.
-    var derivations: [ApplicationKey.Kind: Bool] = [:]
+
     /// What the token can do for keys, once that is settled.
     var settledProfile: EndpointProfile?
     /// The length of a transport key yet to be made; tests save time with a shorter one.
     var transportKeyBits = TransportKeyLimits.preferredBits
 
     /// Opens a read-write session on `token`.
-    package init(token: Token) throws(EndpointFailure) {
+    package init(token: Token, cache: TokenCache = TokenCache()) throws(EndpointFailure) {
+        self.cache = cache
         do {
             self.token = token
             // Whether the token can be used is for C_OpenSession to say; see `info()`.
@@ -95,7 +97,7 @@ package final class TokenOperator {
         }
     }
 
-    private func demandLogin(_ name: String) throws {
+    func demandLogin(_ name: String) throws {
         guard try isLoggedIn() else {
             throw EndpointFailure(.notLoggedIn, detail: "\(name): nobody is logged in to the token")
         }
@@ -104,12 +106,15 @@ package final class TokenOperator {
     private func carryOut(_ request: EndpointRequest) throws -> EndpointReply {
         try request.validate()
         if case .inspect = request { return .token(try inspect()) }
+        // The token host checks the login before and after a scan, and every call counts toward the idle budget.
+        if case .hsm(.inventory(let query)) = request { return .hsm(.inventory(try inventory(query))) }
         try demandLogin(request.name)
         switch request {
         case .inspect:
             return .token(try inspect())
         case .logIn, .forgetRejectedPIN, .vault:
             throw EndpointFailure(.invalidRequest, detail: "\(request.name): the token host does this itself")
+        case .hsm(let request): return try carryOut(request)
         case .scan(let labelPrefix):
             return .objects(try scan(labelPrefix: labelPrefix))
         case .generate(.master(let specification)):
@@ -164,17 +169,44 @@ package final class TokenOperator {
         }
     }
 
+    private func carryOut(_ request: HSMRequest) throws -> EndpointReply {
+        switch request {
+        case .qualify(let usesTokenObjects):
+            settledProfile = nil
+            guard let profile = try inspect().profile else {
+                throw EndpointFailure(.busy, detail: "qualify: the token failed during the trials")
+            }
+            return .hsm(
+                .qualified(try TrialRun(self, listed: profile, usesTokenObjects: usesTokenObjects).run()))
+        case .inventory(let query): return .hsm(.inventory(try inventory(query)))
+        case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
+        case .listForeign: return .hsm(.foreignObjects(try listForeign()))
+        case .describeForeign(let object, let challenge):
+            return .hsm(try describe(object, challenge: challenge))
+        case .adoptObject(let specification, let foreign):
+            return .made(adopted: try adoptObject(specification, from: foreign))
+        }
+    }
+
+    /// A health check of one call, which alternates between the token's identity and the login.
+    package func isPresent(serialNumber: String) -> Bool {
+        checksLogin.toggle()
+        return checksLogin ? (try? isLoggedIn()) == true : (try? info())?.serialNumber == serialNumber
+    }
+
     /// The token as it describes itself, with its mechanisms in ascending order.
     private func inspect() throws -> TokenDescription {
         let info = try info()
         let mechanisms = try token.mechanisms().sorted { $0.rawValue < $1.rawValue }
         let details = details(mechanisms)
         let isLoggedIn = try isLoggedIn()
-        return TokenDescription(
+        var description = TokenDescription(
             label: info.label, serialNumber: info.serialNumber, manufacturer: info.manufacturer,
             model: info.model, mechanisms: mechanisms.map { UInt64($0.rawValue) },
             isLoggedIn: isLoggedIn, mechanismDetails: details,
             profile: profile(listed: details, isLoggedIn: isLoggedIn))
+        description.servesHSMRequests = true
+        return description
     }
 
     /// What the token says of its mechanisms; asked once, since it may be a call over a network for each.

@@ -12,23 +12,31 @@ extension TokenOperator {
         var profile = EndpointProfile(listed: mechanisms)
         if profile.level != .derives {
             // A token that breaks down meanwhile is tried again the next time.
-            guard isLoggedIn, let level = try? triedLevel() else { return nil }
+            guard isLoggedIn, let level = try? triedLevel(listed: profile.level) else { return nil }
             profile.level = level
         }
         settledProfile = profile
         return profile
     }
 
-    private func triedLevel() throws -> EndpointProfile.Level {
-        guard try takesKeys() else { return .keeps }
+    private func triedLevel(listed: EndpointProfile.Level) throws -> EndpointProfile.Level {
+        guard try takesKeys(isListed: listed == .encrypts) else { return .keeps }
         guard try encrypts() else { return .copies }
         return try derives(.aes) ? .derives : .encrypts
     }
 
-    /// Whether a key crosses to this token under an RSA key that may only unwrap.
-    private func takesKeys() throws -> Bool {
+    /// Whether the token can have a transport key. If it lists what that needs, a policy against import is a
+    /// restriction that qualification finds.
+    private func takesKeys(isListed: Bool) throws -> Bool {
         if try !privateTransportKeys().isEmpty { return true }
-        return try crosses(using: .rsaOAEP(hash: .sha1)) { _ in true }
+        return try succeeds {
+            let transport = try trialTransportKey()
+            defer { release(transport) }
+            return try isListed
+                || OAEPHash.allCases.contains { hash in
+                    try rejection { try unwrapTemporaryKey(with: transport, hash) } == nil
+                }
+        }
     }
 
     private func encrypts() throws -> Bool {
@@ -44,20 +52,14 @@ extension TokenOperator {
     func derives(_ kind: ApplicationKey.Kind) throws -> Bool {
         // All lengths of a cipher are alike.
         let cipher: KeyAlgorithm = kind == .aes ? .aes256 : .desEDE3
-        if let known = derivations[cipher.kind] { return known }
-        let data = [UInt8](repeating: 0, count: 16)
-        let isListed = try token.mechanisms().contains(cipher.derivation(data: data).type)
-        let result =
-            try isListed
-            || trying(cipher.kind) { key in
-                var template = DerivedTemplate.unreadable(.aes)
-                template[.valueLength] = 16
-                let derived = try session.deriveKey(
-                    from: key, using: cipher.derivation(data: data), template: template)
-                try session.destroyObject(derived)
-                return true
-            }
-        derivations[cipher.kind] = result
+        if let known = cache.derivations.withLock({ $0[cipher.kind] }) { return known }
+        // The list decides only if no key can be generated for a trial.
+        var result = try token.mechanisms().contains(cipher.derivation(data: []).type)
+        _ = try trying(cipher.kind) { key in
+            result = try rejection { try deriveTemporaryKey(from: key, cipher) } == nil
+            return result
+        }
+        cache.derivations.withLock { $0[cipher.kind] = result }
         return result
     }
 
@@ -70,7 +72,9 @@ extension TokenOperator {
 
     /// What a master key has to be allowed here.
     func usage(of specification: KeySpecification) throws -> KeyUsage {
-        guard specification.usage.contains(.derive), try !derives(specification.algorithm.kind) else {
+        guard specification.usage.contains(.derive), !specification.usage.contains(.encrypt),
+            try !derives(specification.algorithm.kind)
+        else {
             return specification.usage
         }
         return specification.usage.union(.encrypt)

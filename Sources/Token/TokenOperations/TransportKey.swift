@@ -47,18 +47,21 @@ extension TokenOperator {
 
     // Read from the private objects: an RSA private key object shows modulus and exponent (PKCS#11 v2.40 mechanisms,
     // §2.1.3), and only a pair whose private half is here is of use.
-    private func publicHalves() throws -> [TransportPublicKey] {
-        try privateTransportKeys().compactMap { key -> TransportPublicKey? in
-            let types = [
-                AttributeKey<[UInt8]>.modulus.type, AttributeKey<[UInt8]>.publicExponent.type,
-                AttributeKey<[UInt8]>.id.type,
-            ]
-            let attributes = try session.attributes(of: key, types)
-            guard let modulus = attributes[.modulus], let identity = attributes[.id] else { return nil }
-            let exponent = try attributes[.publicExponent] ?? publicExponent(identity: identity)
-            return exponent.map { TransportPublicKey(modulus: modulus, publicExponent: $0) }
+    func publicHalves() throws -> [TransportPublicKey] {
+        try privateTransportKeys().compactMap(publicHalf(ofTransportKey:)).sorted {
+            $0.modulus.lexicographicallyPrecedes($1.modulus)
         }
-        .sorted { $0.modulus.lexicographicallyPrecedes($1.modulus) }
+    }
+
+    func publicHalf(ofTransportKey key: ObjectHandle) throws -> TransportPublicKey? {
+        let types = [
+            AttributeKey<[UInt8]>.modulus.type, AttributeKey<[UInt8]>.publicExponent.type,
+            AttributeKey<[UInt8]>.id.type,
+        ]
+        let attributes = try session.attributes(of: key, types)
+        guard let modulus = attributes[.modulus], let identity = attributes[.id] else { return nil }
+        let exponent = try attributes[.publicExponent] ?? publicExponent(identity: identity)
+        return exponent.map { TransportPublicKey(modulus: modulus, publicExponent: $0) }
     }
 
     private func publicExponent(identity: [UInt8]) throws -> [UInt8]? {
@@ -87,7 +90,7 @@ extension TokenOperator {
         publicHalf[.id] = identity
         privateHalf[.label] = Self.transportLabel
         privateHalf[.id] = identity
-        _ = try session.generateKeyPair(
+        _ = try generateKeyPair(
             .rsaKeyPairGeneration, publicTemplate: publicHalf, privateTemplate: privateHalf)
     }
 

@@ -385,7 +385,8 @@ extension Simulation {
                                 encryptedWrappingKey: destination.modulus,
                                 encryptedKey: ByteOrder.bigEndian(secret), usesSHA256: false)
                         })))
-        case .vault, .examine, .adoptKey, .importWrapped, .signObject, .packageObject, .packageForgotten:
+        case .vault, .examine, .adoptKey, .importWrapped, .signObject, .packageObject, .hsm,
+            .packageForgotten:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         case .generate(.application(let object)):
             return performLoggedIn(.generate(.master(object.simulated)), on: endpoint, by: number, isLate)

@@ -43,6 +43,7 @@ struct RouteHealth: Sendable {
 extension EndpointFailure {
     /// Whether the same HSM might succeed through another node.
     var concernsRoute: Bool {
-        FailureTable.standard.classify(self).map { $0.failureClass != .badRequest } ?? false
+        !isPolicyRefusal
+            && FailureTable.standard.classify(self).map { $0.failureClass != .badRequest } ?? false
     }
 }

@@ -1,0 +1,135 @@
+// Endpoint requests that examine an HSM and take over the objects on it. Only token hosts that set
+// `TokenDescription.servesHSMRequests` understand them.
+
+package enum HSMRequest: Hashable, Sendable, Codable {
+    /// Try every operation that the cluster needs, with temporary keys.
+    case qualify(usesTokenObjects: Bool)
+    case inventory(InventoryQuery)
+    /// Create an AES key from the HSM's random generator and wrap it in software, for HSMs that export no key.
+    case packageRandomKey(ObjectPackaging)
+    /// List the keys and certificates of other applications.
+    case listForeign
+    case describeForeign(ForeignObject, challenge: [UInt8])
+    /// Copy another application's key to a replica on the same token.
+    case adoptObject(ObjectSpecification, from: ForeignKey)
+
+    package var mayHaveEffect: Bool {
+        switch self {
+        case .qualify(let usesTokenObjects): usesTokenObjects
+        case .adoptObject: true
+        case .inventory, .packageRandomKey, .listForeign, .describeForeign: false
+        }
+    }
+
+    package var name: String {
+        switch self {
+        case .qualify: "qualify"
+        case .inventory, .listForeign: "scan"
+        case .packageRandomKey: "generate"
+        case .describeForeign: "examine"
+        case .adoptObject: "adopt"
+        }
+    }
+
+    package func isAnswered(by reply: EndpointReply) -> Bool {
+        switch (self, reply) {
+        case (.qualify, .hsm(.qualified)), (.inventory, .hsm(.inventory)), (.packageRandomKey, .packaged),
+            (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
+            (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made):
+            true
+        default: false
+        }
+    }
+}
+
+package enum HSMReply: Hashable, Sendable, Codable {
+    case qualified(Qualification)
+    case inventory(InventoryUpdate)
+    case foreignObjects([ForeignObject])
+    case foreignKey(ApplicationKey, KeyProof, isExtractable: Bool)
+    /// A certificate or public key.
+    case publicObject([ObjectAttribute])
+}
+
+/// A token object of another application.
+package struct ForeignObject: Hashable, Sendable, Codable {
+    package var objectClass: UInt64
+    package var name: ForeignKey
+
+    package init(objectClass: UInt64, name: ForeignKey) {
+        self.objectClass = objectClass
+        self.name = name
+    }
+}
+
+/// The results of the trials on one HSM. Contains no secret.
+package struct Qualification: Hashable, Sendable, Codable {
+    package struct Trial: Hashable, Sendable, Codable {
+        package var name: String
+        /// The failed call; nil if the trial succeeded.
+        package var error: String?
+        /// The raw value of the `HSMRestriction` that the failure shows.
+        package var restriction: String?
+        package var microseconds: Int64 = 0
+
+        package init(name: String) { self.name = name }
+    }
+
+    package var profile: EndpointProfile
+    package var usedTokenObjects: Bool
+    package var trials: [Trial] = []
+    /// The hashes with which the HSM unwraps RSA-OAEP.
+    package var hashes: [OAEPHash] = []
+    /// The moduli of all transport keys on the token. Endpoints that see the same one share a key store.
+    package var transportKeys: [[UInt8]] = []
+    /// The median duration of a simple call.
+    package var latencyMicroseconds: Int64 = 0
+
+    package init(profile: EndpointProfile, usedTokenObjects: Bool) {
+        self.profile = profile
+        self.usedTokenObjects = usedTokenObjects
+    }
+}
+
+/// Asks for the changes among the master keys and the cluster's keys on a token.
+package struct InventoryQuery: Hashable, Sendable, Codable {
+    /// The most labels and identities in one query; each costs a search.
+    package static let searches = 8
+
+    /// The revision that the caller has.
+    package var revision: UInt64?
+    /// Labels and CKA_IDs to search for. The result is conclusive for these even if the inventory is incomplete.
+    package var labels: [String] = []
+    package var identities: [[UInt8]] = []
+
+    package init(revision: UInt64?) { self.revision = revision }
+}
+
+package struct InventoryUpdate: Hashable, Sendable, Codable {
+    package var revision: UInt64
+    /// Nil if `added` replaces the caller's list.
+    package var removed: [KeyObject]?
+    package var added: [KeyObject]
+    /// The number of token objects whose attributes have not been read yet.
+    package var unread: Int
+
+    package init(revision: UInt64, removed: [KeyObject]?, added: [KeyObject], unread: Int) {
+        self.revision = revision
+        self.removed = removed
+        self.added = added
+        self.unread = unread
+    }
+
+    package func apply(to objects: inout [KeyObject]) {
+        guard let removed else { return objects = added }
+        var counts = Dictionary(removed.map { ($0, 1) }, uniquingKeysWith: +)
+        if !counts.isEmpty {
+            objects.removeAll { object in
+                guard let count = counts[object], count > 0 else { return false }
+                counts[object] = count - 1
+                return true
+            }
+        }
+        objects += added
+    }
+}

@@ -1,0 +1,123 @@
+// Restrictions that an HSM's policy or firmware imposes. They are found by trials with temporary keys, because PKCS#11
+// has no way to ask for them.
+
+/// An operation that an HSM rejects.
+package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
+    case noSessionObjects = "no-session-objects"
+    case noDerive = "no-derive"
+    case noReadableKeys = "no-readable-keys"
+    case noPlainImport = "no-plain-import"
+    case noImport = "no-import"
+    case noExport = "no-export"
+    case noPrivateExport = "no-private-export"
+    case noOAEPWithSHA1 = "no-oaep-sha1"
+    case alwaysPrivate = "always-private"
+    case alwaysModifiable = "always-modifiable"
+    case noCopy = "no-copy"
+    case uniqueID = "unique-id"
+    case noTokenKeys = "no-token-keys"
+    case noExtractableTokenKeys = "no-extractable-token-keys"
+    case noDestroy = "no-destroy"
+    case invalidation
+
+    /// Whether its trial creates a token object.
+    package var needsTokenObject: Bool {
+        [.noTokenKeys, .noExtractableTokenKeys, .noDestroy, .invalidation].contains(self)
+    }
+
+    /// What it means for the cluster.
+    package var effect: String {
+        switch self {
+        case .noSessionObjects: "master keys cannot be used or replicated"
+        case .noDerive: "replicas of keys that derive also get CKA_ENCRYPT"
+        case .noReadableKeys: "card keys can be computed only from master keys that may encrypt or sign"
+        case .noPlainImport: "key values are imported by unwrapping instead"
+        case .noImport: "no key can be imported or replicated to this HSM"
+        case .noExport, .noExtractableTokenKeys: "keys cannot be replicated from this HSM"
+        case .noPrivateExport: "private keys cannot be replicated from this HSM"
+        case .noOAEPWithSHA1: "keys can be exchanged only with HSMs that support RSA-OAEP with SHA-256"
+        case .alwaysPrivate: "public keys are created as private objects"
+        case .alwaysModifiable: "replicas and the transport key remain modifiable"
+        case .noCopy: "only extractable keys can be adopted"
+        case .uniqueID: "the cluster does not need duplicate IDs"
+        case .noTokenKeys: "no key can be generated on this HSM"
+        case .noDestroy: "destroyed keys and orphans remain on this HSM"
+        case .invalidation: "a deleted replica cannot be restored until it is purged"
+        }
+    }
+
+    /// The policy to change; nil if no change is needed or possible.
+    package var remedy: String? {
+        switch self {
+        case .noSessionObjects: "Allow session objects (Primus: Session objects)."
+        case .noReadableKeys:
+            "Create master keys with --use derive,encrypt,sign. An application that reads derived keys needs "
+                + "plaintext export (Primus: Key export and Key extract)."
+        case .noImport:
+            "Allow unwrapping with RSA-OAEP (Primus: Key import; Luna: secret and private key unwrapping)."
+        case .noExport:
+            "Allow wrapping (Primus: Key export and Key extract; Luna: secret key wrapping), import the keys, or declare "
+                + "vendor replication with 'hsmcluster endpoints share'."
+        case .noPrivateExport:
+            "Allow private key wrapping (Luna: Key Export mode, which disables cloning of private keys), import the "
+                + "keys, or declare vendor replication with 'hsmcluster endpoints share'."
+        case .noTokenKeys: "Log in as a user who may create keys."
+        case .noExtractableTokenKeys:
+            "Allow extractable token keys (nShield: CKNFAST_OVERRIDE_SECURITY_ASSURANCES=tokenkeys), import the keys, "
+                + "or declare vendor replication with 'hsmcluster endpoints share'."
+        case .noDestroy: "Allow object destruction, or have the HSM's administrator delete such objects."
+        case .invalidation:
+            "Purge invalidated keys after a loss, or turn invalidation off (Primus: Key invalidation)."
+        case .noDerive, .noPlainImport, .noOAEPWithSHA1, .alwaysPrivate, .alwaysModifiable, .noCopy,
+            .uniqueID:
+            nil
+        }
+    }
+}
+
+extension EndpointProfile {
+    package func has(_ restriction: HSMRestriction) -> Bool {
+        restrictions?.contains(restriction.rawValue) == true
+    }
+
+    /// Whether a stored key can be wrapped for another HSM.
+    package func exports(isPair: Bool) -> Bool {
+        level != .keeps && !has(.noExport) && !has(.noExtractableTokenKeys)
+            && !(isPair && has(.noPrivateExport))
+    }
+}
+
+extension EndpointFailure {
+    /// Return values that reject an attribute, a template, a mechanism or a use of a key (PKCS#11 v2.40 §5.1), and the
+    /// Primus values for a duplicate, for import and for session objects.
+    private static let policyValues: Set<UInt64> = [
+        0x10, 0x11, 0x12, 0x13, 0x1B, 0x54, 0x62, 0x63, 0x68, 0x69, 0x6A, 0x70, 0x71, 0xD0, 0xD1, 0xE2, 0x130,
+        0x140,
+        0x200, 0x8000_0003, 0x8000_002A, 0x8000_005F,
+    ]
+
+    /// Whether the HSM works but does not allow the request, so that repeating it is pointless.
+    package var isPolicyRefusal: Bool {
+        kind == .mechanismMissing || kind == .keyNotExtractable
+            || returnValue.map { Self.policyValues.contains($0 & 0xFFFF_FFFF) } == true
+    }
+}
+
+/// The hash function of RSA-OAEP and its mask generation function.
+package enum OAEPHash: String, Hashable, Sendable, Codable, CaseIterable {
+    // In order of preference.
+    case sha256, sha1
+}
+
+extension TransportPublicKey {
+    /// Whether its owner unwraps RSA-OAEP with this hash.
+    package func accepts(_ hash: OAEPHash) -> Bool { hashes?.contains(hash) ?? (hash == .sha1) }
+}
+
+extension KeyProof {
+    /// Whether this is the proof of the same key. An HSM that hides derived keys may be unable to tell the check value
+    /// of a key that cannot encrypt; the 128-bit probe alone then identifies it.
+    package func matches(_ expected: KeyProof) -> Bool {
+        probe == expected.probe && (keyCheckValue.isEmpty || keyCheckValue == expected.keyCheckValue)
+    }
+}

@@ -1,0 +1,101 @@
+import ClusterModel
+
+// How far a key can spread under the policies of the HSMs. The leader uses this to choose where a key is generated, and
+// to reject a request before it takes a label number.
+
+/// The properties of a key that decide where it can be stored.
+package struct KeyShape: Hashable, Sendable {
+    package var kind: ApplicationKey.Kind
+    package var isMasterKey: Bool
+    /// The key arrives wrapped for every endpoint.
+    package var isImported: Bool
+
+    package init(_ kind: ApplicationKey.Kind, isMasterKey: Bool, isImported: Bool) {
+        self.kind = kind
+        self.isMasterKey = isMasterKey
+        self.isImported = isImported
+    }
+}
+
+extension ManagedKey {
+    package var shape: KeyShape {
+        KeyShape(
+            master?.algorithm.kind ?? application?.kind ?? .aes, isMasterKey: application == nil,
+            isImported: importedCheckValue != nil && adopted == nil)
+    }
+}
+
+extension Catalog {
+    /// Whether a replica on this endpoint may be extractable. In a shared store it is only if another HSM needs a copy.
+    package func canBeSource(_ key: ManagedKey, on name: EndpointName) -> Bool {
+        guard profile(of: name).exports(isPair: key.application?.kind?.isPair == true) else { return false }
+        guard let store = endpoints[name]?.sharedStore else { return true }
+        return presentEndpoints.contains { endpoints[$0]?.sharedStore != store && imports(key.shape, $0) }
+    }
+
+    /// The members of `names` that can have a replica of a key that is first stored on `origin`.
+    package func reach(of shape: KeyShape, from origin: EndpointName, among names: [EndpointName])
+        -> [EndpointName]
+    {
+        guard shape.isImported ? imports(shape, origin) : generates(shape, origin) else { return [] }
+        var reached = [origin]
+        var next = 0
+        while next < reached.count {
+            let source = reached[next]
+            let paths = otherPaths(of: source)
+            let exports = profile(of: source).exports(isPair: shape.kind.isPair)
+            reached += names.filter { target in
+                !reached.contains(target)
+                    && (paths.contains(target)
+                        || imports(shape, target)
+                            && (shape.isImported || exports && shareHash(source, target)))
+            }
+            next += 1
+        }
+        return reached
+    }
+
+    /// Why the policies of these endpoints keep a new key from having `minimum` replicas. Nil if they do not.
+    package func policyObstacle(to shape: KeyShape, minimum: Int, among names: [EndpointName]) -> String? {
+        var relevant: [HSMRestriction] = [.noSessionObjects, .noImport]
+        if !shape.isImported {
+            relevant +=
+                [.noTokenKeys, .noExport, .noExtractableTokenKeys, .noOAEPWithSHA1]
+                + (shape.kind.isPair ? [.noPrivateExport] : [])
+        }
+        let causes = relevant.compactMap { restriction -> String? in
+            let affected = names.filter { profile(of: $0).has(restriction) }.map(\.rawValue)
+            guard !affected.isEmpty else { return nil }
+            return "\(affected.joined(separator: ", ")) (\(restriction.rawValue)): \(restriction.effect). "
+                + (restriction.remedy.map { "\($0) " } ?? "")
+        }
+        guard !causes.isEmpty else { return nil }
+        let best = names.map { reach(of: shape, from: $0, among: names).count }.max() ?? 0
+        guard best < minimum else { return nil }
+        return
+            "the policies of the available HSMs allow \(best) of the \(minimum) required replicas of \(shape.isImported ? "an imported" : "a generated") "
+            + "key. " + causes.joined() + "After a policy change, run 'hsmcluster connections check'"
+    }
+
+    func shareHash(_ source: EndpointName, _ target: EndpointName) -> Bool {
+        guard let first = endpoints[source]?.transportKey, let second = endpoints[target]?.transportKey else {
+            return true
+        }
+        // The hashes of an HSM that unwraps nothing are unknown.
+        return first.hashes == [] || OAEPHash.allCases.contains { first.accepts($0) && second.accepts($0) }
+    }
+
+    private func supports(_ shape: KeyShape, _ name: EndpointName) -> Bool {
+        undeclaredTwin(of: name) == nil
+            && (!shape.isMasterKey || [.derives, .encrypts].contains(profile(of: name).level))
+    }
+
+    private func imports(_ shape: KeyShape, _ name: EndpointName) -> Bool {
+        supports(shape, name) && profile(of: name).takesCopies(of: shape.kind)
+            && !profile(of: name).has(.noImport)
+    }
+
+    private func generates(_ shape: KeyShape, _ name: EndpointName) -> Bool {
+        supports(shape, name) && profile(of: name).makes(shape.kind) && !profile(of: name).has(.noTokenKeys)
+    }
+}

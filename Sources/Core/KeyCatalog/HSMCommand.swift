@@ -1,0 +1,124 @@
+import ClusterModel
+
+// Log commands about the properties of HSMs and about keys that were on them before the cluster.
+
+package enum HSMCommand: Hashable, Sendable, Codable {
+    case recordTrials(EndpointName, TrialResults)
+    /// Declare that the vendor replicates keys between these endpoints. Nil withdraws the declaration.
+    case share([EndpointName], store: String?)
+    case recordVerification(EndpointName, ReplicaVerification)
+    /// Add uses to an adopted master key.
+    case restoreUses(OperationID, KeyUsage)
+    /// Take over another application's key.
+    case adoptObject(ApplicationKey, ObjectOrder, ManagedKey.AdoptedFrom, keyCheckValue: String)
+
+    package static let version: UInt64 = 11
+}
+
+/// The part of a qualification that the catalog keeps.
+package struct TrialResults: Hashable, Sendable, Codable {
+    package var profile: EndpointProfile
+    package var hashes: [OAEPHash]
+    package var transportKeys: [[UInt8]]
+
+    /// Keeps the earlier results of trials that were not repeated.
+    package init(_ qualification: Qualification, after earlier: EndpointProfile) {
+        profile = qualification.profile
+        profile.restrictions = HSMRestriction.allCases.filter {
+            ($0.needsTokenObject && !qualification.usedTokenObjects ? earlier : qualification.profile).has($0)
+        }.map(\.rawValue)
+        hashes = qualification.hashes
+        transportKeys = qualification.transportKeys
+    }
+}
+
+/// When the leader last found an endpoint's replicas on the token, in seconds since 1970.
+package struct ReplicaVerification: Hashable, Sendable, Codable {
+    package var masterKeysAt: Int64 = 0
+    package var allKeysAt: Int64 = 0
+    /// Why the last copy to the endpoint failed, while keys are missing there.
+    package var copyProblem: String?
+
+    package init() {}
+
+    /// When a replica was last verified or found.
+    package func time(of replica: ManagedKey.Replica, isMasterKey: Bool) -> Int64 {
+        replica.isVerified
+            ? max(replica.verifiedAt, isMasterKey ? masterKeysAt : allKeysAt) : replica.verifiedAt
+    }
+}
+
+extension Catalog {
+    mutating func apply(_ command: HSMCommand, _ changes: inout [RowChange]) throws(CatalogRefusal)
+        -> CatalogOutcome
+    {
+        switch command {
+        case .recordTrials(let name, let results):
+            var endpoint = try presentEndpoint(name)
+            endpoint.profile = results.profile
+            endpoint.transportKey?.hashes = results.hashes == [.sha1] ? nil : results.hashes
+            store(endpoint, &changes)
+            if let other = undeclaredPath(to: results.transportKeys, besides: name) {
+                let keepsOwn = endpoint.isInService && (endpoints[other]?.isInService != true || name < other)
+                suspend(keepsOwn ? other : name, asPathTo: keepsOwn ? name : other, &changes)
+            }
+        case .share(let names, let store): try share(names, as: store, &changes)
+        case .recordVerification(let name, let verification):
+            var endpoint = try presentEndpoint(name)
+            endpoint.verification = verification
+            endpoint.verification?.copyProblem = verification.copyProblem.map(cut)
+            store(endpoint, &changes)
+        case .restoreUses(let operation, let uses):
+            guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
+            else {
+                throw .operationUnknown(operation)
+            }
+            // CKA_DERIVE selects the kind of proof.
+            guard master.usage.contains(.derive) || !uses.contains(.derive) else {
+                throw .outOfBounds("derivation cannot be added to a key that was adopted without it")
+            }
+            key.kind = .master(
+                keyStore: master.keyStore, algorithm: master.algorithm, usage: master.usage.union(uses))
+            for (use, types) in KeyUsage.attributes where uses.contains(use) {
+                for type in types { key.template?.set(ObjectAttribute(type, true)) }
+            }
+            store(key, &changes)
+            return .key(key)
+        case .adoptObject(let application, let order, let source, let keyCheckValue):
+            _ = try presentEndpoint(source.endpoint)
+            let outcome = try beginObject(application, order, importedCheckValue: keyCheckValue, &changes)
+            guard case .key(var key) = outcome, key.state == .pending else { return outcome }
+            key.adopted = source
+            store(key, &changes)
+            return .key(key)
+        }
+        return .done
+    }
+
+    func description(of command: HSMCommand) -> (action: String, subject: String) {
+        switch command {
+        case .recordTrials(let name, let results):
+            (
+                "endpoint.profile",
+                (["\(name)", results.profile.level.rawValue] + (results.profile.restrictions ?? [])).joined(
+                    separator: " ")
+            )
+        case .share(let names, let store):
+            (
+                "endpoint.share",
+                names.map(\.rawValue).joined(separator: ", ") + ": "
+                    + (store.map { "shared store \($0)" } ?? "independent")
+            )
+        case .recordVerification(let name, _): ("endpoint.verify", "\(name)")
+        case .restoreUses(let operation, let uses):
+            ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")
+        case .adoptObject(_, _, let source, _):
+            ("object.adopt", "'\(source.object.label)' on \(source.endpoint)")
+        }
+    }
+
+    private static func names(of uses: KeyUsage) -> String {
+        zip(KeyUsage.attributes, ["derive", "sign", "encrypt", "decrypt", "wrap", "unwrap"])
+            .filter { uses.contains($0.0.use) }.map(\.1).joined(separator: ",")
+    }
+}

@@ -1,0 +1,51 @@
+import ClusterModel
+
+// Wraps a key whose value this process already has, in the format that HSMs use for replication. Importing a key
+// therefore needs neither a plaintext C_CreateObject nor an export from any HSM.
+
+extension SoftwareVault {
+    /// Wraps a secret key or a PKCS #8 private key in the first of `ways` that the destination supports.
+    package static func wrap(_ value: [UInt8], in ways: [KeyWrap], for destination: TransportPublicKey)
+        throws(EndpointFailure) -> WrappedKey
+    {
+        guard let hash = OAEPHash.allCases.first(where: destination.accepts),
+            let way = ways.first(where: {
+                destination.opens($0) && ($0 != .plain || value.count.isMultiple(of: 8))
+            })
+        else { return .undeliverable }
+        guard way != .direct else {
+            return WrappedKey(
+                encryptedWrappingKey: [],
+                encryptedKey: try Cipher.encrypt(value, for: destination, hash: hash),
+                usesSHA256: hash == .sha256, wrap: .direct)
+        }
+        var oneTime = try Cipher.random(KeyAlgorithm.aes256.keyBytes)
+        defer { oneTime.zero() }
+        return WrappedKey(
+            encryptedWrappingKey: try Cipher.encrypt(oneTime, for: destination, hash: hash),
+            encryptedKey: try Cipher.wrap(value, under: oneTime, way), usesSHA256: hash == .sha256, wrap: way)
+    }
+
+    /// The PKCS #8 form (RFC 5208) of the RSA or EC private key in a template; nil if a component is missing.
+    package static func privateKeyInfo(_ template: [ObjectAttribute]) -> [UInt8]? {
+        let algorithm: [UInt8]
+        var key: [UInt8]
+        switch template.number(ObjectNumbers.keyType).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
+        case .rsa:
+            // CKA_PUBLIC_EXPONENT to CKA_COEFFICIENT are in the order of RFC 8017 §A.1.2.
+            let parts = ([ObjectNumbers.modulus] + (0x122...0x128)).compactMap(template.value)
+            guard parts.count == 8 else { return nil }
+            algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1]) + DER.element(5, [])
+            key = DER.element(0x30, DER.integer([0]) + parts.flatMap(DER.integer))
+        case .ec:
+            guard let curve = template.value(ObjectNumbers.ecParameters),
+                let value = template.value(ObjectNumbers.value)
+            else { return nil }
+            algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1]) + curve
+            key = DER.element(0x30, DER.integer([1]) + DER.element(4, value))
+        default: return nil
+        }
+        defer { key.zero() }
+        return DER.element(0x30, DER.integer([0]) + DER.element(0x30, algorithm) + DER.element(4, key))
+    }
+}

@@ -1,0 +1,166 @@
+// Takes over objects of other applications. The original is never modified: the cluster's replica is a copy on the same
+// token with a label and CKA_ID of its own, so an application that is connected directly keeps working.
+
+import ClusterModel
+import PKCS11
+
+extension TokenOperator {
+    /// The attributes that certificates and public keys keep, apart from their uses.
+    private static let publicTypes: [UInt64] = [
+        0x000, 0x003, 0x011, 0x080, 0x081, 0x082, 0x100, 0x101, 0x102, 0x120, 0x122, 0x180, 0x181,
+    ]
+    /// CKA_ALLOWED_MECHANISMS.
+    private static let allowedMechanisms: UInt64 = 0x4000_0600
+
+    func listForeign() throws -> [ForeignObject] {
+        let classes = ObjectNumbers.certificateClass...ObjectNumbers.secretKeyClass
+        return try allObjects().compactMap { entry in
+            guard let object = entry.object, let number = entry.objectClass.map({ UInt64($0.rawValue) }),
+                classes.contains(number),
+                !object.label.hasPrefix("HSMCluster "), KeyLabel.read(object.label) == .other
+            else { return nil }
+            return ForeignObject(
+                objectClass: number, name: ForeignKey(label: object.label, identity: object.identity))
+        }
+    }
+
+    func describe(_ foreign: ForeignObject, challenge: [UInt8]) throws -> HSMReply {
+        typealias Number = ObjectNumbers
+        let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
+        guard foreign.objectClass >= Number.privateKeyClass else {
+            return .publicObject(
+                try values(of: object, Self.publicTypes + [Number.encrypt, Number.verify, Number.wrap]))
+        }
+        // CKA_ALWAYS_AUTHENTICATE, CKA_WRAP_WITH_TRUSTED and the nested templates would be lost on other HSMs.
+        guard try values(of: object, [Number.alwaysAuthenticate, 0x210]).allSatisfy({ $0.value == [0] }),
+            try [0x4000_0211, 0x4000_0212].allSatisfy({
+                try session.length(of: AttributeType(rawValue: $0), in: object) ?? 0 == 0
+            })
+        else {
+            throw EndpointFailure(
+                .mechanismMissing,
+                detail:
+                    "the key has CKA_ALWAYS_AUTHENTICATE, CKA_WRAP_WITH_TRUSTED or a wrap template, which its replicas would lose"
+            )
+        }
+        var (key, kind) = try describe(object, DecoratedLabel.plain(foreign.name.label), publicHalves())
+        key.template += try values(
+            of: object,
+            [Number.id, Number.modifiable, Number.copyable, Number.destroyable, Self.allowedMechanisms])
+        let isExtractable = try session.attribute(.extractable, of: object) == true
+        guard kind.isPair else {
+            return .foreignKey(
+                key, try secretProof(object, kind, key, challenge), isExtractable: isExtractable)
+        }
+        if kind == .rsa {
+            key.publicAttributes = try rsaPublicHalf(object)
+        } else if let half = try? foreignObject(foreign.name, .publicKey) {
+            key.publicAttributes = try values(of: half, [Number.ecParameters, Number.ecPoint])
+        } else {
+            key.publicAttributes = try ecPublicHalf(object)
+        }
+        return .foreignKey(
+            key, try pairProof(object, kind, key, key.publicAttributes, challenge),
+            isExtractable: isExtractable)
+    }
+
+    /// Copies a foreign key to a replica; true if the replica already existed.
+    func adoptObject(_ specification: ObjectSpecification, from foreign: ForeignKey) throws -> Bool {
+        guard try objects(specification).isEmpty else { return true }
+        let key = specification.key
+        let original = try foreignObject(foreign, key.kind?.isPair == true ? .privateKey : .secretKey)
+        var expected = specification
+        expected.isExtractable = try session.attribute(.extractable, of: original) == true
+        try confirmObject(
+            duplicate(
+                original, as: expected.template(), secretBytes: key.secretBytes,
+                publicHalf: key.publicAttributes), expected)
+        return false
+    }
+
+    /// Copies a foreign master key to a replica; true if the replica already existed.
+    func adoptKey(_ specification: KeySpecification, from foreign: ForeignKey) throws -> Bool {
+        func copy() throws -> ObjectHandle {
+            let original = try foreignObject(foreign)
+            try demand(original, is: specification.algorithm, identity: foreign.identity)
+            var expected = specification
+            expected.isExtractable = try session.attribute(.extractable, of: original) == true
+            expected.label = try replicaLabel(specification)
+            let copy = try duplicate(
+                original, as: template(of: expected), secretBytes: specification.algorithm.keyBytes)
+            try confirm(copy, expected)
+            return copy
+        }
+        guard let existing = try adopt(specification) else {
+            _ = try copy()
+            return false
+        }
+        try align(existing, with: specification, replacement: copy)
+        return true
+    }
+
+    /// Gives an existing replica the uses and the label that it should have. One that cannot be modified is replaced,
+    /// and is destroyed only after its replacement exists.
+    func align(
+        _ replica: ObjectHandle, with specification: KeySpecification, replacement: () throws -> ObjectHandle
+    ) throws {
+        let wanted = specification.usage.permissions.filter(\.isGiven).map(\.0)
+        let current = try session.attributes(
+            of: replica, wanted.map(\.type) + [AttributeKey<String>.label.type])
+        var changes = Template()
+        for use in wanted where current[use] == false { changes[use] = true }
+        let label = try replicaLabel(specification)
+        if label != specification.label, current[.label].map(DecoratedLabel.plain) != label {
+            changes[.label] = label
+        }
+        guard !changes.types.isEmpty else { return }
+        defer { noteModified(replica) }
+        guard try unlessPolicyRefuses({ try session.setAttributes(changes, of: replica) }) == nil else {
+            return
+        }
+        let new = try replacement()
+        do {
+            try demandSameKey(replica, new, specification)
+        } catch {
+            try? session.destroyObject(new)
+            throw error
+        }
+        try session.destroyObject(replica)
+    }
+
+    /// Copies a key on its token with C_CopyObject, or else by wrapping it for the token itself.
+    private func duplicate(
+        _ original: ObjectHandle, as template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute] = []
+    ) throws -> ObjectHandle {
+        let flags = ([.private, .sensitive] + KeyUsage().permissions.map(\.0)).filter { template[$0] != nil }
+        let current = try session.attributes(of: original, flags.map(\.type))
+        // Only differences: SoftHSM refuses to make a sensitive key sensitive.
+        let changes = Template {
+            $0[.label] = template[.label]
+            $0[.id] = template[.id]
+            for flag in flags where current[flag] != template[flag] { $0[flag] = template[flag] }
+        }
+        if let copy = try unlessPolicyRefuses({ try session.copyObject(original, changing: changes) }) {
+            return copy
+        }
+        guard template[.extractable] == true else {
+            throw EndpointFailure(
+                .keyNotExtractable,
+                detail: "adopt: the HSM does not copy this key (C_CopyObject), and the key is not extractable"
+            )
+        }
+        var own = try transportKey()
+        own.hashes = OAEPHash.allCases
+        return try unwrap(
+            export(original, secretBytes: secretBytes, for: own), template: template,
+            secretBytes: secretBytes, publicHalf: publicHalf)
+    }
+
+    private func values(of object: ObjectHandle, _ numbers: [UInt64]) throws -> [ObjectAttribute] {
+        let types = numbers.map { AttributeType(rawValue: UInt($0)) }
+        let found = try session.attributes(of: object, types)
+        return zip(numbers, types).compactMap { number, type in
+            found[AttributeKey<[UInt8]>(type)].flatMap { $0.isEmpty ? nil : ObjectAttribute(number, $0) }
+        }
+    }
+}

@@ -1,0 +1,204 @@
+// Lists the keys on a token at a constant number of calls. One search returns the handles of all token objects, and
+// attributes are read only for handles that are new. A few known objects are read again in each scan, master keys
+// first, because a label can change and a module can reuse a handle.
+
+import ClusterModel
+import PKCS11
+
+/// The token objects by handle.
+struct Inventory {
+    struct Entry {
+        var objectClass: ObjectClass?
+        /// Nil if the label or CKA_ID is longer than the cluster accepts.
+        var object: KeyObject?
+        /// Orders the reads.
+        var sequence = 0
+
+        func isListed(labelPrefix: String) -> Bool {
+            guard let label = object?.label else { return false }
+            return objectClass == .secretKey && label.hasPrefix(labelPrefix)
+                || (objectClass == .secretKey || objectClass == .privateKey)
+                    && label.hasPrefix(ObjectLabel.prefix)
+        }
+
+        var isMasterKey: Bool { object?.label.hasPrefix(KeyLabel.prefix) == true }
+    }
+
+    /// Reads per scan of an unchanged token.
+    static let routineReads = 3
+    /// More new objects than this are read within the budget instead of at once.
+    static let promptReads = 256
+    /// How long one request may read; it must end well within the node's call deadline.
+    static let slice = Duration.seconds(2)
+    /// How long a token is read without a budget after many objects have appeared.
+    static let warmUp = Duration.seconds(6)
+
+    var entries: [ObjectHandle: Entry] = [:]
+    /// Unread handles that are read as soon as possible, and those that wait for the budget.
+    var recent: Set<ObjectHandle> = []
+    var backlog: Set<ObjectHandle> = []
+    var warmUpLeft = Duration.zero
+    var reads = 0
+    /// The last list that was sent, from which the next update is computed.
+    var reported: [ObjectHandle: KeyObject] = [:]
+    var revision = UInt64.random(in: 0 ... .max)
+
+    var unread: Int { recent.count + backlog.count }
+
+    func leastRecentlyRead(where isWanted: (Entry) -> Bool) -> ObjectHandle? {
+        entries.filter { isWanted($0.value) }.min { $0.value.sequence < $1.value.sequence }?.key
+    }
+
+    mutating func update(since known: UInt64?) -> InventoryUpdate {
+        let current = entries.compactMapValues { $0.isListed(labelPrefix: KeyLabel.prefix) ? $0.object : nil }
+        let base = known == revision ? reported : nil
+        revision &+= 1
+        reported = current
+        return InventoryUpdate(
+            revision: revision, removed: base?.filter { current[$0.key] != $0.value }.map(\.value),
+            added: current.filter { base?[$0.key] != $0.value }.map(\.value), unread: unread)
+    }
+}
+
+extension TokenOperator {
+    /// One step of the incremental scan.
+    func inventory(_ query: InventoryQuery) throws -> InventoryUpdate {
+        try cache.inventory.withLock { inventory in
+            let end = ContinuousClock.now + Inventory.slice
+            try list(&inventory)
+            for label in query.labels {
+                try search(Template { $0[.label] = label }, &inventory) { $0.label == label }
+            }
+            for identity in query.identities {
+                try search(Template { $0[.id] = identity }, &inventory) { $0.identity == identity }
+            }
+            for handle in inventory.recent where ContinuousClock.now < end { try read(handle, &inventory) }
+            // A client may be waiting for a search.
+            if query.labels.isEmpty || query.revision == nil { try warmUp(&inventory, until: end) }
+            for turn in 0..<Inventory.routineReads {
+                let master = turn == 0 ? inventory.leastRecentlyRead(where: \.isMasterKey) : nil
+                guard
+                    let handle = master ?? inventory.recent.first ?? inventory.backlog.first
+                        ?? inventory.leastRecentlyRead(where: { _ in true })
+                else { break }
+                try read(handle, &inventory)
+            }
+            return inventory.update(since: query.revision)
+        }
+    }
+
+    /// The secret keys whose label starts with `labelPrefix`, and the secret and private keys of applications.
+    func scan(labelPrefix: String) throws -> [KeyObject] {
+        try allObjects().filter { $0.isListed(labelPrefix: labelPrefix) }.compactMap(\.object)
+    }
+
+    /// Every token object. On a large and distant token this fails as busy, and the next call continues.
+    func allObjects() throws -> [Inventory.Entry] {
+        try cache.inventory.withLock { inventory in
+            let start = ContinuousClock.now
+            try list(&inventory)
+            let known = inventory.entries.sorted { $0.value.sequence < $1.value.sequence }.map(\.key)
+            for handle in inventory.recent.union(inventory.backlog) {
+                try read(handle, &inventory)
+                guard inventory.unread == 0 || ContinuousClock.now < start + Inventory.slice else {
+                    throw EndpointFailure(
+                        .busy,
+                        detail:
+                            "\(inventory.unread) objects on the token have not been read yet; repeat the command to continue"
+                    )
+                }
+            }
+            for handle in known where ContinuousClock.now < start + Inventory.slice / 2 {
+                try read(handle, &inventory)
+            }
+            return inventory.entries.sorted { $0.key.number < $1.key.number }.map(\.value)
+        }
+    }
+
+    /// Makes the next scan read the object again.
+    func noteModified(_ handle: ObjectHandle) {
+        cache.modified.withLock { if $0.count < ObjectLimits.scanned { $0.insert(handle.number) } }
+    }
+
+    private func list(_ inventory: inout Inventory) throws {
+        let handles = Set(
+            try session.findObjects(
+                matching: Template { $0[.token] = true }, limit: ObjectLimits.scanned + 1,
+                batch: ObjectLimits.listed))
+        // Half a list would look like lost keys.
+        guard handles.count <= ObjectLimits.scanned else {
+            throw EndpointFailure(
+                .invalidRequest, detail: "scan: the token has more than \(ObjectLimits.scanned) objects")
+        }
+        let modified = cache.modified.withLock { numbers in
+            defer { numbers = [] }
+            return numbers
+        }
+        inventory.entries = inventory.entries.filter {
+            handles.contains($0.key) && !modified.contains($0.key.number)
+        }
+        inventory.backlog.formIntersection(handles)
+        inventory.recent = handles.subtracting(inventory.entries.keys).subtracting(inventory.backlog)
+        guard inventory.recent.count > Inventory.promptReads else { return }
+        inventory.backlog.formUnion(inventory.recent)
+        inventory.recent = []
+        inventory.warmUpLeft = Inventory.warmUp
+    }
+
+    private func warmUp(_ inventory: inout Inventory, until end: ContinuousClock.Instant) throws {
+        guard inventory.warmUpLeft > .zero else { return }
+        let start = ContinuousClock.now
+        let end = min(end, start + inventory.warmUpLeft)
+        for handle in inventory.backlog where ContinuousClock.now < end { try read(handle, &inventory) }
+        inventory.warmUpLeft -= ContinuousClock.now - start
+    }
+
+    /// Reads the objects that match now, and those that matched when they were last read.
+    private func search(_ template: Template, _ inventory: inout Inventory, matched: (KeyObject) -> Bool)
+        throws
+    {
+        var template = template
+        template[.token] = true
+        let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates)
+        let former = inventory.entries.filter { $0.value.object.map(matched) == true }.keys
+        for handle in Set(found + former.prefix(ObjectLimits.duplicates)) { try read(handle, &inventory) }
+    }
+
+    private func read(_ handle: ObjectHandle, _ inventory: inout Inventory) throws {
+        inventory.entries[handle] = try entry(of: handle)
+        inventory.reads += 1
+        inventory.entries[handle]?.sequence = inventory.reads
+        inventory.recent.remove(handle)
+        inventory.backlog.remove(handle)
+    }
+
+    /// Nil if the object no longer exists.
+    private func entry(of handle: ObjectHandle) throws -> Inventory.Entry? {
+        let attributes: Template
+        do {
+            attributes = try session.attributes(of: handle, sized: ObjectLimits.inventoried)
+        } catch  where error.returnValue == .objectHandleInvalid {
+            return nil
+        }
+        var entry = Inventory.Entry(objectClass: attributes[.objectClass])
+        let (label, identity) = (attributes[.label] ?? "", attributes[.id] ?? [])
+        guard max(label.utf8.count, identity.count) <= EndpointLimits.attributeBytes else { return entry }
+        entry.object = KeyObject(
+            label: ReplicaLabel.original(label), identity: identity, algorithm: attributes.algorithm,
+            isSensitive: attributes[.sensitive] ?? false, isExtractable: attributes[.extractable] ?? true)
+        return entry
+    }
+}
+
+extension ObjectLimits {
+    /// Handles per C_FindObjects call when the whole token is listed.
+    fileprivate static let listed = 32_768
+    fileprivate static let inventoried: [(type: AttributeType, length: Int)] = [
+        (AttributeKey<ObjectClass>.objectClass.type, MemoryLayout<UInt>.size),
+        (AttributeKey<String>.label.type, EndpointLimits.attributeBytes),
+        (AttributeKey<[UInt8]>.id.type, EndpointLimits.attributeBytes),
+        (AttributeKey<KeyType>.keyType.type, MemoryLayout<UInt>.size),
+        (AttributeKey<Bool>.sensitive.type, 1), (AttributeKey<Bool>.extractable.type, 1),
+        (AttributeKey<UInt>.valueLength.type, MemoryLayout<UInt>.size),
+    ]
+}

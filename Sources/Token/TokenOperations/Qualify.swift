@@ -1,0 +1,212 @@
+// Tries each operation that the cluster needs with temporary keys. The profile, `connections check` and
+// `connections qualify` all rest on these trials. A rejection is a result; a device or session error ends the run,
+// because it says nothing about the policy.
+
+import ClusterModel
+import PKCS11
+
+/// One run of the trials.
+final class TrialRun {
+    private let hsm: TokenOperator
+    private var result: Qualification
+
+    private static let block = [UInt8](repeating: 0, count: 16)
+    /// The OID of the curve P-256.
+    private static let curve: [UInt8] = [0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07]
+    static let label = "HSMCluster trial"
+
+    init(_ hsm: TokenOperator, listed: EndpointProfile, usesTokenObjects: Bool) {
+        self.hsm = hsm
+        result = Qualification(profile: listed, usedTokenObjects: usesTokenObjects)
+        result.profile.restrictions = []
+    }
+
+    func run() throws -> Qualification {
+        result.transportKeys = try hsm.publicHalves().map(\.modulus)
+        var key: ObjectHandle?
+        // A token that cannot be a target for copies is not expected to have AES.
+        try trial("generate a session key", result.profile.level == .keeps ? nil : .noSessionObjects) {
+            key = try generate()
+        }
+        guard let key else {
+            result.profile.level = .keeps
+            try measureLatency { _ = try hsm.session.randomBytes(1) }
+            return result
+        }
+        try hsm.withTemporary(key) { key in
+            try measureLatency { _ = try hsm.session.length(of: AttributeKey<String>.label.type, in: key) }
+            try tryDerivation(key)
+            try tryTransport()
+            try tryAttributes(key)
+        }
+        if result.usedTokenObjects { try tryTokenObjects() }
+        return result
+    }
+
+    @discardableResult
+    private func trial(_ name: String, _ restriction: HSMRestriction?, _ body: () throws -> Void) throws
+        -> Bool
+    {
+        var trial = Qualification.Trial(name: name)
+        let start = ContinuousClock.now
+        trial.error = try hsm.rejection(body)
+        trial.microseconds = Int64((ContinuousClock.now - start) / .microseconds(1))
+        result.trials.append(trial)
+        if trial.error != nil, let restriction { conclude(restriction) }
+        return trial.error == nil
+    }
+
+    /// Attributes a restriction to the last trial.
+    private func conclude(_ restriction: HSMRestriction) {
+        result.trials[result.trials.count - 1].restriction = restriction.rawValue
+        result.profile.restrictions?.append(restriction.rawValue)
+    }
+
+    private func measureLatency(_ call: () throws -> Void) throws {
+        let times = try (0..<5).map { _ in try ContinuousClock().measure(call) }.sorted()
+        result.latencyMicroseconds = Int64(times[times.count / 2] / .microseconds(1))
+    }
+
+    private func generate(_ change: (inout Template) -> Void = { _ in }) throws -> ObjectHandle {
+        var template = DerivedTemplate.unreadable(.aes)
+        template[.valueLength] = 32
+        template[.derive] = true
+        change(&template)
+        return try hsm.session.generateKey(.aesKeyGeneration, template: template)
+    }
+
+    private func discard(_ object: ObjectHandle) throws { try hsm.session.destroyObject(object) }
+
+    private func tryDerivation(_ key: ObjectHandle) throws {
+        let encrypts = try trial("encrypt with AES", nil) {
+            _ = try hsm.session.encrypt(Self.block, with: key, using: .aesECB)
+        }
+        let derives = try trial("derive a key by encryption", .noDerive) {
+            try hsm.deriveTemporaryKey(from: key, .aes256)
+        }
+        hsm.cache.derivations.withLock { $0 = [.aes: derives] }
+        if result.profile.level != .keeps {
+            result.profile.level = !encrypts ? .copies : derives ? .derives : .encrypts
+        }
+        guard derives else { return }
+        try trial("read a derived key", .noReadableKeys) { _ = try hsm.checkValueByDerivation(key, .aes256) }
+    }
+
+    private func tryTransport() throws {
+        try trial("import a key in plaintext", .noPlainImport, hsm.createPlaintextKey)
+        hsm.cache.wrapsWithSHA256.withLock { $0 = nil }
+        hsm.wrapMechanisms = [:]
+        var transport: TokenOperator.TrialTransportKey?
+        try trial("generate or find a transport key", .noImport) { transport = try hsm.trialTransportKey() }
+        guard let transport else { return }
+        defer { hsm.release(transport) }
+        for hash in OAEPHash.allCases {
+            let works = try trial("unwrap with RSA-OAEP and \(hash == .sha1 ? "SHA-1" : "SHA-256")", nil) {
+                try hsm.unwrapTemporaryKey(with: transport, hash)
+            }
+            if works { result.hashes.append(hash) }
+        }
+        if !result.hashes.contains(.sha1) { conclude(result.hashes.isEmpty ? .noImport : .noOAEPWithSHA1) }
+        var destination = transport.publicKey
+        destination.hashes = result.hashes.isEmpty ? OAEPHash.allCases : result.hashes
+        destination.wraps = KeyWrap.allCases
+        let exports = try trial("wrap a secret key", .noExport) {
+            _ = try hsm.withTemporary(try generate { $0[.extractable] = true }) {
+                try hsm.wrap($0, for: destination)
+            }
+        }
+        if exports { try tryPrivateExport(to: destination) }
+        try trial("create a public object", .alwaysPrivate) {
+            var template = WrappingKeyTemplate.publicKey(destination)
+            template[.private] = false
+            try discard(hsm.session.createObject(template))
+        }
+    }
+
+    private func tryPrivateExport(to destination: TransportPublicKey) throws {
+        let hasCurves = result.profile.keyTypes.contains(ApplicationKey.Kind.ec.keyType)
+        var pair: (publicKey: ObjectHandle, privateKey: ObjectHandle)?
+        try trial("generate an extractable key pair", .noPrivateExport) {
+            pair = try hsm.generateKeyPair(
+                hasCurves ? .ecKeyPairGeneration : .rsaKeyPairGeneration,
+                publicTemplate: Template {
+                    $0[.token] = false
+                    $0[.verify] = true
+                    $0[.ecParameters] = hasCurves ? Self.curve : nil
+                    $0[.modulusBits] = hasCurves ? nil : TransportKeyLimits.minimumBits
+                    $0[.publicExponent] = hasCurves ? nil : [1, 0, 1]
+                },
+                privateTemplate: Template {
+                    $0[.token] = false
+                    $0[.private] = true
+                    $0[.sensitive] = true
+                    $0[.extractable] = true
+                    $0[.sign] = true
+                })
+        }
+        guard let pair else { return }
+        defer { for half in [pair.publicKey, pair.privateKey] { try? discard(half) } }
+        try trial("wrap a private key", .noPrivateExport) {
+            _ = try hsm.export(pair.privateKey, secretBytes: nil, for: destination)
+        }
+    }
+
+    private func tryAttributes(_ key: ObjectHandle) throws {
+        try trial("create an unmodifiable key", .alwaysModifiable) {
+            try discard(generate { $0[.modifiable] = false })
+        }
+        try trial("copy a key", .noCopy) {
+            try discard(hsm.session.copyObject(key, changing: Template { $0[.label] = Self.label }))
+        }
+        let identity = try hsm.session.randomBytes(16)
+        try trial("use a CKA_ID twice", .uniqueID) {
+            try hsm.withTemporary(try generate { $0[.id] = identity }) { _ in
+                try discard(generate { $0[.id] = identity })
+            }
+        }
+    }
+
+    private func tryTokenObjects() throws {
+        let identity = try hsm.session.randomBytes(16)
+        func store(isExtractable: Bool) throws -> ObjectHandle {
+            try generate {
+                $0[.token] = true
+                $0[.label] = Self.label
+                $0[.id] = identity
+                $0[.extractable] = isExtractable
+            }
+        }
+        // Another path to the same store may be running its trials, and cleaning up, at the same time.
+        func destroy(_ key: ObjectHandle) throws {
+            do { try hsm.session.destroyObject(key) } catch  where error.returnValue == .objectHandleInvalid {
+            }
+        }
+        // Keys of earlier runs go first, so that a token that destroys nothing does not collect more of them.
+        let leftovers = try hsm.session.findObjects(
+            matching: Template {
+                $0[.objectClass] = .secretKey
+                $0[.token] = true
+                $0[.label] = Self.label
+            }, limit: ObjectLimits.duplicates
+        ).filter { (try? hsm.session.attribute(.label, of: $0)).map(DecoratedLabel.plain) == Self.label }
+        if !leftovers.isEmpty,
+            try !trial("destroy the key of an earlier trial", .noDestroy, { try leftovers.forEach(destroy) }),
+            try result.profile.has(.noExport)
+                || leftovers.contains(where: { try hsm.session.attribute(.extractable, of: $0) == true })
+        {
+            return
+        }
+        var key: ObjectHandle?
+        if !result.profile.has(.noExport) {
+            try trial("store an extractable key", .noExtractableTokenKeys) {
+                key = try store(isExtractable: true)
+            }
+        }
+        guard !result.profile.has(.noDestroy) else { return }
+        if key == nil { try trial("store a key", .noTokenKeys) { key = try store(isExtractable: false) } }
+        guard let key, try trial("destroy a stored key", .noDestroy, { try destroy(key) }) else { return }
+        try trial("reuse the CKA_ID of a destroyed key", .invalidation) {
+            try destroy(store(isExtractable: false))
+        }
+    }
+}

@@ -1,0 +1,155 @@
+// Single trials with temporary session objects. Qualification runs all of them; other requests run one when they have
+// to choose between two ways.
+
+import ClusterModel
+import PKCS11
+import SoftwareVault
+
+extension TokenOperator {
+    /// The token's transport key, or a session key pair like it.
+    struct TrialTransportKey {
+        var privateKey: ObjectHandle
+        var publicKey: TransportPublicKey
+        var temporaries: [ObjectHandle] = []
+    }
+
+    /// Errors that say nothing about what a token allows, including the connection errors of Primus.
+    static let transient: Set<ReturnValue> = [
+        .hostMemory, .deviceError, .deviceMemory, .deviceRemoved, .sessionClosed, .sessionHandleInvalid,
+        .tokenNotPresent, .userNotLoggedIn, ReturnValue(0x8000_000C), ReturnValue(0x8000_0018),
+        ReturnValue(0x8000_003B), ReturnValue(0x8000_5015),
+    ]
+
+    /// Why the token rejects `body`; nil if it does not. Throws if the token is not working.
+    func rejection(_ body: () throws -> Void) throws -> String? {
+        let reason: String
+        do {
+            try body()
+            return nil
+        } catch let error as PKCS11Error where !Self.transient.contains(error.returnValue) {
+            reason = "\(error)" + (PrimusReturnValue.explanation(error.returnValue).map { "; \($0)" } ?? "")
+            if EndpointFailure(error, during: "").isPolicyRefusal { return reason }
+        } catch let failure as EndpointFailure {
+            reason = failure.detail
+        }
+        _ = try session.randomBytes(1)
+        try demandLogin("trial")
+        return reason
+    }
+
+    func trialTransportKey() throws -> TrialTransportKey {
+        if let key = try privateTransportKeys().first, let half = try publicHalf(ofTransportKey: key) {
+            return TrialTransportKey(privateKey: key, publicKey: half)
+        }
+        let pair = try generateKeyPair(
+            .rsaKeyPairGeneration,
+            publicTemplate: TransportTemplate.publicHalf(
+                bits: TransportKeyLimits.minimumBits, isTokenObject: false),
+            privateTemplate: TransportTemplate.privateHalf(isTokenObject: false))
+        return TrialTransportKey(
+            privateKey: pair.privateKey,
+            publicKey: TransportPublicKey(
+                modulus: try session.attribute(.modulus, of: pair.publicKey) ?? [], publicExponent: [1, 0, 1]),
+            temporaries: [pair.publicKey, pair.privateKey])
+    }
+
+    func release(_ transport: TrialTransportKey) {
+        for object in transport.temporaries { try? session.destroyObject(object) }
+    }
+
+    /// Unwraps a key that was wrapped in software, which also shows that the token honours the hash.
+    func unwrapTemporaryKey(with transport: TrialTransportKey, _ hash: OAEPHash) throws {
+        var destination = transport.publicKey
+        destination.hashes = [hash]
+        let wrapped = try SoftwareVault.wrap(Self.trialValue(), in: [.direct], for: destination)
+        try session.destroyObject(
+            unwrapOneTimeKey(
+                wrapped.encryptedKey, with: transport.privateKey, using: .rsaOAEP(hash: hash.function)))
+    }
+
+    /// Whether the token opens a key that was wrapped in software with this key wrap.
+    func unwraps(_ wrap: KeyWrap, using mechanism: Mechanism) throws -> Bool {
+        let transport = try trialTransportKey()
+        defer { release(transport) }
+        return try OAEPHash.allCases.contains { hash in
+            var destination = transport.publicKey
+            (destination.hashes, destination.wraps) = ([hash], [wrap])
+            let wrapped = try SoftwareVault.wrap(Self.trialValue(), in: [wrap], for: destination)
+            return try rejection {
+                let oneTime = try unwrapOneTimeKey(
+                    wrapped.encryptedWrappingKey, with: transport.privateKey,
+                    using: .rsaOAEP(hash: hash.function))
+                try withTemporary(oneTime) {
+                    try session.destroyObject(
+                        unwrapOneTimeKey(wrapped.encryptedKey, with: $0, using: mechanism))
+                }
+            } == nil
+        }
+    }
+
+    func unwrapOneTimeKey(_ blob: [UInt8], with key: ObjectHandle, using mechanism: Mechanism) throws
+        -> ObjectHandle
+    {
+        try UnwrapForms(WrappingKeyTemplate.destination, secretBytes: KeyAlgorithm.aes256.keyBytes).unwrap {
+            template throws(PKCS11Error) in
+            try session.unwrapKey(blob, with: key, using: mechanism, template: template)
+        }
+    }
+
+    /// The best hash for RSA-OAEP that this token and the destination support.
+    func oaepHash(for destination: TransportPublicKey) throws -> OAEPHash {
+        try destination.accepts(.sha256) && (!destination.accepts(.sha1) || wrapsWithSHA256())
+            ? .sha256 : .sha1
+    }
+
+    /// False if the destination accepts no hash that this token is known or presumed to have.
+    func canWrap(for destination: TransportPublicKey) throws -> Bool {
+        try destination.accepts(.sha1) || destination.accepts(.sha256) && wrapsWithSHA256()
+    }
+
+    private func wrapsWithSHA256() throws -> Bool {
+        let works =
+            try cache.wrapsWithSHA256.withLock { $0 }
+            ?? succeeds {
+                let transport = try trialTransportKey()
+                defer { release(transport) }
+                try unwrapTemporaryKey(with: transport, .sha256)
+                return try crosses(to: transport, using: .rsaOAEP(hash: .sha256)) > 0
+            }
+        cache.wrapsWithSHA256.withLock { $0 = works }
+        return works
+    }
+
+    /// Wraps a key for the token itself and unwraps it. Returns the wrapped length.
+    func crosses(to transport: TrialTransportKey, using mechanism: Mechanism) throws -> Int {
+        try withTemporary(try session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source)) {
+            key in
+            let wrapped = try wrap(key, under: transport.publicKey, using: mechanism)
+            try session.destroyObject(unwrapOneTimeKey(wrapped, with: transport.privateKey, using: mechanism))
+            return wrapped.count
+        }
+    }
+
+    func createPlaintextKey() throws {
+        var template = DerivedTemplate.unreadable(.aes)
+        template[.value] = Self.trialValue()
+        let key = try session.createObject(template)
+        try session.destroyObject(key)
+    }
+
+    func deriveTemporaryKey(from key: ObjectHandle, _ cipher: KeyAlgorithm) throws {
+        var template = DerivedTemplate.unreadable(.aes)
+        template[.valueLength] = 16
+        let derived = try session.deriveKey(
+            from: key, using: cipher.derivation(data: [UInt8](repeating: 0, count: 16)), template: template)
+        try session.destroyObject(derived)
+    }
+
+    private static func trialValue() -> [UInt8] {
+        (0..<KeyAlgorithm.aes256.keyBytes).map { _ in .random(in: 0 ... .max) }
+    }
+}
+
+extension OAEPHash {
+    var function: HashFunction { self == .sha256 ? .sha256 : .sha1 }
+}

@@ -72,6 +72,21 @@ import Testing
         #expect(target(table, &call, at: 271) == second)
     }
 
+    @Test func aSilentNodeDelaysOneCallAndReturnsAfterAProbe() throws {
+        let table = try table()
+        var call = table.router.begin(at: at(0))
+        let silent = table.routes[try #require(target(table, &call, at: 0))].name.node
+        _ = target(table, &call, at: 270)
+        table.router.finish(&call, at: at(271))
+        call = table.router.begin(at: at(272))
+        #expect(table.routes[try #require(target(table, &call, at: 272))].name.node != silent)
+        let probed = try #require(table.router.takeProbe(at: at(272)))
+        #expect(table.routes[probed].name.node == silent)
+        table.router.probed(probed, succeededIn: 1_000_000, at: at(273))
+        call = table.router.begin(at: at(274))
+        #expect(target(table, &call, at: 274) == probed)
+    }
+
     @Test(arguments: [(1, true), (400, false)] as [(Int64, Bool)])
     func onlyAnUnusualDelaySendsACopyToTheSameHSM(usual: Int64, isCopied: Bool) throws {
         let table = try table(endpoints: ["a"])

@@ -20,6 +20,19 @@ extension EndpointBoard {
         return chosen.isEmpty ? candidates : chosen
     }
 
+    /// After a route has fallen silent, the node's other routes must pass a probe, unless they have answered meanwhile.
+    /// Otherwise a silent node would delay one call for each of its HSMs.
+    func suspectNode(of attempt: Attempt, at now: Instant) {
+        let siblings = endpoints[attempt.endpoint].sameNode
+        let others: [Int] = EndpointSet(first: count).subtracting(siblings).filter { score(of: $0).isWell }
+        let recently = attempt.sentAt.nanoseconds + settings.hedgeNanoseconds / 2
+        for sibling in siblings where score(of: sibling).measuredAt < recently {
+            // A mere suspicion must not send calls to a standby HSM.
+            guard others.contains(where: { endpoints[$0].rank <= endpoints[sibling].rank }) else { continue }
+            change(sibling) { $0.requireProbe(at: now) }
+        }
+    }
+
     /// The other routes to HSMs that already have the request and are not unusually late. A copy would only add to
     /// the load of such an HSM.
     func routesToSlowDevices(of call: RoutedCall, at now: Instant) -> EndpointSet {

@@ -77,7 +77,9 @@ extension EndpointBoard {
             let reason = change(attempt.endpoint) { state in
                 state.isOverdue(sentAt: attempt.sentAt, position: attempt.position, at: now)
             }
-            if let reason { eject(attempt.endpoint, reason, at: now) }
+            guard let reason else { continue }
+            eject(attempt.endpoint, reason, at: now)
+            suspectNode(of: attempt, at: now)
         }
     }
 

@@ -190,6 +190,12 @@ package struct EndpointState: Hashable, Sendable {
 
     // MARK: Out and back in
 
+    /// Takes it out until it has passed a probe, which is due at once. This does not lengthen later ejections.
+    mutating func requireProbe(at now: Instant) {
+        guard ejectedUntil == nil else { return }
+        (reason, ejectedUntil, ejectedAt) = (.stalled, now, now)
+    }
+
     /// Takes it out, for longer each time. Does nothing while it is out.
     package mutating func eject(_ reason: EjectionReason, at now: Instant, _ settings: RouterSettings) {
         if let until = ejectedUntil, now < until { return }

@@ -27,8 +27,7 @@ private struct Desk {
         let origin = actor.map {
             RequestOrigin(actor: $0, roles: roles, requestID: RequestID(high: 9, low: request))
         }
-        guard let note = catalog.note(command, origin: origin, at: now) else { return apply(command) }
-        return apply(.audited(command, note))
+        return apply(catalog.entry(for: command, origin: origin, at: now))
     }
 
     mutating func access(

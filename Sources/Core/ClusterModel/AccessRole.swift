@@ -47,12 +47,38 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     /// Changing accounts, tokens and the policy itself, so that nobody makes a second person up.
     case accounts
 
+    /// Adding, trying or re-enrolling an HSM, and adding a node.
+    case endpointAddition = "endpoint-addition"
+    /// Enrolling and removing recovery keys.
+    case recoveryKeys = "recovery-keys"
+    /// Adding application users and changing their passwords or rights.
+    case applicationUsers = "application-users"
+    /// Moving keys to another partition, or otherwise widening access to them.
+    case keyAccess = "key-access"
+    /// Destroying keys.
+    case destruction
+
     /// The role of those who may approve.
     package var approvers: AccessRole {
         switch self {
-        case .generate, .import, .keyStores: .custodian
-        case .endpointRemoval, .accounts: .administrator
+        case .generate, .import, .keyStores, .recoveryKeys, .destruction: .custodian
+        case .endpointRemoval, .endpointAddition, .accounts, .applicationUsers, .keyAccess: .administrator
         }
+    }
+
+    /// The rule that includes this one, so that policies from before command version 11 leave no gaps.
+    package var parent: ApprovalAction? {
+        switch self {
+        case .generate, .import, .keyStores, .endpointRemoval, .accounts: nil
+        case .endpointAddition: .endpointRemoval
+        case .recoveryKeys, .destruction: .keyStores
+        case .applicationUsers, .keyAccess: .accounts
+        }
+    }
+
+    /// Whether a policy names this rule or the one that includes it.
+    package func isRequired(by policy: [ApprovalAction]) -> Bool {
+        policy.contains { $0 == self || $0 == parent }
     }
 
     /// In the order of their names.
@@ -73,6 +99,11 @@ package struct RequestOrigin: Hashable, Sendable, Codable {
     package var asked: AskedRequest?
     /// Tells requests apart that bear one name; only where the client has given the name. Nodes of before do not say.
     package var digest: UInt64?
+    /// The caller's address and certificate, for the audit log.
+    package var source: String?
+
+    /// True for a PKCS#11 application.
+    package var isApplication: Bool { roles.isEmpty && actor.hasPrefix("application") }
 
     /// The actor that has only an update ticket.
     package static let ticket = "ticket"

@@ -46,6 +46,19 @@ package enum AccessCommand: Hashable, Sendable, Codable {
     case noteAttempts([RefusedAttempt])
     /// A key in the HSMs has signed the hash of a record.
     case noteSignature(record: UInt64, hash: [UInt8], signature: [UInt8])
+    /// `setPolicy` with the rules of version 11 and the number of approvals; nil keeps that number.
+    case setApprovalPolicy([ApprovalAction], required: Int?)
+    /// Block an account, and void its open requests and approvals.
+    case suspendAccount(name: String)
+    case resumeAccount(name: String)
+    /// Replace the token with this hash. Only the first of several such requests succeeds.
+    case exchangeToken(hash: [UInt8], AccountToken)
+    case revokeCertificate(CertificateID)
+    case ceremony(RequestID, Ceremony.Step)
+    /// Add events that a node has stored.
+    case noteEvents(node: NodeID, batch: Identifier128, [AuditEvent])
+    /// An export has archived the audit log up to this record.
+    case noteExport(record: UInt64, hash: [UInt8])
 }
 
 extension AccessCommand {
@@ -53,44 +66,15 @@ extension AccessCommand {
     var version: UInt64 {
         switch self {
         case .createAccount(_, let roles), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6
+        case .setApprovalPolicy, .suspendAccount, .resumeAccount, .exchangeToken, .revokeCertificate,
+            .ceremony, .noteEvents, .noteExport:
+            Self.controlVersion
         default: 6
         }
     }
 
-    /// What the audit says of it.
-    var auditEntry: (action: String, subject: String) {
-        func names(_ roles: [AccessRole]) -> String { roles.map(\.rawValue).joined(separator: ", ") }
-        return switch self {
-        case .close: ("access.close", "")
-        case .openEnrolment(_, let node, _): ("access.enrolment", "node \(node)")
-        case .enrol(_, let name, _, _): ("access.enrol", name)
-        case .createAccount(let name, let roles): ("account.create", "\(name): \(names(roles))")
-        case .changeAccount(let name, let roles): ("account.change", "\(name): \(names(roles))")
-        case .removeAccount(let name): ("account.remove", name)
-        case .addToken(let name, let token): ("token.create", "\(name), \(token.id)")
-        case .revokeToken(let name, let id): ("token.revoke", "\(name), \(id)")
-        case .setPolicy(let actions):
-            ("policy.change", "two people for: \(actions.map(\.rawValue).joined(separator: ", "))")
-        case .approve(let id): ("approval.approve", "\(id)")
-        case .refuse(let id): ("approval.refuse", "\(id)")
-        case .noteRequest(let action, let subject): (action, subject)
-        case .noteAttempts, .noteSignature: ("audit.note", "")
-        }
-    }
-
-    /// What a second person agrees to; nil for what needs none.
-    var lasting: [String?]? {
-        switch self {
-        case .createAccount(let name, let roles): ["create", name] + roles.map(\.rawValue)
-        case .changeAccount(let name, let roles): ["change", name] + roles.map(\.rawValue)
-        case .removeAccount(let name): ["remove", name]
-        case .addToken(let name, let token):
-            ["token", name, token.id, token.comment, "\(token.expiresAt &- token.createdAt)"]
-        case .setPolicy(let actions): ["policy"] + actions.map(\.rawValue)
-        // Taking a token back must not wait for anybody.
-        default: nil
-        }
-    }
+    /// The version that introduced `CatalogCommand.controlled` and the commands after `noteSignature`.
+    package static let controlVersion: UInt64 = 11
 }
 
 /// What goes into the audit with a command.
@@ -104,6 +88,8 @@ package struct AuditNote: Hashable, Sendable, Codable {
     package var subject: String
     /// What the policy may ask two people for, and SHA-256 over all that the request asks for.
     package var approval: Demand?
+    /// The rest of a long subject. Only in `controlled` entries.
+    var continuation: [String]?
 
     /// What may need a second person.
     package struct Demand: Hashable, Sendable, Codable {
@@ -111,6 +97,8 @@ package struct AuditNote: Hashable, Sendable, Codable {
         package var action: ApprovalAction
         /// SHA-256 over all that the request asks for.
         package var digest: [UInt8]
+        /// What approvers see. Only in `controlled` entries; otherwise they see the note's subject.
+        var summary: String?
         package init(action: ApprovalAction, digest: [UInt8]) {
             self.action = action
             self.digest = digest
@@ -128,7 +116,44 @@ package struct AuditNote: Hashable, Sendable, Codable {
     }
 }
 
+extension Catalog {
+    func description(of command: AccessCommand) -> (action: String, subject: String) {
+        func former(_ name: String) -> String {
+            access.accounts[name].map { " (was \($0.roles.text))" } ?? ""
+        }
+        func request(_ id: RequestID) -> String {
+            "\(id)" + (access.approvals[id].map { ", requested by \($0.requestedBy): \($0.subject)" } ?? "")
+        }
+        return switch command {
+        case .close: ("access.close", "")
+        case .openEnrolment(_, let node, _): ("access.enrolment", "node \(node)")
+        case .enrol(_, let name, _, _): ("access.enrol", name)
+        case .createAccount(let name, let roles): ("account.create", "\(name): \(roles.text)")
+        case .changeAccount(let name, let roles): ("account.change", "\(name): \(roles.text)\(former(name))")
+        case .removeAccount(let name): ("account.remove", name + former(name))
+        case .suspendAccount(let name): ("account.suspend", name)
+        case .resumeAccount(let name): ("account.resume", name)
+        case .addToken(let name, let token): ("token.create", "\(name), \(token.summary)")
+        case .exchangeToken(_, let token): ("token.exchange", token.summary)
+        case .revokeToken(let name, let id): ("token.revoke", "\(name), \(id)")
+        case .revokeCertificate(let certificate): ("certificate.revoke", "\(certificate)")
+        case .setPolicy(let rules): ("policy.change", rules.policyText(required: nil))
+        case .setApprovalPolicy(let rules, let required):
+            ("policy.change", rules.policyText(required: required))
+        case .approve(let id): ("approval.approve", request(id))
+        case .refuse(let id): ("approval.refuse", request(id))
+        case .ceremony(let id, let step): step.auditEntry(id)
+        case .noteRequest(let action, let subject): (action, subject)
+        case .noteAttempts, .noteSignature, .noteEvents, .noteExport: ("audit.note", "")
+        }
+    }
+}
+
 extension CatalogLimits {
+    /// The maximum number of revoked certificates.
+    package static let revocations = 2_000
+    /// The maximum number of records that continue a long subject.
+    static let auditContinuations = 8
     /// The most accounts.
     package static let accounts = 1_000
     /// The most tokens of one account.

@@ -49,6 +49,11 @@ package struct Account: Hashable, Sendable, Codable {
     package var createdAt: Int64
     /// Its tokens, oldest first.
     package var tokens: [AccountToken]
+    /// Who suspended the account; nil while it is active.
+    package var suspendedBy: String?
+
+    /// Whether the account has this role and is not suspended.
+    package func acts(as role: AccessRole) -> Bool { suspendedBy == nil && roles.contains(role) }
 }
 
 package struct AccountToken: Hashable, Sendable, Codable {
@@ -80,6 +85,21 @@ package struct AccessRules: Hashable, Sendable, Codable {
     package var approvals: [ApprovalAction] = []
     /// What the first administrator comes with; nil before, and once it was used.
     package var enrolment: Enrolment?
+    /// How many accounts besides the requester must approve; nil for one.
+    package var requiredApprovals: Int?
+    package var revocations: [Revocation]?
+    package var ceremonies: [Ceremony]?
+    /// The last audit record that an export has confirmed.
+    package var exportedUpTo: UInt64?
+    /// The latest batch of audit events from each node, so that a repeated batch is recorded once.
+    package var eventBatches: [String: Identifier128]?
+
+    /// A revoked certificate.
+    package struct Revocation: Hashable, Sendable, Codable {
+        package var certificate: CertificateID
+        package var revokedBy: String
+        package var revokedAt: Int64
+    }
 
     /// A token that makes the first administrator.
     package struct Enrolment: Hashable, Sendable, Codable {
@@ -110,14 +130,28 @@ package struct Approval: Hashable, Sendable, Codable {
     package var requestedAt: Int64
     /// Seconds since 1970; also for using it.
     package var expiresAt: Int64
-    /// Who approved.
-    package var approvedBy: String?
+    /// The first approver.
+    var approvedBy: String?
+    var furtherApprovers: [String]?
+    /// How many approvals it needs; nil for one.
+    package var required: Int?
+    /// The application's request that used it, whose ID differs from `id`.
+    var usedBy: RequestID?
     /// Who refused.
     package var refusedBy: String?
     /// When it was used first, in seconds since 1970.
     package var usedAt: Int64?
     /// The request itself, if it held no secret. Rows of before lack it.
     package var asked: AskedRequest?
+
+    /// Who has approved, in order.
+    package internal(set) var approvers: [String] {
+        get { (approvedBy.map { [$0] } ?? []) + (furtherApprovers ?? []) }
+        set {
+            approvedBy = newValue.first
+            furtherApprovers = newValue.count > 1 ? Array(newValue.dropFirst()) : nil
+        }
+    }
 
     /// What has become of it.
     package enum State: String, Hashable, Sendable, Codable {
@@ -138,7 +172,7 @@ package struct Approval: Hashable, Sendable, Codable {
         if usedAt != nil { return .used }
         if refusedBy != nil { return .refused }
         if now >= expiresAt { return .expired }
-        return approvedBy == nil ? .waiting : .approved
+        return approvers.count < (required ?? 1) ? .waiting : .approved
     }
 }
 
@@ -168,4 +202,8 @@ package enum AccessRefusal: Error, Hashable, Sendable, Codable {
     case nobodyToApprove(ApprovalAction)
     /// The request has been answered with a secret, which nobody has kept.
     case secretShown(RequestID)
+    /// The token to be exchanged has expired or was already used.
+    case tokenSpent
+    /// The request is not possible, for this reason.
+    case invalid(String)
 }

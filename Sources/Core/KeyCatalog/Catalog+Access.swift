@@ -44,7 +44,47 @@ extension Catalog {
                 guard account.tokens.contains(where: { $0.id == id }) else { throw .tokenUnknown(id) }
                 account.tokens.removeAll { $0.id == id }
                 store(account, &changes)
-            case .setPolicy(let actions): try setPolicy(actions, order.origin)
+            case .suspendAccount(let name):
+                var account = try account(name)
+                let actor = order.origin?.actor ?? "cluster"
+                guard name != actor else { throw .invalid("you cannot suspend your own account") }
+                account.suspendedBy = account.suspendedBy ?? actor
+                try demandAdministrator(besides: account)
+                store(account, &changes)
+                voidApprovals(of: name, by: actor, at: order.at, &changes)
+            case .resumeAccount(let name):
+                var account = try account(name)
+                account.suspendedBy = nil
+                store(account, &changes)
+            case .exchangeToken(let hash, let token):
+                guard access.owners[token.hash] == nil else { return .done }
+                guard let (account, former) = access.owner(ofToken: hash), order.at < former.expiresAt,
+                    former.id == token.id
+                else { throw .tokenSpent }
+                try add(token, to: account.name, order.at, &changes)
+            case .revokeCertificate(let certificate):
+                let known = rules.revocations ?? []
+                guard !known.contains(where: { $0.certificate == certificate }) else { return .done }
+                guard known.count < CatalogLimits.revocations else {
+                    throw .invalid(
+                        "\(known.count) certificates are revoked, which is the limit; rotate the CA instead")
+                }
+                access.rules.revocations =
+                    known + [
+                        .init(
+                            certificate: certificate, revokedBy: order.origin?.actor ?? "cluster",
+                            revokedAt: order.at)
+                    ]
+            case .ceremony(let id, let step): try apply(step, to: id, order)
+            case .noteEvents(let node, let batch, let events): note(events, of: node, batch: batch, &changes)
+            case .noteExport(let number, let hash):
+                guard audit.line(number)?.hash == hash else {
+                    throw .invalid("the audit log has no record \(number) with this hash")
+                }
+                access.rules.exportedUpTo = max(number, rules.exportedUpTo ?? 0)
+            case .setPolicy(let actions): try setPolicy(actions, required: nil, order, &changes)
+            case .setApprovalPolicy(let actions, let required):
+                try setPolicy(actions, required: required, order, &changes)
             case .approve(let id): try decide(id, order, approves: true, &changes)
             case .refuse(let id): try decide(id, order, approves: false, &changes)
             case .noteAttempts(let attempts): note(attempts, order.at, &changes)
@@ -83,11 +123,11 @@ extension Catalog {
 
     /// Throws when the last administrator would go. (Certificates that a configuration names are not known here.)
     private func demandAdministrator(besides changed: Account) throws(AccessRefusal) {
-        guard access.accounts[changed.name]?.roles.contains(.administrator) == true,
-            !changed.roles.contains(.administrator)
+        guard access.accounts[changed.name]?.acts(as: .administrator) == true,
+            !changed.acts(as: .administrator)
         else { return }
         let others = access.accounts.values.filter { $0.name != changed.name }
-        guard others.contains(where: { $0.roles.contains(.administrator) }) else {
+        guard others.contains(where: { $0.acts(as: .administrator) }) else {
             throw .lastAdministrator(changed.name)
         }
     }
@@ -123,101 +163,4 @@ extension Catalog {
         try add(token, to: name, at, &changes)
     }
 
-    // MARK: Two people
-
-    private mutating func setPolicy(
-        _ actions: [ApprovalAction], _ origin: RequestOrigin?
-    ) throws(AccessRefusal) {
-        let actions = Set(actions).sorted()
-        // Somebody has to be able to agree, or nothing of the kind ever happens again, this change included.
-        for action in actions where !access.rules.approvals.contains(action) {
-            let others = access.accounts.values.filter { $0.name != origin?.actor }
-            guard others.contains(where: { $0.roles.contains(action.approvers) }) else {
-                throw .nobodyToApprove(action)
-            }
-        }
-        access.rules.approvals = actions
-    }
-
-    private mutating func decide(
-        _ id: RequestID, _ order: AccessOrder, approves: Bool, _ changes: inout [RowChange]
-    ) throws(AccessRefusal) {
-        guard var approval = access.approvals[id], let origin = order.origin else {
-            throw .approvalUnknown(id)
-        }
-        let isOwn = approval.requestedBy == origin.actor
-        guard !isOwn || !approves else { throw .approvalOwn(id) }
-        // Whoever asked may take it back.
-        guard isOwn || origin.roles.contains(approval.action.approvers) else {
-            throw .roleNeeded(approval.action.approvers)
-        }
-        switch approval.state(at: order.at) {
-        case .waiting: break
-        case .approved where !approves || approval.approvedBy == origin.actor: break
-        case .refused where !approves: return
-        default: throw .approvalUnknown(id)
-        }
-        if approves { approval.approvedBy = origin.actor } else { approval.refusedBy = origin.actor }
-        store(approval, &changes)
-    }
-
-    private mutating func store(_ approval: Approval, _ changes: inout [RowChange]) {
-        access.approvals[approval.id] = approval
-        changes.append(row(Table.approvals, "\(approval.id)", approval))
-    }
-
-    /// Throws unless what is asked for needs no second person, or has one. The first time, it is noted as waiting.
-    mutating func demandApproval(_ note: AuditNote, _ changes: inout [RowChange]) throws(CatalogRefusal) {
-        guard let demand = note.approval, let origin = note.origin,
-            access.rules.approvals.contains(demand.action)
-        else { return }
-        // Without an id nobody could repeat it.
-        guard let id = origin.requestID else { throw .outOfBounds("the request has no id") }
-        if let known = access.approvals[id] {
-            guard known.action == demand.action, known.digest == demand.digest,
-                known.requestedBy == origin.actor
-            else { throw .requestConflict(id) }
-            switch known.state(at: note.at) {
-            case .approved: return
-            case .used where note.at &- (known.usedAt ?? 0) < CatalogLimits.approvalRepeatSeconds: return
-            case .waiting: throw .access(.approvalNeeded(id, demand.action))
-            case .refused: throw .access(.approvalRefused(id))
-            case .used, .expired: break
-            }
-        }
-        dropOldApprovals(note.at, &changes)
-        store(
-            Approval(
-                id: id, action: demand.action, subject: note.subject, digest: demand.digest,
-                requestedBy: origin.actor, requestedAt: note.at,
-                expiresAt: note.at &+ CatalogLimits.approvalSeconds, asked: origin.asked), &changes)
-        throw .access(.approvalNeeded(id, demand.action))
-    }
-
-    /// What an approval was given for has happened.
-    mutating func useApproval(_ note: AuditNote, _ changes: inout [RowChange]) {
-        guard note.approval != nil, let id = note.origin?.requestID, var approval = access.approvals[id],
-            approval.usedAt == nil, approval.state(at: note.at) == .approved
-        else { return }
-        approval.usedAt = note.at
-        store(approval, &changes)
-    }
-
-    /// Makes room for one: what is over goes first, the oldest before others.
-    private mutating func dropOldApprovals(_ now: Int64, _ changes: inout [RowChange]) {
-        guard access.approvals.count >= CatalogLimits.approvals else { return }
-        let oldest = access.approvals.values.min { left, right in
-            let (leftOpen, rightOpen) = (left.isOpen(at: now), right.isOpen(at: now))
-            guard leftOpen == rightOpen else { return !leftOpen }
-            return (left.requestedAt, left.id) < (right.requestedAt, right.id)
-        }
-        guard let oldest else { return }
-        access.approvals[oldest.id] = nil
-        changes.append(RowChange(table: Table.approvals, key: "\(oldest.id)", value: nil))
-    }
-}
-
-extension Approval {
-    /// Whether anything can still come of it.
-    func isOpen(at now: Int64) -> Bool { [.waiting, .approved].contains(state(at: now)) }
 }

@@ -128,6 +128,8 @@ extension Catalog {
                 return try apply(order, &changes)
             case .audited(let command, let note):
                 return applyAudited(command, note, term: term, index: index, &changes)
+            case .controlled(let command, let note):
+                return applyControlled(command, note, term: term, index: index, &changes)
             }
         } catch {
             return .refused(error)

@@ -32,6 +32,51 @@ extension Catalog {
         return outcome
     }
 
+    mutating func applyControlled(
+        _ command: CatalogCommand, _ note: AuditNote, term: Term, index: LogIndex,
+        _ changes: inout [RowChange]
+    ) -> CatalogOutcome {
+        let (actor, accounts) = (note.origin?.actor ?? "cluster", access.accounts)
+        // A removal can commit after the leader has classified this command as exempt.
+        if case .enableEndpoint(let name) = command, note.approval == nil,
+            endpoints[name]?.withdrawal == .removed
+        {
+            let refusal = CatalogRefusal.endpointWithdrawn(name)
+            record(actor, note.at, note.action, note.subject, "refused: \(refusal.code)", &changes)
+            return .refused(refusal)
+        }
+        let outcome = applyAudited(command, note, term: term, index: index, &changes)
+        for text in note.continuation ?? [] {
+            record(actor, note.at, "audit.continued", text, "done", &changes)
+        }
+        if case .access = command.plain {
+            for name in accounts.keys.sorted() where accounts[name]?.roles != access.accounts[name]?.roles {
+                voidApprovals(of: name, by: actor, at: note.at, &changes)
+            }
+        }
+        return outcome
+    }
+
+    mutating func note(
+        _ events: [AuditEvent], of node: NodeID, batch: Identifier128, _ changes: inout [RowChange]
+    ) {
+        var batches = access.rules.eventBatches ?? [:]
+        guard batches.updateValue(batch, forKey: "\(node)") != batch else { return }
+        access.rules.eventBatches = batches
+        for event in events.prefix(CatalogLimits.refusedAttempts) {
+            let subject = AuditRecord.subjects(event.subject, source: event.source ?? "node \(node)")[0]
+            let times = event.count > 1 ? " (\(event.count) times)" : ""
+            record(event.actor, event.at, event.action, subject, event.outcome + times, &changes)
+        }
+    }
+
+    /// How many of the retained audit records no export has confirmed.
+    package var unexportedAuditRecords: Int {
+        min(
+            audit.count, Int(clamping: (audit.next - 1) - min(audit.next - 1, access.rules.exportedUpTo ?? 0))
+        )
+    }
+
     mutating func record(
         _ actor: String, _ at: Int64, _ action: String, _ subject: String, _ outcome: String,
         _ changes: inout [RowChange]
@@ -97,12 +142,15 @@ extension CatalogCommand {
     /// The command without who asked for it.
     package var plain: CatalogCommand {
         switch self {
-        case .audited(let command, _), .named(let command, _): command.plain
+        case .audited(let command, _), .controlled(let command, _), .named(let command, _): command.plain
         default: self
         }
     }
 
     var isPlain: Bool {
-        if case .audited = self { false } else { true }
+        switch self {
+        case .audited, .controlled: false
+        default: true
+        }
     }
 }

@@ -1,21 +1,62 @@
 import ClusterModel
-import WireFormat
 
 // What an auditor reads of a command. The leader says it when it proposes the command, and it goes into the log with
 // it. Serial numbers of cards are named where one card is concerned, since nothing else tells which; holders never are.
 
 extension Catalog {
-    /// The note that goes with a command; nil when the cluster does it by itself and no auditor needs it.
-    package func note(_ command: CatalogCommand, origin: RequestOrigin?, at: Int64) -> AuditNote? {
-        guard command.isPlain, !command.writesItself else { return nil }
-        guard origin != nil || isNotable(command) else { return nil }
+    /// The log entry for a command: with its audit note, unless it is routine work of the cluster itself.
+    /// - Parameter supports: Whether all members can apply commands of a version.
+    package func entry(
+        for command: CatalogCommand, origin: RequestOrigin?, at: Int64,
+        supports: (UInt64) -> Bool = { _ in true }
+    ) -> CatalogCommand {
+        guard command.isPlain, !command.writesItself, origin != nil || isNotable(command) else {
+            return command
+        }
         let (action, subject) = description(of: command)
-        let demand = command.approvalDemand
-        var origin = origin
-        // Only what waits for a second person has to be found again.
-        if demand.map({ access.rules.approvals.contains($0.action) }) != true { origin?.asked = nil }
-        origin?.digest = nil
-        return AuditNote(origin: origin, at: at, action: action, subject: subject, approval: demand)
+        let subjects = AuditRecord.subjects(subject, source: origin?.source)
+        let demand = demand(for: command, origin)
+        let isGuarded = demand?.action.isRequired(by: access.rules.approvals) == true
+        var note = AuditNote(origin: origin, at: at, action: action, subject: subjects[0], approval: demand)
+        // Only a request that waits for approval has to be stored.
+        if !isGuarded { note.origin?.asked = nil }
+        note.origin?.digest = nil
+        note.origin?.source = nil
+        var inner = command
+        if let digest = origin?.digest, command.needsName {
+            let named = CatalogCommand.named(command, digest: digest)
+            if supports(named.version) { inner = named }
+        }
+        let needsControl =
+            isGuarded || subjects.count > 1 || !access.rules.approvals.isEmpty && command.affectsApprovals
+        if needsControl, supports(AccessCommand.controlVersion) {
+            note.continuation =
+                subjects.count > 1
+                ? Array(subjects.dropFirst().prefix(CatalogLimits.auditContinuations)) : nil
+            return .controlled(inner, note)
+        }
+        // Older members know only the parent rules, and show approvers the subject.
+        if let demand {
+            let isListed = access.rules.approvals.contains(demand.action)
+            note.approval = .init(
+                action: isListed ? demand.action : demand.action.parent ?? demand.action,
+                digest: demand.digest)
+            if isGuarded {
+                note.subject = (demand.summary ?? subject) + (origin?.source.map { ", from \($0)" } ?? "")
+            }
+        }
+        return .audited(inner, note)
+    }
+
+    private func demand(for command: CatalogCommand, _ origin: RequestOrigin?) -> AuditNote.Demand? {
+        guard let origin, origin.actor != Ceremony.actor,
+            case .approval(let rule, let request, let context) = dualControl(of: command)
+        else { return nil }
+        // An upgrade must not make C_DestroyObject fail, so the parent rule does not apply to applications.
+        if rule == .destruction, origin.isApplication, !access.rules.approvals.contains(rule) { return nil }
+        var demand = AuditNote.Demand(action: rule, digest: SHA256.hash(Array(request.utf8)))
+        demand.summary = context.isEmpty ? request : "\(request) (\(context))"
+        return demand
     }
 
     private func isNotable(_ command: CatalogCommand) -> Bool {
@@ -30,53 +71,21 @@ extension Catalog {
     }
 }
 
-// MARK: - Two people
-
 extension CatalogCommand {
     /// Commands that write their own records.
     fileprivate var writesItself: Bool {
         guard case .access(let order) = self else { return false }
         switch order.command {
-        case .noteAttempts, .noteSignature: return true
+        case .noteAttempts, .noteSignature, .noteEvents, .noteExport: return true
         default: return false
         }
     }
 
-    /// What the policy may ask two people for. The digest covers whatever stays the same when the request is repeated.
-    var approvalDemand: AuditNote.Demand? {
-        func demand(_ action: ApprovalAction, _ parts: [String?]) -> AuditNote.Demand {
-            // Texts and gaps: encoding them cannot fail.
-            AuditNote.Demand(action: action, digest: SHA256.hash((try? CBOREncoder.encode(parts)) ?? []))
-        }
+    /// Commands for which `controlled` makes a difference even if they need no approval.
+    fileprivate var affectsApprovals: Bool {
         switch self {
-        case .beginKey(let intent): return demand(.generate, intent.lasting)
-        case .beginSealed(let intent, _, let proof, let isImported):
-            return isImported
-                ? demand(.import, intent.lasting + [proof.keyCheckValue]) : demand(.generate, intent.lasting)
-        case .beginImport(let intent, let check): return demand(.import, intent.lasting + [check])
-        case .beginAdoption(let intent, let source, let check):
-            return demand(.import, intent.lasting + [check, "\(source.endpoint)"])
-        case .addKeyStore(let order):
-            return demand(
-                .keyStores,
-                [order.name, "\(order.minimumReplicas)", order.software == nil ? "hsm" : "software"])
-        case .wantKeyStore(let name): return demand(.keyStores, ["activate", name])
-        case .reseal(.begin(let name, _, let isForced, _)):
-            return demand(.keyStores, ["passphrase", name, "\(isForced)"])
-        case .removeKeyStore(let name): return demand(.keyStores, ["remove", name])
-        case .decideNumbering(let numbering): return demand(.keyStores, ["numbering", numbering.rawValue])
-        case .removeEndpoint(let name, let isForced):
-            return demand(.endpointRemoval, [name.rawValue, "\(isForced)"])
-        case .access(let order):
-            guard let parts = order.command.lasting else { return nil }
-            return demand(.accounts, parts)
-        default: return nil
+        case .access, .enableEndpoint: true
+        default: false
         }
-    }
-}
-
-extension KeyIntent {
-    fileprivate var lasting: [String?] {
-        [keyStore, algorithm.rawValue, "\(usage.rawValue)", comment] + (label.map { [$0] } ?? [])
     }
 }

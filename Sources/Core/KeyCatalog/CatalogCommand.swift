@@ -114,6 +114,8 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case access(AccessOrder)
     /// Carry a command out and write down who asked for it, both or neither.
     indirect case audited(CatalogCommand, AuditNote)
+    /// `audited` with the approval rules of version 11, which must not change how older entries replay.
+    indirect case controlled(CatalogCommand, AuditNote)
     /// Carry a command out once for the request that the note of the audit names; `digest` tells what it asks for.
     indirect case named(CatalogCommand, digest: UInt64)
 }
@@ -132,6 +134,7 @@ extension CatalogCommand {
     package var version: UInt64 {
         switch self {
         case .audited(let command, _): command.version
+        case .controlled(let command, _): max(AccessCommand.controlVersion, command.version)
         case .beginKey(let intent), .beginImport(let intent, _), .beginAdoption(let intent, _, _),
             .beginSealed(let intent, _, _, _):
             intent.isFactoryKey == true ? 9 : intent.label == nil ? 6 : 7
@@ -176,9 +179,9 @@ extension Catalog {
         case .enableEndpoint(let name): ("endpoint.enable", "\(name)")
         case .removeEndpoint(let name, let isForced):
             ("endpoint.remove", "\(name)\(isForced ? ", by force" : "")")
-        case .addEndpoint(let name, _, _): ("endpoint.add", "\(name)")
+        case .addEndpoint(let name, let definition, _): ("endpoint.add", "\(name), \(definition.summary)")
         case .tryEndpoint(let name, let definition):
-            ("endpoint.try", definition.map { "\(name), \($0.token)" } ?? "\(name), over")
+            ("endpoint.try", definition.map { "\(name), \($0.summary)" } ?? "\(name), over")
         case .addKeyStore(let order):
             ("key-store.create", order.name + (order.software == nil ? "" : ", software"))
         case .wantKeyStore(let name): ("key-store.activate", name)
@@ -190,11 +193,12 @@ extension Catalog {
         case .noteTransfer: ("leadership.transfer", "")
         case .registerNode(let record): ("node.register", "\(record.id)")
         case .forgetNode(let node): ("node.forget", "\(node)")
-        case .keepObject(_, _, let check): ("object.import", "KCV \(check)")
-        case .object(let request, _): ("object.\(request.verb)", request.number.map { "\($0)" } ?? "")
+        case .keepObject(let key, _, let check): ("object.import", "\(key.summary), KCV \(check)")
+        case .object(let request, _): description(of: request)
         case .credentials(let order): description(of: order.command)
-        case .access(let order): order.command.auditEntry
-        case .audited(let command, _), .named(let command, _): description(of: command.plain)
+        case .access(let order): description(of: order.command)
+        case .audited(let command, _), .controlled(let command, _), .named(let command, _):
+            description(of: command.plain)
         default: keyDescription(of: command)
         }
     }
@@ -220,8 +224,11 @@ extension Catalog {
                 isImported ? "master-key.import" : "master-key.generate",
                 "\(intent.labelText)\(intent.algorithm), KCV \(proof.keyCheckValue), software\(intent.commentText)"
             )
-        case .beginAdoption(let intent, _, let check):
-            ("master-key.adopt", "\(intent.algorithm), KCV \(check)\(intent.commentText)")
+        case .beginAdoption(let intent, let source, let check):
+            (
+                "master-key.adopt",
+                "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), KCV \(check)\(intent.commentText)"
+            )
         case .activateKey(let operation, _, let check):
             ("master-key.activated", "\(label(operation)), KCV \(check)")
         case .failKey(let operation, let reason): ("master-key.given-up", "\(label(operation)): \(reason)")
@@ -242,24 +249,5 @@ extension Catalog {
 
 extension KeyIntent {
     fileprivate var labelText: String { label.map { "\($0), " } ?? "" }
-    fileprivate var commentText: String { comment.isEmpty ? "" : ", '\(comment)'" }
-}
-
-extension ObjectRequest {
-    fileprivate var verb: String {
-        switch self {
-        case .generate: "generate"
-        case .create: "create"
-        case .change: "change"
-        case .destroy: "destroy"
-        case .keep: "import"
-        }
-    }
-
-    fileprivate var number: UInt64? {
-        switch self {
-        case .generate, .create, .keep: nil
-        case .change(let number, _), .destroy(let number): number
-        }
-    }
+    fileprivate var commentText: String { ", \(usage.text)" + (comment.isEmpty ? "" : ", \(comment.quoted)") }
 }

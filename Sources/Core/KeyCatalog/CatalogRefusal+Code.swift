@@ -76,6 +76,8 @@ extension AccessRefusal {
         case .roleNeeded: "not-allowed"
         case .nobodyToApprove: "nobody-to-approve"
         case .secretShown: "secret-shown"
+        case .tokenSpent: "token-spent"
+        case .invalid: "invalid-request"
         }
     }
 }

@@ -3,13 +3,6 @@ import ClusterModel
 // What a master key may do on its tokens, in the words of people and of JSON.
 
 extension KeyUsage {
-    private static let words: [(use: KeyUsage, word: String)] = [
-        (.derive, "derive"), (.encrypt, "encrypt"), (.mac, "sign"), (.decrypt, "decrypt"), (.wrap, "wrap"),
-        (.unwrap, "unwrap"),
-    ]
-
-    /// The words, in a fixed order.
-    package var words: [String] { Self.words.filter { contains($0.use) }.map(\.word) }
 
     /// What a CMS may diversify by: `derive`, `encrypt` and `sign`. Deriving is always among it, since copies prove
     /// themselves by it. Throws `invalid-request` for another word.

@@ -85,11 +85,9 @@ extension Node {
             case .client(let ticket), .transfer(_, let ticket): origins[ticket]
             default: nil
             }
-        guard let note = catalog.note(command, origin: origin, at: moment.wallClock) else { return command }
-        guard let digest = origin?.digest, command.needsName else { return .audited(command, note) }
-        let named = CatalogCommand.named(command, digest: digest)
-        // As before, as long as a member would not understand it.
-        return .audited(members(olderThan: named.version).isEmpty ? named : command, note)
+        return catalog.entry(for: command, origin: origin, at: moment.wallClock) {
+            members(olderThan: $0).isEmpty
+        }
     }
 
     /// A change of the members is no command: what was asked for stands in the log before it.
@@ -97,7 +95,9 @@ extension Node {
         guard let origin = origins[ticket] else { return }
         let order = AccessOrder(
             .noteRequest(action: action, subject: subject), origin: origin, at: askedAt)
-        let note = AuditNote(origin: origin, at: askedAt, action: action, subject: subject)
+        let note = AuditNote(
+            origin: origin, at: askedAt, action: action,
+            subject: AuditRecord.subjects(subject, source: origin.source)[0])
         propose(.audited(.access(order), note), for: .upkeep("note \(ids.next())"))
     }
 }

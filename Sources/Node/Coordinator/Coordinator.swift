@@ -93,7 +93,8 @@ package final class Coordinator: Sendable {
         let queue = DispatchQueue(
             label: "hsmcluster.node", qos: .userInitiated, target: ClusterTransport.sourceQueue)
         let loop = NodeLoop(
-            node: node, access: AccessBoard(configuration), queue: queue, logger: logger)
+            node: node, access: AccessBoard(configuration),
+            audit: AuditSpool(directory: stateDirectory, logger: logger), queue: queue, logger: logger)
         self.loop = loop
         let transport = try Self.transport(configuration, node, queue) { event in
             loop.take(event)

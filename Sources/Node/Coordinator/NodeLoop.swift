@@ -25,6 +25,7 @@ final class NodeLoop: @unchecked Sendable {
     private var node: Node
     let logger: Logger
     let access: AccessBoard
+    let audit: AuditSpool
     private var outside: Outside?
     private var timer: (any DispatchSourceTimer)?
     private var waiting: [ClientRequestID: Waiting] = [:]
@@ -68,9 +69,10 @@ final class NodeLoop: @unchecked Sendable {
         var gateway: ApplicationGateway
     }
 
-    init(node: Node, access: AccessBoard, queue: DispatchQueue, logger: Logger) {
+    init(node: Node, access: AccessBoard, audit: AuditSpool, queue: DispatchQueue, logger: Logger) {
         self.node = node
         self.access = access
+        self.audit = audit
         access.publish(node.catalog)
         self.queue = queue
         self.logger = logger

@@ -218,7 +218,7 @@ extension ApprovalInfo {
         self.init(
             id: approval.id, action: approval.action, subject: approval.subject,
             requestedBy: approval.requestedBy, requestedAt: approval.requestedAt,
-            expiresAt: approval.expiresAt, approvedBy: [approval.approvedBy].compactMap { $0 },
+            expiresAt: approval.expiresAt, approvedBy: approval.approvers,
             state: approval.state(at: now).rawValue)
         request = approval.asked
     }

@@ -18,13 +18,16 @@ extension ManagementError {
             self = make(.enrolmentRefused, "It is another one, has ended or was used.")
         case .lastAdministrator(let name):
             self = make(.lastAdministrator, "'\(name)' is the only administrator.")
+        case .tokenSpent:
+            self = make(.unauthorized, "The token is not valid: it has expired or was already used.")
+        case .invalid(let reason): self = make(.invalidRequest, "The request was rejected: \(reason).")
         case .approvalNeeded(let id, let action):
             self.init(
                 .approvalNeeded,
                 detail:
-                    "The policy asks for two people (\(action.rawValue)); a second \(action.approvers.rawValue) has to agree.",
+                    "The rule '\(action.rawValue)' requires approval of request \(id) by another \(action.approvers.rawValue).",
                 whatToDo:
-                    "Have somebody else run 'hsmcluster approvals approve \(id)', then repeat the command with "
+                    "Ask the approvers to run 'hsmcluster approvals approve \(id)', then repeat the command with "
                     + "--request-id \(id).", requestID: requestID)
             approval = id
         case .approvalRefused(let id): self = make(.approvalRefused, "\(id) was refused.")
@@ -37,7 +40,10 @@ extension ManagementError {
         case .nobodyToApprove(let action):
             self = make(
                 .approvalRefused,
-                "Nobody else is a \(action.approvers.rawValue) who could agree to \(action.rawValue).")
+                "Too few other accounts have the role \(action.approvers.rawValue) to approve requests under the rule '\(action.rawValue)'."
+            )
+            whatToDo =
+                "Add accounts with 'hsmcluster access add NAME --role \(action.approvers.rawValue)' first."
         }
     }
 }

@@ -1,0 +1,150 @@
+import ClusterModel
+
+// Classifies every catalog command for dual control. A command needs a rule if it sends keys somewhere new, grants
+// access to them or destroys them. No switch here has a `default`, so an unclassified command does not compile.
+
+/// How dual control treats a command.
+package enum DualControl: Hashable, Sendable {
+    /// Only the cluster proposes it, as maintenance or as a later step of an accepted request.
+    case automatic
+    /// One person may do it, for the given reason.
+    case exempt(String)
+    /// The policy can require approval. Approvers see the text, and the approval is bound to it, so it must state every
+    /// parameter and be equal when the request is repeated. `context` is only shown, and may depend on the catalog.
+    case approval(ApprovalAction, String, context: String = "")
+}
+
+extension Catalog {
+    package func dualControl(of command: CatalogCommand) -> DualControl {
+        switch command {
+        case .registerEndpoint, .enrolEndpoint, .profileEndpoint, .setService, .claimLogin, .reportLogin,
+            .beginAttempt, .recordGenerated, .recordGeneratedObject, .discardGenerated, .recordReplica,
+            .dropReplica,
+            .activateKey, .failKey, .reportOrphan, .destroyOrphan, .orphanDestroyed, .reportDuplicate,
+            .removeDuplicates, .duplicatesRemoved, .registerNode, .forgetNode, .switchKeyStore,
+            .abandonKeyStore,
+            .topology(.placeNode), .topology(.listMechanisms), .reseal(.confirm), .reseal(.finish),
+            .tryEndpoint(_, nil):
+            .automatic
+        case .clearRejection, .noteTransfer, .drainEndpoint, .topology(.declareSite(_, isDown: false)):
+            .exempt("affects only availability")
+        case .commentKey, .reseal(.abandon): .exempt("changes no key and no access")
+        case .credentials: .exempt("routine card management, limited by role")
+        case .keepObject, .object(.generate, _), .object(.create, _), .object(.change, _), .object(.keep, _):
+            .exempt("an application manages its own objects")
+        case .object(.destroy(let number), _):
+            shownKey(number)?.isPublicHalf == false
+                ? .approval(.destruction, "Destroy key \(number)", context: objectName(number))
+                : .exempt("holds no secret key")
+        case .beginKey(let intent): .approval(.generate, "Generate \(intent.summary)")
+        case .beginSealed(let intent, _, _, isImported: false):
+            .approval(.generate, "Generate \(intent.summary), in the software key store")
+        case .beginSealed(let intent, _, let proof, isImported: true):
+            .approval(
+                .import, "Import \(intent.summary), KCV \(proof.keyCheckValue), into the software key store")
+        case .beginImport(let intent, let check): .approval(.import, "Import \(intent.summary), KCV \(check)")
+        case .beginAdoption(let intent, let source, let check):
+            .approval(
+                .import,
+                "Adopt \(source.object.label.quoted) on \(source.endpoint) as \(intent.summary), KCV \(check)"
+            )
+        case .addKeyStore(let order): .approval(.keyStores, "Create and activate key store \(order.summary)")
+        case .wantKeyStore(let name):
+            .approval(.keyStores, "Copy all keys to key store \(name.quoted) and activate it")
+        case .removeKeyStore(let name): .approval(.keyStores, "Remove key store \(name.quoted)")
+        case .reseal(.begin(let name, _, let isForced, _)):
+            .approval(
+                .keyStores,
+                "Change the passphrase of key store \(name.quoted)"
+                    + (isForced ? ", without waiting for all nodes" : ""))
+        case .decideNumbering(let numbering):
+            .approval(.keyStores, "Read key labels as \(numbering.rawValue) numbers, permanently")
+        case .addEndpoint(let name, let definition, _):
+            .approval(.endpointAddition, "Add HSM \(name) and copy all keys to it: \(definition.summary)")
+        // A trial passes a PIN from the nodes to a module and a token that the requester chooses.
+        case .tryEndpoint(_, let definition?):
+            .approval(
+                .endpointAddition, "Log in to an HSM to check it, copying no keys: \(definition.summary)")
+        case .enableEndpoint(let name):
+            endpoints[name]?.withdrawal == .removed
+                ? .approval(
+                    .endpointAddition,
+                    "Re-enrol the removed HSM \(name) and copy all keys to it: "
+                        + (endpoints[name]?.definition?.summary ?? "as defined in node.yaml"))
+                : .exempt("the token stays the enrolled one")
+        case .removeEndpoint(let name, let isForced):
+            .approval(
+                .endpointRemoval, "Remove HSM \(name)" + (isForced ? " by force, even if keys are lost" : ""))
+        case .topology(.declareSite(let name, isDown: true)):
+            .approval(.endpointRemoval, "Declare site \(name) down, so that new keys need no replica there")
+        case .hsm(.recordTrials), .hsm(.recordVerification): .exempt("records what an enrolled HSM can do")
+        case .hsm(.share):
+            .approval(.endpointAddition, "Declare a shared key store: \(description(of: command).subject)")
+        case .hsm(.restoreUses):
+            .approval(.keyAccess, "Restore the uses of \(description(of: command).subject)")
+        case .hsm(.adoptObject): .approval(.import, "Adopt \(description(of: command).subject)")
+        case .access(let order): dualControl(of: order.command)
+        case .audited(let command, _), .controlled(let command, _), .named(let command, _):
+            dualControl(of: command)
+        }
+    }
+
+    private func dualControl(of command: AccessCommand) -> DualControl {
+        switch command {
+        case .close, .openEnrolment, .noteAttempts, .noteSignature, .noteEvents, .ceremony(_, .finish):
+            .automatic
+        case .enrol: .exempt("no administrator exists yet")
+        case .approve, .refuse: .exempt("is the approval itself")
+        case .revokeToken, .revokeCertificate, .suspendAccount, .ceremony(_, .cancel):
+            .exempt("only removes access")
+        case .exchangeToken: .exempt("grants no more than the token that it replaces")
+        case .noteExport: .exempt("changes no key and no access")
+        case .ceremony(_, .enter): .exempt("the ceremony was approved when it started")
+        case .ceremony(_, .start(let plan)): .approval(.import, "Start a key ceremony for \(plan.summary)")
+        case .noteRequest(let action, let subject):
+            ExternalAction(rawValue: action).map { .approval(.endpointAddition, "\($0.title) \(subject)") }
+                ?? .exempt("affects only availability")
+        case .createAccount(let name, let roles):
+            .approval(.accounts, "Create account \(name) with the roles \(roles.text)")
+        case .changeAccount(let name, let roles):
+            .approval(
+                .accounts, "Change the roles of account \(name) to \(roles.text)", context: currentRoles(name)
+            )
+        case .removeAccount(let name):
+            .approval(.accounts, "Remove account \(name) and its tokens", context: currentRoles(name))
+        case .resumeAccount(let name):
+            .approval(.accounts, "Resume the suspended account \(name)", context: currentRoles(name))
+        case .addToken(let name, let token):
+            .approval(
+                .accounts, "Give the requester a token that acts as account \(name): \(token.summary)",
+                context: currentRoles(name))
+        case .setPolicy(let rules): policyChange(rules, required: nil)
+        case .setApprovalPolicy(let rules, let required): policyChange(rules, required: required)
+        }
+    }
+
+    private func currentRoles(_ name: String) -> String {
+        access.accounts[name].map { "current roles: \($0.roles.text)" } ?? "no such account"
+    }
+
+    private func policyChange(_ rules: [ApprovalAction], required: Int?) -> DualControl {
+        let dropped = access.rules.approvals.filter { !rules.contains($0) }
+        return .approval(
+            .accounts, "Change the policy: \(rules.policyText(required: required))",
+            context: (dropped.isEmpty ? "" : "removes the rules \(dropped.text); ")
+                + "approvals per request now: \(access.rules.requiredApprovals ?? 1)")
+    }
+}
+
+/// An action under dual control that is not a catalog command. A node commits a `noteRequest` before it acts.
+package enum ExternalAction: String, Sendable {
+    case admitNode = "node.admit"
+    case loadModule = "module.load"
+
+    fileprivate var title: String {
+        switch self {
+        case .admitNode: "Give access to all keys to"
+        case .loadModule: "Load and run on a node the library"
+        }
+    }
+}

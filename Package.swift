@@ -117,6 +117,12 @@ let package = Package(
         .systemLibrary(name: "CProcess", path: "Sources/C/CProcess"),
         .systemLibrary(name: "CSharedMemory", path: "Sources/C/CSharedMemory"),
         .systemLibrary(name: "CPCSC", path: "Sources/C/CPCSC"),
+        .systemLibrary(
+            name: "CSpreadsheet", path: "Sources/C/CSpreadsheet",
+            providers: [.apt(["libzip-dev", "libexpat1-dev"])]),
+        .target(
+            name: "CardLists", dependencies: ["CSpreadsheet", "ClusterModel", "ManagementModel"],
+            path: "Sources/Node/CardLists"),
         .target(name: "RingLink", dependencies: ["CSharedMemory"], path: "Sources/Links/RingLink"),
         .target(name: "PKCS11", dependencies: ["CP11Kit"], path: "Sources/Token/PKCS11"),
         .target(
@@ -179,6 +185,7 @@ let package = Package(
         .target(
             name: "ManagementAPI",
             dependencies: [
+                "CardLists",
                 "ClusterModel", "ManagementModel", .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
@@ -193,7 +200,8 @@ let package = Package(
             ], path: "Sources/Clients/ManagementClient"),
         // Smart cards in this machine's readers.
         .target(
-            name: "CardReaders", dependencies: ["CPCSC", "ClusterModel", "ManagementClient"],
+            name: "CardReaders",
+            dependencies: ["CPCSC", "ClusterModel", "ManagementClient", "ManagementModel"],
             path: "Sources/Clients/CardReaders"),
         .target(
             name: "CertificateAuthority",
@@ -222,7 +230,8 @@ let package = Package(
         .executableTarget(
             name: "hsmcluster",
             dependencies: [
-                "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration", "Failover",
+                "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
+                "Failover",
                 "ManagementModel",
                 "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RingLink", "TokenHostLink",
                 "TransportSecurity",
@@ -251,6 +260,9 @@ let package = Package(
             name: "hsmcluster-paths",
             dependencies: ["ClusterModel", "Failover", "NodeCore", "OperationWire", "Raft", arguments],
             path: "benchmarks/Sources/hsmcluster-paths"),
+        .executableTarget(
+            name: "hsmcluster-card-search", dependencies: ["ClusterModel", "KeyCatalog"],
+            path: "benchmarks/Sources/hsmcluster-card-search"),
         // What Tests/StorageTests kills at every write.
         .executableTarget(
             name: "storage-crash-driver", dependencies: ["ClusterModel", "KeyCatalog", "Raft", "Storage"],
@@ -361,6 +373,7 @@ let package = Package(
         .testTarget(
             name: "FuzzingTests",
             dependencies: [
+                "CardLists",
                 "ClusterConfiguration", "ClusterModel", "ClusterTransport", "Gossip", "KeyCatalog",
                 "ManagementModel", "NodeCore", "OperationWire", "Raft", "TokenHostLink", "TransportSecurity",
                 "WireFormat",

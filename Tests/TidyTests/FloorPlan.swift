@@ -30,6 +30,7 @@ enum FloorPlan {
         "CCrypt": ["PasswordHash"],
         "CSharedMemory": ["RingLink"],
         "CPCSC": ["CardReaders"],
+        "CSpreadsheet": ["CardLists"],
         "CSystemd": ["SystemdNotify"],
         "GRDB": ["Storage"],
         "Yams": ["ClusterConfiguration"],

@@ -107,7 +107,7 @@ def update_cards(page, picture):
     page.until("the cards", "return document.querySelectorAll('table[aria-label=\"Smart cards\"] tbody tr').length === 40")
     page.click("Start update campaign")
     page.click("Start", "dialog button")
-    page.sees("The campaign for 40 cards has begun.")
+    page.sees("The campaign for 40 cards has started.")
     page.click("Close")
     page.sees("40 of 40")
     page.sees("finished")

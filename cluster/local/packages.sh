@@ -17,6 +17,8 @@ libsystemd-dev|=|readiness, watchdog and journal
 libssl-dev|=|TLS between the nodes
 libcrypt-dev|=|hashes for the record of failed logins
 libsqlite3-dev|=|the durable log and catalog
+libzip-dev|=|unpacks .xlsx card lists
+libexpat1-dev|=|parses their XML
 pkg-config|pkg-config|tells the build where these libraries are'
 readonly PACKAGE_PACKAGES='
 debhelper|=|makes Debian packages by their rules
@@ -40,6 +42,7 @@ readonly TEST_PACKAGES='
 python3-pip|pip3|fetches the published test vectors of key derivation
 python3-pykcs11|=|looks at the tokens independently of our own code
 python3-cryptography|=|checks derived keys independently
+python3-openpyxl|=|writes and reads workbooks independently
 python3-yaml|=|edits the configuration of test clusters
 gcc|cc|compiles the PKCS#11 module that injects faults
 opencryptoki|pkcsslotd|tokens that encrypt instead of deriving

@@ -27,7 +27,7 @@ package final class CardChannel: Sendable {
                     context, reader, PCSCLibrary.shared, PCSCLibrary.anyProtocol, &handle, &cardProtocol),
                 "opening the card in \(reader)")
             do throws(ReaderError) {
-                try PCSCLibrary.check(library.begin(handle), "getting hold of the card in \(reader)")
+                try PCSCLibrary.check(library.begin(handle), "locking the card in \(reader)")
             } catch {
                 _ = library.disconnect(handle, PCSCLibrary.leaveCard)
                 throw error
@@ -81,8 +81,8 @@ package final class CardChannel: Sendable {
         var answer = [UInt8](repeating: 0, count: 258)
         var length = UInt(answer.count)
         let code = library.transmit(handle, &request, command, UInt(command.count), nil, &answer, &length)
-        try PCSCLibrary.check(code, "speaking with the card")
-        guard length >= 2 else { throw ReaderError(.cardGone, "the card gave no answer") }
+        try PCSCLibrary.check(code, "communicating with the card")
+        guard length >= 2 else { throw ReaderError(.cardGone, "the card did not respond") }
         let count = Int(length)
         let status = UInt16(answer[count - 2]) << 8 | UInt16(answer[count - 1])
         return CardResponse(data: Array(answer[..<(count - 2)]), status: status)

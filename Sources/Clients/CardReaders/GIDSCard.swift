@@ -9,6 +9,7 @@
 
 import ClusterModel
 import ManagementClient
+import ManagementModel
 
 package struct GIDSCard: UpdatableCard {
     private enum Instruction {
@@ -25,16 +26,15 @@ package struct GIDSCard: UpdatableCard {
     private static let randomBytes = 16
 
     private let channel: CardChannel
-    package let serials: [String]
+    package let identity: CardIdentity
 
     /// Nil when the card has no such application.
     init?(_ channel: CardChannel) throws(ReaderError) {
         guard try channel.send(Instruction.select, 4, 0, Self.application).isSuccess else { return nil }
         self.channel = channel
         let answer = try Self.identifier(channel)
-        serials =
-            (answer.isSuccess ? TLV.value(0xDF20, in: answer.data) : nil)
-            .map { [Hex.encode($0).uppercased()] } ?? []
+        let cardID = answer.isSuccess ? TLV.value(0xDF20, in: answer.data) : nil
+ identity = CardIdentity(number: nil, identifier: cardID.map { Hex.encode($0).uppercased() })
     }
 
     /// The file `cardid` of the minidriver.
@@ -82,7 +82,7 @@ package struct GIDSCard: UpdatableCard {
             TLV.encode(0x84, [Self.administrator]) + TLV.encode(0xA5, value + TLV.encode(0x88, checkValue))
         let answer = try channel.send(Instruction.putData, 0x3F, 0xFF, TLV.encode(0x70, data), answers: false)
         guard answer.isSuccess else {
-            throw ReaderError(.other, "the card does not take the new key (\(answer.statusText))")
+            throw ReaderError(.other, "the card rejected the new key (\(answer.statusText))")
         }
     }
 
@@ -90,7 +90,7 @@ package struct GIDSCard: UpdatableCard {
     package func unblock(pin: [UInt8]) throws(ReaderError) {
         let answer = try channel.send(Instruction.resetRetryCounter, 2, Self.user, pin, answers: false)
         guard answer.isSuccess else {
-            throw ReaderError(.other, "the card does not take the new PIN (\(answer.statusText))")
+            throw ReaderError(.other, "the card rejected the new PIN (\(answer.statusText))")
         }
     }
 }

@@ -14,7 +14,7 @@ extension CardChannel {
     ) throws(ReaderError) -> [UInt8] {
         let answer = try send(Self.instruction, algorithm, key, TLV.encode(Self.template, data))
         guard answer.isSuccess, let value = answer.authentication(tag) else {
-            throw ReaderError(.other, "the card gives no challenge (\(answer.statusText))")
+            throw ReaderError(.other, "the card did not return a challenge (\(answer.statusText))")
         }
         return value
     }
@@ -27,7 +27,7 @@ extension CardChannel {
         guard !answer.isSuccess else { return (true, answer.authentication(0x82)) }
         // Only these say that it was wrong; after anything else nobody knows.
         guard [0x6982, 0x6983, 0x6300].contains(answer.status) || answer.status >> 4 == 0x63C else {
-            throw ReaderError(.other, "the card does not judge the answer (\(answer.statusText))")
+            throw ReaderError(.other, "the card returned an unexpected authentication status (\(answer.statusText))")
         }
         return (false, nil)
     }

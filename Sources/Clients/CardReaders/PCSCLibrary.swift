@@ -116,7 +116,7 @@ struct PCSCLibrary: Sendable {
         let number = String(code, radix: 16, uppercase: true)
         if code == Code.noService {
             throw ReaderError(
-                .noService, "the PC/SC service does not answer; start it (systemctl start pcscd)")
+                .noService, "the PC/SC service is not running; start it (systemctl start pcscd)")
         }
         throw ReaderError(Code.gone.contains(code) ? .cardGone : .other, "\(what) failed (0x\(number))")
     }

@@ -2,6 +2,7 @@
 
 import ClusterModel
 import ManagementClient
+import ManagementModel
 
 package enum ReaderCard: Sendable {
     case piv(PIVCard)
@@ -41,11 +42,13 @@ package enum ReaderCard: Sendable {
         }
     }
 
-    /// What its serial number may have been registered as, the likeliest first.
-    package var serials: [String] {
+    /// The serial number as it is printed on the card.
+    package var printedSerial: String? { identity.number?.description ?? identity.identifier }
+
+    package var identity: CardIdentity {
         switch self {
-        case .piv(let card): card.serials
-        case .gids(let card): card.serials
+        case .piv(let card): card.identity
+        case .gids(let card): card.identity
         }
     }
 }

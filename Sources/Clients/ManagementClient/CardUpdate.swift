@@ -29,11 +29,18 @@ package struct NewKey: Sendable {
 }
 
 /// Why an update did not come to its end.
-package enum CardUpdateError: Error, Hashable, Sendable {
+package enum CardUpdateError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The card refused the key that it should have. The service knows, and will try no key again without an operator.
     case refused(String)
     /// The service answered what the client does not understand.
     case unexpectedAnswer
+
+    package var description: String {
+        switch self {
+        case .refused: "the card rejected its recorded key; see 'hsmcluster credentials try-again --help'"
+        case .unexpectedAnswer: "the cluster returned an unexpected response"
+        }
+    }
 }
 
 extension ManagementClient {

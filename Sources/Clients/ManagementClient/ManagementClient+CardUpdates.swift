@@ -30,7 +30,26 @@ extension ManagementClient {
     package func answerCard(
         _ name: CredentialName, _ request: CardChallenge, ticket: String? = nil, requestID: RequestID
     ) async throws(ManagementClientError) -> CardAnswer {
-        try await change(Self.path(name) + "/challenges", body: request, ticket: ticket, requestID)
+        let path = Self.path(name) + "/challenges"
+        do {
+            return try await change(path, body: request, ticket: ticket, requestID)
+        } catch {
+            guard error.isUnknownMember("manual") else { throw error }
+            let plain = CardChallenge(challenge: request.challenge, triesLeft: request.triesLeft)
+            return try await change(path, body: plain, ticket: ticket, requestID)
+        }
+    }
+
+    /// Records the algorithm that a PIV card reports.
+    package func recordAlgorithm(
+        _ name: CredentialName, _ request: CardAlgorithm, ticket: String? = nil, requestID: RequestID
+    ) async throws(ManagementClientError) -> CredentialInfo {
+        try await change(Self.path(name) + "/algorithm", body: request, ticket: ticket, requestID)
+    }
+
+    /// The card that a ticket was issued for.
+    package func card(ofTicket ticket: String) async throws(ManagementClientError) -> TicketCard {
+        try await ask("/v1/update-ticket", ticket: ticket)
     }
 
     /// Says whether the card accepted an answer.

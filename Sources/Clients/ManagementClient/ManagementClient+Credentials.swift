@@ -4,6 +4,16 @@ import ClusterModel
 import Foundation
 import ManagementModel
 
+extension ManagementClientError {
+    /// The error that the cluster returned, if it responded.
+    package var clusterError: ManagementError? { if case .problem(let problem) = kind { problem } else { nil } }
+
+    /// Whether a node of an earlier version rejected this member of the request body.
+    package func isUnknownMember(_ name: String) -> Bool {
+        clusterError?.detail.contains("the member '\(name)' is not known") == true
+    }
+}
+
 extension ManagementClient {
     /// The types of cards.
     package func credentialTypes() async throws(ManagementClientError) -> [CredentialTypeInfo] {
@@ -42,7 +52,21 @@ extension ManagementClient {
     package func registerCredentials(
         _ request: RegisterCredentials, requestID: RequestID
     ) async throws(ManagementClientError) -> RegistrationResult {
-        try await change("/v1/credentials", body: request, requestID)
+        do {
+            return try await change("/v1/credentials", body: request, requestID)
+        } catch {
+            guard request.revision == nil, error.isUnknownMember("importID") else { throw error }
+            var plain = request
+            plain.importID = nil
+            return try await change("/v1/credentials", body: plain, requestID)
+        }
+    }
+
+    /// Declares whether the records of a PIV type hold card numbers in hexadecimal or in decimal.
+    package func setReaderSerials(
+        type: String, _ request: SetReaderSerials, requestID: RequestID
+    ) async throws(ManagementClientError) -> CredentialTypeInfo {
+        try await change("/v1/credential-types/\(Self.escaped(type))/serials", body: request, requestID)
     }
 
     /// A page of a list.
@@ -52,7 +76,7 @@ extension ManagementClient {
         var items = ["limit=\(query.limit)"]
         for (name, value) in [
             ("type", query.type), ("masterKey", query.masterKey), ("holder", query.holder),
-            ("serial", query.serial), ("after", query.after),
+            ("serial", query.serial), ("after", query.after), ("includeRetired", query.includesRetired?.description),
         ] {
             if let value { items.append("\(name)=\(Self.escaped(value))") }
         }

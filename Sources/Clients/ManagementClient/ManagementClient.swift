@@ -186,8 +186,10 @@ package struct ManagementClient: Sendable {
         return items
     }
 
-    func ask<Answer: Decodable>(_ path: String) async throws(ManagementClientError) -> Answer {
-        try await call(Call(method: .GET, path: path, body: nil, requestID: nil))
+    func ask<Answer: Decodable>(_ path: String, ticket: String? = nil) async throws(ManagementClientError)
+        -> Answer
+    {
+        try await call(Call(method: .GET, path: path, body: nil, requestID: nil, ticket: ticket))
     }
 
     func change<Answer: Decodable>(

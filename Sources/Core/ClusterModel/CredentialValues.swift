@@ -66,6 +66,8 @@ package enum SerialForm: String, Hashable, Sendable, Codable, CaseIterable {
     case hex
     /// Text, whose bytes in UTF-8 go into the derivation.
     case text
+    /// A decimal number, as printed on a YubiKey. Its digits in ASCII, without leading zeros, go into the derivation.
+    case decimal
 }
 
 /// What has been done to a card. Several words may hold at the same time.
@@ -119,7 +121,7 @@ package enum CredentialLimits {
     /// The longest serial number, in bytes of UTF-8.
     package static let serialBytes = 64
     /// The longest name of a holder, in characters of Unicode (scalars).
-    package static let holderCharacters = 64
+    package static let holderCharacters = 256
     /// The room that so many characters need at the most, in bytes of UTF-8.
     package static let holderBytes = 4 * holderCharacters
     /// The longest note on a card, in characters of Unicode (scalars).

@@ -60,7 +60,7 @@ package struct EndpointReading: Hashable, Sendable {
         self.health = health
         self.latencyMicroseconds = latencyMicroseconds
         self.queueDepth = queueDepth
-        self.lastError = lastError.map { $0.prefix(utf8Bytes: GossipLimits.errorBytes) }
+        self.lastError = lastError.map { $0.abbreviated(utf8Bytes: GossipLimits.errorBytes) }
     }
 }
 
@@ -115,7 +115,7 @@ package struct EndpointObservation: Hashable, Sendable, Codable {
         guard name > 0, name <= GossipLimits.endpointNameBytes else { return nil }
         guard incarnation > .unheard, incarnation <= .greatest else { return nil }
         var copy = self
-        copy.lastError = lastError.map { $0.prefix(utf8Bytes: GossipLimits.errorBytes) }
+        copy.lastError = lastError.map { $0.abbreviated(utf8Bytes: GossipLimits.errorBytes) }
         return copy
     }
 }
@@ -149,5 +149,14 @@ extension String {
                 room -= character.utf8.count
                 return room >= 0
             })
+    }
+
+    /// Shortens a message at a word boundary and marks the omission. A single long word is cut where it has to be.
+    func abbreviated(utf8Bytes limit: Int) -> String {
+        guard utf8.count > limit else { return self }
+        let mark = " …"
+        let start = prefix(utf8Bytes: limit - mark.utf8.count + 1)
+        guard let space = start.lastIndex(of: " ") else { return prefix(utf8Bytes: limit) }
+        return start[..<space] + mark
     }
 }

@@ -83,6 +83,15 @@ package struct CardTrial: Hashable, Sendable {
     package internal(set) var challenge: [UInt8] = []
     /// A digest of the card's challenge that the open answer is for.
     package internal(set) var question: [UInt8] = []
+    /// Whether people relayed the last response, so that a rejection may be due to a typing error.
+    package internal(set) var isManual = false
+
+    /// Whether a rejection of the last response leaves its key a candidate. This requires that no other key is
+    /// possible, and that another rejection would not block the card.
+    private var allowsRetry: Bool {
+        let hasTwoKeys = flags.contains(.handedOut) && flags.isDisjoint(with: [.currentRefused, .nextRefused])
+        return isManual && !hasTwoKeys && Int(currentAnswers) + Int(nextAnswers) < CredentialLimits.openAnswers
+    }
 
     /// Whether the latest answer was for this very question, and nothing is known of its end: the same answer again is
     /// no other try.
@@ -118,7 +127,7 @@ package struct CardTrial: Hashable, Sendable {
     /// What the card's counter tells of the last answer: fewer tries than before it mean that it was wrong.
     mutating func learn(triesLeft: Int?) {
         guard let triesLeft, flags.contains(.open), triesLeft < Int(self.triesLeft) else { return }
-        flags.insert(flags.contains(.lastWasNext) ? .nextRefused : .currentRefused)
+        if !allowsRetry { flags.insert(flags.contains(.lastWasNext) ? .nextRefused : .currentRefused) }
         end()
     }
 
@@ -132,6 +141,7 @@ package struct CardTrial: Hashable, Sendable {
     /// An answer computed with `choice` is about to be given.
     mutating func begin(_ choice: KeyChoice, challenge: [UInt8], question: [UInt8] = [], triesLeft: Int?) {
         number &+= 1
+        isManual = false
         count(triesLeft)
         switch choice {
         case .current: currentAnswers = min(currentAnswers, .max - 1) + 1
@@ -173,11 +183,17 @@ package struct CardTrial: Hashable, Sendable {
     mutating func refuse(_ number: UInt32) throws(TrialRefusal) {
         let refused = flags.contains(.lastWasNext) ? Flags.nextRefused : .currentRefused
         // Said once more.
-        if number == self.number, flags.isDisjoint(with: [.open, .accepted]), flags.contains(refused) {
+        if number == self.number, flags.isDisjoint(with: [.open, .accepted]), flags.contains(refused) || isManual {
             return
         }
         try close(number)
-        flags.insert(refused)
+        if !allowsRetry { flags.insert(refused) }
+    }
+
+    /// The card's algorithm shows which of its two possible keys it has.
+    mutating func identify(_ choice: KeyChoice) {
+        flags.insert(choice == .next ? .currentRefused : .nextRefused)
+        flags.remove(choice == .next ? .nextRefused : .currentRefused)
     }
 
     /// The new key is about to leave, for the card that accepted answer `number`.

@@ -25,11 +25,15 @@ extension Catalog {
         let recorded = active.flatMap { credentials.binding(type: type.number, masterKey: $0.operation) }
         let next =
             record.trial.flags.contains(.isReset) ? nil : record.next.flatMap { credentials.binding($0) }
+        var target = type
+        if record.isTripleDESOnly { target.keyKind = .tripleDES }
         return CredentialUpdatePlan(
-            type: type, serial: record.serial, active: active, method: recorded?.method ?? type.method,
+            type: target, serial: record.serial, active: active, method: recorded?.method ?? type.method,
             isRecorded: recorded != nil, isUpToDate: recorded.map { $0.number == record.binding } ?? false,
             next: next.flatMap { next in
-                keys[next.masterKey]?.master.map { (type.asBound(by: next.number), $0, next.method) }
+                keys[next.masterKey]?.master.map {
+                    (type.asBound(by: next.number, for: record), $0, next.method)
+                }
             })
     }
 

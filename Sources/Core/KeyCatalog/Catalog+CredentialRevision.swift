@@ -11,27 +11,33 @@ extension Catalog {
         _ batch: CredentialBatch, _ revision: CredentialRevision, _ time: Int64, _ changes: inout [RowChange]
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let type = try credentialType(batch.type)
-        let bound = revision == .key ? try binding(of: batch.key, type, &changes) : nil
+        let bound = revision == .key ? try binding(for: batch, type, &changes) : nil
         var tally = RegistrationTally(revised: 0, proven: 0)
         var records: [CredentialRecord] = []
         for item in try items(of: batch) {
             guard let serial = type.serial(item.serial) else { throw .serialRefused(item.serial) }
             guard let old = credentials.directory.record(type: type.number, serial: serial) else { continue }
-            guard !old.status.contains(.retired), !old.trial.flags.contains(.proven) else {
+            // A card that was imported as retired can be removed with the rest of its import.
+            let isUndo = revision == .removal && old.importID != 0 && batch.importID == old.importID
+            guard !old.status.contains(.retired) || isUndo, !old.trial.flags.contains(.proven) else {
                 tally.proven = (tally.proven ?? 0) + 1
                 tally.name(serial)
                 continue
             }
             switch revision {
-            case .removal:
+            case .removal where batch.importID != nil && batch.importID != old.importID:
+ tally.present += 1
+ continue
+ case .removal:
                 dropTicket(old, &changes)
                 records.append(old.remains)
-            case .key where old.binding == bound:
+            case .key where old.binding == bound && (bound != nil || batch.keyKind == nil):
                 tally.present += 1
                 continue
             case .key:
                 var record = old
                 record.binding = bound
+ if bound == nil, let kind = batch.keyKind { record.factoryKind = kind }
                 record.status.formUnion(.initiated)
                 if bound == nil { record.status.subtract(.initiated) }
                 if record.next == bound { (record.next, record.nextCheckValue) = (nil, []) }
@@ -80,12 +86,12 @@ extension Catalog {
     }
 
     mutating func changeKeyKind(
-        _ name: String, _ kind: CardKeyKind, _ method: DiversificationMethod, _ changes: inout [RowChange]
+        _ name: String, _ kind: CardKeyKind, _ method: DiversificationMethod, fromTripleDES: Bool = false, _ changes: inout [RowChange]
     ) throws(CredentialRefusal) -> CredentialOutcome {
         var type = try credentialType(name)
         guard type.keyKind != kind else { return .type(type) }
-        // A challenge has the length of the cipher's block, whichever of its keys a card has.
-        guard type.keyKind.cipher == .aes, kind.cipher == .aes else {
+        // Only PIV cards can change their cipher.
+ guard type.keyKind.cipher == .aes || fromTripleDES && type.family == .piv, kind.cipher == .aes else {
             throw .outOfBounds("only cards with AES keys get longer ones; define a type of its own")
         }
         // What it has derived would be keys of the former kind.
@@ -99,6 +105,18 @@ extension Catalog {
         {
             _ = try newBinding(type.number, active.operation, method, &changes)
         }
+        return .type(type)
+    }
+
+    mutating func setReaderSerials(
+        _ name: String, _ form: SerialForm, _ changes: inout [RowChange]
+    ) throws(CredentialRefusal) -> CredentialOutcome {
+        var type = try credentialType(name)
+        guard type.family == .piv, type.serialForm != .decimal, form != .text else {
+            throw .outOfBounds("only PIV types defined with hex or text serial numbers can be set to hex or decimal")
+        }
+        type.readerSerials = form
+        store(type, &changes)
         return .type(type)
     }
 

@@ -27,7 +27,8 @@ extension Catalog {
     }
 
     mutating func beginTrial(
-        _ name: CredentialName, _ challenge: [UInt8], _ triesLeft: Int?, _ question: [UInt8], _ time: Int64,
+        _ name: CredentialName, _ challenge: [UInt8], _ triesLeft: Int?, _ question: [UInt8],
+        isManual: Bool = false, _ time: Int64,
         _ changes: inout [RowChange]
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try updatableCredential(name)
@@ -48,6 +49,7 @@ extension Catalog {
             try record.trial.choice(hasNext: old.next != nil, triesLeft: triesLeft)
         }
         record.trial.begin(choice, challenge: challenge, question: question, triesLeft: triesLeft)
+        record.trial.isManual = isManual
         _ = store(record, type, time, &changes)
         return .trial(try trial(record, type, choice, challenge))
     }
@@ -157,7 +159,7 @@ extension Catalog {
         // What a retired card gets back is the published key: a supplier's own one stays in the HSMs.
         let isReset = choice == .next && record.trial.flags.contains(.isReset)
         let number = isReset ? nil : choice == .next ? record.next : record.binding
-        let type = type.asBound(by: number)
+        let bound = type.asBound(by: number, for: record)
         let source: CardKeySource
         if let number {
             guard let derived = derivation(record, type, binding: number) else { throw .masterKeyUnusable }
@@ -169,7 +171,7 @@ extension Catalog {
         }
         return CredentialTrial(
             number: record.trial.number, choice: choice, key: source, family: type.family,
-            keyKind: type.keyKind, challenge: challenge,
+            keyKind: bound.keyKind, challenge: challenge,
             checkValue: choice == .next ? record.nextCheckValue : [])
     }
 
@@ -179,7 +181,7 @@ extension Catalog {
         guard let binding = credentials.binding(number), let key = keys[binding.masterKey]?.master else {
             return nil
         }
-        let derivation = type.asBound(by: number)
+        let derivation = type.asBound(by: number, for: record)
             .derivation(of: record.serial, method: binding.method, from: key.algorithm)
         return .derived(key.operation, derivation)
     }
@@ -206,7 +208,7 @@ extension Catalog {
     package func ticketAllows(_ order: CredentialOrder, _ hash: [UInt8]) -> Bool {
         switch order.command {
         case .beginUpdate(let card), .beginTrial(let card, _, _, _), .handOut(let card, _),
-            .releaseUpdate(let card, _), .noteKey(let card, _, _):
+            .releaseUpdate(let card, _), .noteKey(let card, _, _), .recordAlgorithm(let card, _, _):
             isTicket(hash, for: card, at: order.at)
         case .reportTrial(let card, let number, _): isTicket(hash, for: card, reporting: number, at: order.at)
         default: false
@@ -224,6 +226,15 @@ extension Catalog {
         else { return false }
         guard ticket.hash == hash, time <= ticket.expiresAt else { return false }
         return ticket.settledBy == nil || ticket.settledBy == number
+    }
+
+    /// The card of an unused, unexpired ticket.
+    package func card(ofTicket hash: [UInt8], at time: Int64) -> CredentialName? {
+        guard let ticket = credentials.tickets.values.first(where: { $0.hash == hash }),
+            let type = credentials.type(ticket.type)
+        else { return nil }
+        let name = CredentialName(type: type.name, serial: ticket.serial)
+        return isTicket(hash, for: name, at: time) ? name : nil
     }
 
     mutating func issueTicket(

@@ -46,6 +46,13 @@ extension Catalog {
         case .noteKey(let name, let number, let isTaken):
             try noteKey(name, number, isTaken, time, &changes)
         case .changeKeyKind(let type, let kind, let method): try changeKeyKind(type, kind, method, &changes)
+        case .moveToAES(let type, let kind, let method):
+            try changeKeyKind(type, kind, method, fromTripleDES: true, &changes)
+        case .setReaderSerials(let type, let form): try setReaderSerials(type, form, &changes)
+        case .recordAlgorithm(let name, let kind, let supportsAES):
+            try recordAlgorithm(name, kind, supportsAES, time, &changes)
+        case .beginManualTrial(let name, let triesLeft, let question):
+            try beginTrial(name, [], triesLeft, question, isManual: true, time, &changes)
         }
     }
 
@@ -147,16 +154,23 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let type = try credentialType(batch.type)
         let items = try items(of: batch)
-        let status = batch.status.intersection(.known).subtracting([.initiated, .retired])
+        var status = batch.status.intersection(.known).subtracting([.initiated, .retired])
+        if batch.isRetired == true { status.insert(.retired) }
+        let notes = batch.notes ?? Array(repeating: "", count: items.count)
+        guard notes.count == items.count,
+            notes.allSatisfy({ Self.isLine($0, CredentialLimits.noteCharacters) })
+        else {
+            throw .outOfBounds("a note is too long or contains control characters")
+        }
         let places = credentials.directory.count + credentials.directory.removed
         guard places + items.count <= CredentialLimits.credentials else {
             throw .outOfBounds("there are \(credentials.directory.count) credentials already")
         }
-        let bound = try binding(of: batch.key, type, &changes)
+        let bound = try binding(for: batch, type, &changes)
         var records: [String: CredentialRecord] = [:]
         var order: [String] = []
         var tally = RegistrationTally()
-        for item in items {
+        for (item, note) in zip(items, notes) {
             guard let serial = type.serial(item.serial) else { throw .serialRefused(item.serial) }
             guard Self.isLine(item.holder, CredentialLimits.holderCharacters) else {
                 throw .outOfBounds("a holder's name is too long or has control characters")
@@ -164,7 +178,9 @@ extension Catalog {
             let known = records[serial] ?? credentials.directory.record(type: type.number, serial: serial)
             if let known {
                 let hasOtherKey = differs(known, from: batch.key, bound)
-                if known.holder == item.holder, !known.status.contains(.retired), !hasOtherKey {
+                if known.holder == item.holder, note.isEmpty || known.note == note,
+                    known.status.contains(.retired) == status.contains(.retired), !hasOtherKey
+                {
                     tally.present += 1
                 } else {
                     tally.differing += 1
@@ -175,10 +191,13 @@ extension Catalog {
             }
             tally.added += 1
             order.append(serial)
-            records[serial] = CredentialRecord(
+            var record = CredentialRecord(
                 type: type.number, serial: serial,
                 status: bound == nil ? status : status.union(.initiated), binding: bound,
                 registeredAt: time, holder: item.holder)
+            (record.note, record.importID) = (note, batch.importID ?? 0)
+            if bound == nil { record.factoryKind = batch.keyKind }
+            records[serial] = record
         }
         store(order.compactMap { records[$0] }, &changes)
         return .registered(tally)
@@ -277,6 +296,8 @@ extension Catalog {
             record.note = note
         }
         guard record != old else { return .credential(view(old, type)) }
+        // Undoing the import would discard this edit.
+        record.importID = 0
         if record.status.contains(.retired) {
             guard !old.status.contains(.retired) else { throw .retired(name) }
             dropTicket(record, &changes)
@@ -320,7 +341,7 @@ extension Catalog {
             name: CredentialName(type: type.name, serial: record.serial), holder: record.holder,
             note: record.note.isEmpty ? nil : record.note, status: record.status,
             masterKey: binding.flatMap { keys[$0.masterKey]?.label },
-            method: binding?.method, keyKind: type.asBound(by: record.binding).keyKind,
+            method: binding?.method, keyKind: type.asBound(by: record.binding, for: record).keyKind,
             isUpdateNeeded: !isRetired
                 && binding.map { isOutdated($0, by: activeMasterKey?.operation) } ?? false,
             nextMasterKey: record.trial.flags.contains(.isReset)
@@ -328,6 +349,8 @@ extension Catalog {
             nextMethod: next?.method,
             isHandedOut: record.trial.flags.contains(.handedOut),
             openAnswers: Int(record.trial.currentAnswers) + Int(record.trial.nextAnswers),
-            isStuck: isStuck, registeredAt: record.registeredAt, changedAt: record.changedAt)
+            isStuck: isStuck, registeredAt: record.registeredAt, changedAt: record.changedAt,
+            importID: record.importID == 0 ? nil : record.importID,
+            isConfirmed: record.trial.flags.contains(.proven))
     }
 }

@@ -5,6 +5,11 @@ import ClusterModel
 extension CredentialCommand {
     var version: UInt64 {
         switch self {
+        case .moveToAES, .setReaderSerials, .recordAlgorithm, .beginManualTrial: 11
+        case .defineType(let definition) where definition.serialForm == .decimal,
+            .reviseType(_, let definition?) where definition.serialForm == .decimal: 11
+        case .register(let batch) where batch.isExtended, .revise(let batch, _) where batch.isExtended: 11
+        case .change(_, _, _, let holder?, _) where holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters: 11
         case .defineType(let definition): definition.supplierKey == nil ? 6 : 9
         case .reviseType(_, let definition): definition?.supplierKey == nil ? 8 : 9
         case .changeKeyKind, .noteKey: 9
@@ -28,7 +33,7 @@ extension CredentialCommand {
             ("credential.outcome", "\(name): \(isAccepted ? "accepted" : "refused")")
         case .handOut(let name, _): ("credential.new-key", "\(name)")
         case .abandonUpdate(let name): ("credential.abandon", "\(name)")
-        case .allowAgain(let name, _): ("credential.try-again", "\(name)")
+        case .allowAgain(let name, let tries): ("credential.try-again", "\(name): \(tries) tries left")
         case .issueTicket(let name, _, _): ("credential.ticket", "\(name)")
         case .startCampaign(let id, let type): ("campaign.start", "\(id) for \(type ?? "all types")")
         case .advanceCampaign(let step): ("campaign.step", "\(step.id)")
@@ -43,7 +48,12 @@ extension CredentialCommand {
         case .beginReset(let name): ("credential.reset", "\(name)")
         case .noteKey(let name, _, let isTaken):
             ("credential.key-\(isTaken ? "taken" : "not-taken")", "\(name)")
-        case .changeKeyKind(let type, let kind, _): ("credential-type.card-key", "\(type): \(kind.rawValue)")
+        case .changeKeyKind(let type, let kind, _), .moveToAES(let type, let kind, _):
+            ("credential-type.card-key", "\(type): \(kind.rawValue)")
+        case .setReaderSerials(let type, let form): ("credential-type.serials", "\(type): \(form.rawValue)")
+        case .recordAlgorithm(let name, let kind, let supportsAES):
+            ("credential.algorithm", "\(name): \(kind.rawValue)\(supportsAES == false ? ", no AES support" : "")")
+        case .beginManualTrial(let name, _, _): ("credential.answer", "\(name): PIN unblock")
         }
     }
 }
@@ -52,6 +62,13 @@ extension CredentialBatch {
     /// One card by its name, more by their number.
     fileprivate var subject: String {
         let items = items ?? []
-        return items.count == 1 ? "\(type)/\(items[0].serial)" : "\(items.count) of \(type)"
+        let cards = items.count == 1 ? "\(type)/\(items[0].serial)" : "\(items.count) of \(type)"
+        return cards + (importID.map { ", import \(String($0, radix: 16))" } ?? "")
+    }
+
+    /// Whether it uses a feature of command version 11.
+    fileprivate var isExtended: Bool {
+        if notes != nil || keyKind != nil || isRetired != nil || importID != nil { return true }
+        return hasLongHolder && (items ?? []).contains { $0.holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters }
     }
 }

@@ -71,6 +71,14 @@ package enum CredentialCommand: Hashable, Sendable, Codable {
     case changeKeyKind(type: String, to: CardKeyKind, method: DiversificationMethod)
     /// Whether the card that accepted the answer has taken the new key that left for it.
     case noteKey(CredentialName, number: UInt32, isTaken: Bool)
+    /// `changeKeyKind` for a PIV type with triple DES keys.
+    case moveToAES(type: String, to: CardKeyKind, method: DiversificationMethod)
+    /// Sets `CredentialType.readerSerials`.
+    case setReaderSerials(type: String, SerialForm)
+    /// Records the algorithm that a PIV card reports for its key, and whether it supports AES (nil if unknown).
+    case recordAlgorithm(CredentialName, CardKeyKind, supportsAES: Bool?)
+    /// `beginTrial` for a challenge and a response that people read out and type.
+    case beginManualTrial(CredentialName, triesLeft: Int?, question: [UInt8])
 }
 
 /// What was wrong with cards that are registered.
@@ -130,6 +138,14 @@ package struct CredentialBatch: Hashable, Sendable, Codable {
     package var key: RegisteredKey
     /// Serial numbers and holders, packed: each with its length in front.
     package var packed: [UInt8]
+    /// A note for each card; nil if none has one.
+    package var notes: [String]?
+    /// The algorithm of the cards' current keys; nil for that of their type.
+    package var keyKind: CardKeyKind?
+    /// Whether the cards are registered as retired. `status` cannot express this: older entries ignore that bit.
+    package var isRetired: Bool?
+    /// The import that registers the cards. For a removal, the import whose cards may be removed.
+    package var importID: UInt64?
 
     package struct Item: Hashable, Sendable {
         /// The serial number.
@@ -345,6 +361,10 @@ package struct CredentialView: Hashable, Sendable, Codable {
     package var registeredAt: Int64
     /// Seconds since 1970.
     package var changedAt: Int64
+    /// See `CredentialRecord.importID`.
+    package var importID: UInt64?
+    /// Whether an authentication has confirmed the recorded key; nil from earlier versions.
+    package var isConfirmed: Bool?
 }
 
 /// Why credentials were not changed.

@@ -118,6 +118,28 @@ package struct CredentialDirectory: Hashable, Sendable {
         return (found, false)
     }
 
+    /// At most `limit` matches after the key `after`, and the key to continue from. It stops after about `budget`
+    /// records, so that a search does not delay the node's other work.
+    func search(
+        after: [UInt8]?, limit: Int, budget: Int, _ filter: Filter, _ matcher: CredentialMatcher
+    ) -> (records: [CredentialRecord], next: [UInt8]?) {
+        var found: [CredentialRecord] = []
+        var remaining = budget
+        let type = filter.type.map { CredentialRecord.key(type: $0, serial: "") } ?? []
+        for leaf in leaves[position(of: after ?? type)...] {
+            for packed in matcher.records(in: leaf) {
+                let key = CredentialLeaf.key(of: packed)
+                guard key.starts(with: type), after?.lexicographicallyPrecedes(key) ?? true,
+                    let summary = try? CredentialSummary(packed), filter.takes(summary) else { continue }
+                guard found.count < limit else { return (found, found.last?.key) }
+                if let record = Self.unpacked(packed) { found.append(record) }
+            }
+            remaining -= leaf.zone.count
+            if remaining <= 0 { return (found, Array(leaf.records).last.map { Array(CredentialLeaf.key(of: $0)) }) }
+        }
+        return (found, nil)
+    }
+
     // MARK: Changing
 
     /// Puts records in, each in place of the one with its key, if there is one.

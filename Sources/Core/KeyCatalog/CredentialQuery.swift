@@ -14,6 +14,8 @@ package enum CredentialQuery: Hashable, Sendable, Codable {
     /// What the answer of this number was computed with, while nothing is known of its end. With a ticket's hash: only
     /// when the ticket is for this card.
     case openTrial(CredentialName, number: UInt32, ticketHash: [UInt8]?, at: Int64)
+ /// The card of a ticket. Requires a leader of command version 11.
+ case ticket(hash: [UInt8], at: Int64)
 }
 
 /// Which credentials a list shows.
@@ -32,7 +34,9 @@ package struct CredentialListQuery: Hashable, Sendable, Codable {
     package var holder: String?
     /// Only those whose serial number has this in it.
     package var serial: String?
-    /// The key behind which the page begins.
+    /// Whether retired cards are included; nil includes them only in searches.
+ package var includesRetired: Bool?
+ /// The key behind which the page begins.
     package var after: [UInt8]?
     /// How many, at most `CredentialLimits.page`.
     package var limit: Int
@@ -107,6 +111,9 @@ extension Catalog {
             case .page(let list): return .page(try page(list))
             case .one(let name): return .credential(try credentialView(name))
             case .types: return .types(typeViews)
+            case .ticket(let hash, let time):
+                guard let name = card(ofTicket: hash, at: time) else { throw .ticketRefused }
+                return .credential(try credentialView(name))
             case .campaigns: return .campaigns(credentials.campaigns)
             case .openTrial(let name, let number, let hash, let time):
                 if let hash, !isTicket(hash, for: name, reporting: number, at: time) { throw .ticketRefused }
@@ -126,7 +133,9 @@ extension Catalog {
             try credentialType(name).number
         }
         filter.status = query.status
+        let isSearch = query.holder != nil || query.serial != nil
         filter.includesRetired = query.status.contains(.retired)
+            || (query.includesRetired ?? isSearch) && !query.isUpdateNeeded && !query.isUnderWay
         filter.isUnderWay = query.isUnderWay
         if query.isUpdateNeeded || query.masterKey != nil {
             let active = activeMasterKey?.operation
@@ -139,7 +148,7 @@ extension Catalog {
                 filter.bindings = [0]
             }
         }
-        if query.holder != nil || query.serial != nil { return search(query, filter) }
+        if isSearch { return search(query, filter) }
         let (records, hasMore) = credentials.directory.page(after: query.after, limit: query.limit, filter)
         return page(of: records, next: hasMore ? records.last?.key : nil)
     }
@@ -154,20 +163,14 @@ extension Catalog {
     }
 
     /// So many cards are looked at for one page; it may have fewer than were asked for, and still be followed by one.
-    private static var searched: Int { 10_000 }
+    private static var searched: Int { 100_000 }
 
     private func search(_ query: CredentialListQuery, _ filter: CredentialDirectory.Filter) -> CredentialPage
     {
-        let (records, hasMore) = credentials.directory.page(after: query.after, limit: Self.searched, filter)
-        let (holder, serial) = (query.holder?.lowercased(), query.serial?.lowercased())
-        let found = records.lazy.filter { record in
-            (holder.map { record.holder.lowercased().contains($0) } ?? true)
-                && (serial.map { record.serial.lowercased().contains($0) } ?? true)
-        }.prefix(query.limit)
-        let page = Array(found)
-        // Behind a full page, the search goes on where it ended.
-        guard page.count < query.limit else { return self.page(of: page, next: page.last?.key) }
-        return self.page(of: page, next: hasMore ? records.last?.key : nil)
+        let (records, next) = credentials.directory.search(
+            after: query.after, limit: query.limit, budget: Self.searched, filter,
+            CredentialMatcher(holder: query.holder, serial: query.serial))
+        return page(of: records, next: next)
     }
 
     private var typeViews: [CredentialTypeView] {

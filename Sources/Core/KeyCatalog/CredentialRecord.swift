@@ -7,8 +7,8 @@ import ClusterModel
 //
 // A body of more than 255 bytes has the length 0, followed by its real one in two bytes, big-endian. The body is a list
 // of numbers in LEB128 (DWARF 5 §7.6), followed by texts with their lengths: the holder's name, the challenge of an
-// open trial and the check value of the next key; last, where there are any, the digest of the card's challenge and a
-// note.
+// open trial and the check value of the next key; last, where there are any, the digest of the card's challenge, a
+// note, and two more numbers: `traits` and the import ID.
 
 /// One smart card.
 package struct CredentialRecord: Hashable, Sendable {
@@ -34,6 +34,12 @@ package struct CredentialRecord: Hashable, Sendable {
     package var note = ""
     /// The check value of the next key, once it was derived by a campaign: three bytes, else none.
     package var nextCheckValue: [UInt8] = []
+    /// The algorithm of its factory key; nil for that of its type.
+    package var factoryKind: CardKeyKind?
+    /// Whether its firmware lacks AES, so that all its keys are triple DES keys.
+    package var isTripleDESOnly = false
+    /// The import that registered it; 0 if there is none, or if the record was edited since.
+    package var importID: UInt64 = 0
 
     package init(
         type: UInt16, serial: String, status: CredentialStatus, binding: UInt32?, registeredAt: Int64,
@@ -50,6 +56,8 @@ package struct CredentialRecord: Hashable, Sendable {
 
     /// The longest name of a holder that versions before 8 of the commands know, in bytes.
     static let shortHolderBytes = 64
+    /// The longest holder name before command version 11, in Unicode scalars.
+    static let shortHolderCharacters = 64
 
     /// What is left of a card that was registered by mistake.
     var remains: CredentialRecord {
@@ -93,11 +101,16 @@ extension CredentialRecord {
             Array(holder.utf8.prefix(CredentialLimits.holderBytes)), trial.challenge, nextCheckValue,
         ]
         // Only where there are any: most cards are not spoken to just now, and records of earlier versions end here.
-        if !trial.question.isEmpty || !note.isEmpty { texts.append(trial.question) }
-        if !note.isEmpty { texts.append(Array(note.utf8.prefix(CredentialLimits.noteBytes))) }
+        let isExtended = traits != 0 || importID != 0
+        if !trial.question.isEmpty || !note.isEmpty || isExtended { texts.append(trial.question) }
+        if !note.isEmpty || isExtended { texts.append(Array(note.utf8.prefix(CredentialLimits.noteBytes))) }
         for text in texts {
             Packed.append(UInt64(text.count), to: &output)
             output += text
+        }
+        if isExtended {
+            Packed.append(traits, to: &output)
+            Packed.append(importID, to: &output)
         }
         let length = output.count - lengthAt - 1
         if let short = UInt8(exactly: length) {
@@ -116,6 +129,33 @@ extension CredentialRecord {
         guard short == 0 else { return offset + 1..<offset + 1 + short }
         let begin = offset + 3
         return begin..<begin + (Int(bytes[offset + 1]) << 8 | Int(bytes[offset + 2]))
+    }
+
+    /// The holder in the body of a valid record. It follows the ten numbers that `pack` writes.
+    @inline(__always)
+    static func holder(inBody body: UnsafeBufferPointer<UInt8>) -> UnsafeBufferPointer<UInt8> {
+        var (offset, numbers) = (0, 0)
+        while numbers < 10 {
+            if body[offset] < 0x80 { numbers &+= 1 }
+            offset &+= 1
+        }
+        var (length, shift) = (0, 0)
+        repeat {
+            length |= Int(body[offset] & 0x7F) &<< shift
+            shift += 7
+            offset += 1
+        } while body[offset - 1] >= 0x80
+        return UnsafeBufferPointer(rebasing: body[offset..<offset + length])
+    }
+
+    /// Bits 0 to 3: the PIV identifier of `factoryKind`. Bit 4: `isTripleDESOnly`. Bit 5: `trial.isManual`.
+    private var traits: UInt64 {
+        get { UInt64(factoryKind?.pivAlgorithm ?? 0) | (isTripleDESOnly ? 16 : 0) | (trial.isManual ? 32 : 0) }
+        set {
+            factoryKind = newValue & 15 == 0 ? nil : CardKeyKind.allCases.first { UInt64($0.pivAlgorithm) == newValue & 15 }
+            isTripleDESOnly = newValue & 16 != 0
+            trial.isManual = newValue & 32 != 0
+        }
     }
 
     /// Bindings are counted from 1, so that 0 is none.
@@ -171,6 +211,10 @@ extension CredentialRecord {
                 throw PackedCredentialError(detail: "a note is no text")
             }
             self.note = note
+        }
+        if body.offset < body.end {
+            traits = try body.number()
+            importID = try body.number()
         }
         offset = reader.offset
     }

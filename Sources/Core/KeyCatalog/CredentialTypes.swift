@@ -28,6 +28,17 @@ package struct CredentialType: Hashable, Sendable, Codable {
     package var supplierKey: OperationID?
     /// The kinds of key that its cards had before `keyKind`, oldest first. Rows of before lack it.
     package var formerKinds: [FormerKind]?
+    /// The bindings for cards that were registered with another algorithm than the type's.
+    package var secondaryBindings: [SecondaryBinding]?
+    /// For `hex` and `text` types: whether records hold the number that a PIV card reports in `hex` or in `decimal`.
+    /// It affects only how cards are matched to records, never the derivation.
+    package var readerSerials: SerialForm?
+
+    /// The algorithm of a secondary binding.
+    package struct SecondaryBinding: Hashable, Sendable, Codable {
+        package var number: UInt32
+        package var kind: CardKeyKind
+    }
 
     /// A kind of key that cards get no more.
     package struct FormerKind: Hashable, Sendable, Codable {
@@ -55,7 +66,15 @@ package struct CredentialType: Hashable, Sendable, Codable {
     package func asBound(by binding: UInt32?) -> CredentialType {
         let former = (formerKinds ?? []).first { former in binding.map { $0 < former.end } ?? true }
         var type = self
-        type.keyKind = former?.kind ?? keyKind
+        type.keyKind = secondaryBindings?.first { $0.number == binding }?.kind ?? former?.kind ?? keyKind
+        return type
+    }
+
+    /// Like `asBound(by:)`, taking into account what was read from the card.
+    package func asBound(by binding: UInt32?, for record: CredentialRecord) -> CredentialType {
+        var type = asBound(by: binding)
+        if binding == nil, let kind = record.factoryKind { type.keyKind = kind }
+        if record.isTripleDESOnly { type.keyKind = .tripleDES }
         return type
     }
 
@@ -63,7 +82,12 @@ package struct CredentialType: Hashable, Sendable, Codable {
     package func serial(_ text: String) -> String? {
         guard (1...CredentialLimits.serialBytes).contains(text.utf8.count) else { return nil }
         switch serialForm {
-        case .hex: return Hex.decode(text) == nil ? nil : text.uppercased()
+        case .hex:
+            let text = readerSerials == .decimal && !text.utf8.count.isMultiple(of: 2) ? "0" + text : text
+            return Hex.decode(text) == nil ? nil : text.uppercased()
+        case .decimal:
+            guard text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else { return nil }
+            return String(text.dropLast().drop { $0 == "0" } + text.suffix(1))
         case .text:
             return text.utf8.allSatisfy(NameAlphabet.contains) ? text : nil
         }
@@ -73,7 +97,7 @@ package struct CredentialType: Hashable, Sendable, Codable {
     package func identifier(_ serial: String) -> [UInt8] {
         switch serialForm {
         case .hex: Hex.decode(serial) ?? []
-        case .text: Array(serial.utf8)
+        case .text, .decimal: Array(serial.utf8)
         }
     }
 
@@ -237,6 +261,7 @@ package struct CredentialRegistry: Hashable, Sendable {
 
     mutating func put(_ binding: KeyBinding) {
         bindings.append(binding)
+        if type(binding.type)?.secondaryBindings?.contains(where: { $0.number == binding.number }) == true { return }
         bindingNumbers[BindingKey(type: binding.type, masterKey: binding.masterKey)] = binding.number
     }
 

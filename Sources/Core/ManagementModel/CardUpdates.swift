@@ -13,6 +13,8 @@ package struct CardChallenge: Hashable, Sendable {
     package var challenge: [UInt8]
     /// How many tries it says to have left, where it does.
     package var triesLeft: Int?
+    /// Whether people relay the challenge and the response, so that a rejection may be due to a typing error.
+    package var isManual = false
 
     package init(challenge: [UInt8], triesLeft: Int? = nil) {
         self.challenge = challenge
@@ -21,7 +23,7 @@ package struct CardChallenge: Hashable, Sendable {
 }
 
 extension CardChallenge: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case challenge, triesLeft }
+    private enum Keys: String, CodingKey, CaseIterable { case challenge, triesLeft, manual }
 
     /// Reads and validates the body.
     package init(from decoder: any Decoder) throws {
@@ -29,9 +31,10 @@ extension CardChallenge: Codable {
         let members = try decoder.container(keyedBy: Keys.self)
         challenge = try Self.bytes(members.decode(String.self, forKey: .challenge), "challenge")
         triesLeft = try members.decodeIfPresent(Int.self, forKey: .triesLeft)
+ isManual = try members.decodeIfPresent(Bool.self, forKey: .manual) ?? false
         guard triesLeft.map({ (0...255).contains($0) }) ?? true else {
             throw ManagementError.invalid(
-                "triesLeft is no number of tries", "Send what the card says, or nothing.")
+                "triesLeft is not between 0 and 255", "Send the card's retry counter, or omit it.")
         }
     }
 
@@ -41,7 +44,7 @@ extension CardChallenge: Codable {
         else {
             throw .invalid(
                 "the \(what) is not hexadecimal, or longer than \(CredentialLimits.challengeBytes) bytes",
-                "Send what the card gave.")
+                "Send the value that the card returned.")
         }
         return bytes
     }
@@ -51,6 +54,7 @@ extension CardChallenge: Codable {
         var members = encoder.container(keyedBy: Keys.self)
         try members.encode(Hex.encode(challenge), forKey: .challenge)
         try members.encodeIfPresent(triesLeft, forKey: .triesLeft)
+ if isManual { try members.encode(true, forKey: .manual) }
     }
 }
 
@@ -171,7 +175,7 @@ extension TryAgain: Codable {
         try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
         triesLeft = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .triesLeft)
         guard (0...255).contains(triesLeft) else {
-            throw ManagementError.invalid("triesLeft is no number of tries", "Send what the card says.")
+            throw ManagementError.invalid("triesLeft is not between 0 and 255", "Send the card's retry counter.")
         }
     }
 }
@@ -193,7 +197,7 @@ extension IssueTicket: Codable {
         seconds = try decoder.container(keyedBy: CodingKeys.self).decode(Int64.self, forKey: .seconds)
         guard (1...CredentialLimits.ticketSeconds).contains(seconds) else {
             throw ManagementError.invalid(
-                "a ticket of \(seconds) seconds", "Ask for 1 to \(CredentialLimits.ticketSeconds) seconds.")
+                "a validity of \(seconds) seconds is out of range", "Use 1 to \(CredentialLimits.ticketSeconds) seconds.")
         }
     }
 }

@@ -13,6 +13,8 @@ package struct CredentialTypeInfo: Hashable, Sendable, Codable {
     package var factoryKey: String
     /// How serial numbers are written.
     package var serials: String
+    /// For `hex` and `text` types: the format in which records hold a PIV card's number, if it was declared.
+    package var readerSerials: String?
     /// How keys are derived from master keys for which nothing is recorded yet.
     package var method: String
     /// What is recorded for each master key.
@@ -100,6 +102,10 @@ package struct CredentialInfo: Hashable, Sendable, Codable {
     package var registeredAt: String
     /// When it was changed last, RFC 3339.
     package var changedAt: String
+    /// The import that registered the card, unless its record was edited since.
+    package var importID: String?
+    /// Whether an authentication has confirmed the recorded key; nil from a node of an earlier version.
+    package var keyConfirmed: Bool?
 
     /// A key on its way to the card.
     package struct Update: Hashable, Sendable, Codable {

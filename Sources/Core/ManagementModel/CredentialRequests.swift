@@ -9,11 +9,16 @@ extension CaseIterable where Self: RawRepresentable, RawValue == String {
         guard name.utf8.count <= ManagementLimits.quotedBytes, let value = Self(rawValue: name.lowercased())
         else {
             throw .invalid(
-                "'\(name.quotable)' is no \(what)",
+                "'\(name.quotable)' is not a valid \(what)",
                 "Use \(Self.allCases.map(\.rawValue).joined(separator: ", ")).")
         }
         return value
     }
+}
+
+extension Decoder {
+    /// Strict decoding for request bodies that are defined in other modules.
+    package func rejectUnknownMembers(_ known: [String]) throws { try AnyKey.refuseUnknown(in: self, known: known) }
 }
 
 /// The body of POST /v1/credential-types.
@@ -69,7 +74,7 @@ extension DefineCredentialType: Codable {
             family: try .named(members.decode(String.self, forKey: .family), "card family"),
             key: try optional(.key).map { try .named($0, "card key") } ?? .tripleDES,
             factoryKey: factory.published,
-            serials: try optional(.serials).map { try .named($0, "form of serial numbers") } ?? .hex,
+            serials: try optional(.serials).map { try .named($0, "serial number format") } ?? .hex,
             method: try optional(.method).map { try .named($0, "method") } ?? .sp800108CMAC,
             replaces: try members.decodeIfPresent(Bool.self, forKey: .replace) ?? false,
             supplierKey: factory.label)
@@ -156,6 +161,12 @@ package struct RegisterCredentials: Hashable, Sendable {
     package var credentials: [Item]
     /// What is to be put right of cards that are there; nil: they are registered.
     package var revision: Revision?
+    /// The algorithm of the cards' current keys; nil for that of their type.
+    package var algorithm: CardKeyKind?
+    /// Identifies the import. A removal with an ID affects only the cards that this import added.
+    package var importID: String?
+    /// Validates the request without applying it.
+    package var isCheck = false
 
     /// What was wrong when cards were registered.
     package enum Revision: String, Hashable, Sendable, Codable, CaseIterable {
@@ -170,12 +181,14 @@ package struct RegisterCredentials: Hashable, Sendable {
         package var serial: String
         /// Whose it is.
         package var holder: String?
-        package init(serial: String, holder: String? = nil) {
+        package var note: String?
+ package init(serial: String, holder: String? = nil, note: String? = nil) {
+ self.note = note
             self.serial = serial
             self.holder = holder
         }
 
-        private enum Keys: String, CodingKey, CaseIterable { case serial, holder }
+        private enum Keys: String, CodingKey, CaseIterable { case serial, holder, note }
 
         /// Reads and validates one.
         package init(from decoder: any Decoder) throws {
@@ -183,6 +196,7 @@ package struct RegisterCredentials: Hashable, Sendable {
             let members = try decoder.container(keyedBy: Keys.self)
             serial = try members.decode(String.self, forKey: .serial)
             holder = try members.decodeIfPresent(String.self, forKey: .holder)
+ note = try members.decodeIfPresent(String.self, forKey: .note)
         }
     }
 
@@ -217,6 +231,10 @@ package struct RegisterCredentials: Hashable, Sendable {
                     "Serial numbers have 1 to \(CredentialLimits.serialBytes) bytes.")
             }
             try Self.checkHolder(item.holder)
+            try Self.checkLine(item.note, "note", CredentialLimits.noteCharacters)
+        }
+        if let importID, UInt64(importID, radix: 16) ?? 0 == 0 {
+            throw .invalid("importID is not a positive hexadecimal number", "Use 1 to 16 hexadecimal digits.")
         }
     }
 
@@ -229,14 +247,14 @@ package struct RegisterCredentials: Hashable, Sendable {
         guard let text else { return }
         guard text.unicodeScalars.count <= longest, text.unicodeScalars.allSatisfy({ !$0.isControl }) else {
             throw .invalid(
-                "the \(what) '\(text.quotable)' is too long or has control characters",
-                "Give at most \(longest) characters on one line.")
+                "the \(what) is longer than \(longest) characters or contains control characters",
+ "Use at most \(longest) characters on one line.")
         }
     }
 }
 
 extension RegisterCredentials: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case type, status, key, credentials, revise }
+    private enum Keys: String, CodingKey, CaseIterable { case type, status, key, credentials, revise, algorithm, importID, check }
 
     /// Reads and validates the body.
     package init(from decoder: any Decoder) throws {
@@ -251,6 +269,9 @@ extension RegisterCredentials: Codable {
             revision: try members.decodeIfPresent(String.self, forKey: .revise).map {
                 try .named($0, "revision")
             })
+        algorithm = try members.decodeIfPresent(String.self, forKey: .algorithm).map { try .named($0, "card key algorithm") }
+        importID = try members.decodeIfPresent(String.self, forKey: .importID)
+        isCheck = try members.decodeIfPresent(Bool.self, forKey: .check) ?? false
         try validate()
     }
 
@@ -262,6 +283,9 @@ extension RegisterCredentials: Codable {
         try members.encode(key, forKey: .key)
         try members.encode(credentials, forKey: .credentials)
         try members.encodeIfPresent(revision?.rawValue, forKey: .revise)
+        try members.encodeIfPresent(algorithm, forKey: .algorithm)
+        try members.encodeIfPresent(importID, forKey: .importID)
+        if isCheck { try members.encode(true, forKey: .check) }
     }
 }
 
@@ -277,7 +301,7 @@ extension CredentialStatus {
             let plain = word.lowercased().replacing("-", with: " ")
             guard let found = Self.names.first(where: { $0.name.lowercased() == plain }) else {
                 let names = Self.names.map(\.name).joined(separator: ", ")
-                throw .invalid("'\(word.quotable)' is no state of a credential", "Use \(names).")
+                throw .invalid("'\(word.quotable)' is not a card state", "Use \(names).")
             }
             insert(found.status)
         }
@@ -310,12 +334,12 @@ package struct ChangeCredential: Hashable, Sendable {
         try RegisterCredentials.checkHolder(holder)
         try RegisterCredentials.checkLine(note, "note", CredentialLimits.noteCharacters)
         guard adding.isDisjoint(with: removing) else {
-            throw .invalid("a state is to be added and removed", "Decide for one of both.")
+            throw .invalid("the same state is both added and removed", "Either add it or remove it.")
         }
         guard !adding.union(removing).contains(.initiated), !removing.contains(.retired) else {
             throw .invalid(
-                "'Initiated' cannot be set, nor 'Retired' be taken back",
-                "A credential is initiated by an update of its key; retired it stays.")
+                "'Initiated' cannot be changed and 'Retired' cannot be removed",
+                "A key update initiates a card. Retirement is permanent.")
         }
     }
 }
@@ -356,7 +380,9 @@ package struct ListCredentials: Hashable, Sendable {
     package var holder: String?
     /// `serial`: only those whose serial number has this in it.
     package var serial: String?
-    /// `after`: what the last page gave as `next`.
+    /// `includeRetired`: by default, only searches by holder or serial number include retired cards.
+ package var includesRetired: Bool?
+ /// `after`: what the last page gave as `next`.
     package var after: String?
     package var limit: Int
 

@@ -99,6 +99,19 @@ package protocol CredentialService: Sendable {
         _ name: CredentialName, _ request: IssueTicket, requestID: RequestID
     ) async throws(ManagementError) -> IssuedTicket
 
+    /// Declares whether the records of a PIV type hold card numbers in hexadecimal or in decimal.
+    func setReaderSerials(
+        type: String, _ request: SetReaderSerials, requestID: RequestID
+    ) async throws(ManagementError) -> CredentialTypeInfo
+
+    /// Records the algorithm that a PIV card reports.
+    func recordAlgorithm(
+        _ name: CredentialName, _ request: CardAlgorithm, ticket: TicketValue?, requestID: RequestID
+    ) async throws(ManagementError) -> CredentialInfo
+
+    /// The card that a ticket was issued for.
+    func card(of ticket: TicketValue) async throws(ManagementError) -> TicketCard
+
     /// The campaigns, oldest first.
     func campaigns() async throws(ManagementError) -> [CampaignInfo]
 

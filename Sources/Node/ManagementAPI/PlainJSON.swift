@@ -133,7 +133,9 @@ extension CredentialInfo: PlainJSONWritable {
         json.object { json in
             json.member("changedAt", changedAt)
             json.member("holder", holder)
-            json.member("key", key)
+ json.member("importID", importID)
+ json.member("key", key)
+ if let keyConfirmed { json.member("keyConfirmed", keyConfirmed) }
             json.member("masterKey", masterKey)
             json.member("method", method)
             json.member("note", note)

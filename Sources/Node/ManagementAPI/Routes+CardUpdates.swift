@@ -16,6 +16,24 @@ extension Routes {
         }
     }
 
+    func recordAlgorithm(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        try await change(request, status: .ok) { [service] id in
+            let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
+            let body = try await RequestReading.body(CardAlgorithm.self, of: request, context: context, within: longest)
+            return { () async throws(ManagementError) in
+                try await service.cards.recordAlgorithm(name, body, ticket: ticket, requestID: id)
+            }
+        }
+    }
+
+    func ticketCard(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        guard let ticket = try Self.ticket(of: request) else {
+            throw ManagementError.invalid("the Update-Ticket header is missing", "Send the ticket in that header.")
+        }
+        return try JSONResponse.make(
+            try await read { [service] () async throws(ManagementError) in try await service.cards.card(of: ticket) })
+    }
+
     func beginReset(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try await change(request, status: .ok) { id in
@@ -130,7 +148,7 @@ extension Routes {
     private static func ticket(of request: Request) throws(ManagementError) -> TicketValue? {
         guard let text = request.headers[.updateTicket] else { return nil }
         guard let ticket = TicketValue(text) else {
-            throw ManagementError(.ticketRefused, detail: "What was shown is no ticket.")
+            throw ManagementError(.ticketRefused, detail: "A ticket consists of 64 hexadecimal digits.")
         }
         return ticket
     }

@@ -61,6 +61,16 @@ extension Routes {
         }
     }
 
+    func setReaderSerials(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        try await change(request, status: .ok) { [service] id in
+            let type = context.parameters.get("type") ?? ""
+            let body = try await RequestReading.body(SetReaderSerials.self, of: request, context: context, within: longest)
+            return { () async throws(ManagementError) in
+                try await service.cards.setReaderSerials(type: type, body, requestID: id)
+            }
+        }
+    }
+
     func registerCredentials(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try await change(request, status: .ok) { id in
@@ -116,7 +126,7 @@ extension Routes {
             type: context.parameters.get("type") ?? "", serial: context.parameters.get("serial") ?? "")
     }
 
-    private static func query(of request: Request) throws(ManagementError) -> ListCredentials {
+    static func query(of request: Request) throws(ManagementError) -> ListCredentials {
         let parameters = request.uri.queryParameters
         var query = ListCredentials(
             type: parameters["type"].map { String($0) },
@@ -124,9 +134,13 @@ extension Routes {
             masterKey: parameters["masterKey"].map { String($0) },
             holder: parameters["holder"].map { String($0) }, serial: parameters["serial"].map { String($0) },
             after: parameters["after"].map { String($0) })
+        if let text = parameters["includeRetired"] {
+            guard let value = Bool(String(text)) else { throw .invalid("includeRetired is not a boolean", "Use true or false.") }
+            query.includesRetired = value
+        }
         if let limit = parameters["limit"] {
             guard let limit = Int(limit) else {
-                throw .invalid("the limit is no number", "Ask for 1 to \(CredentialLimits.page) at a time.")
+                throw .invalid("the limit is not a number", "Ask for 1 to \(CredentialLimits.page) at a time.")
             }
             query.limit = limit
         }

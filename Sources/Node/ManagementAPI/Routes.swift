@@ -79,6 +79,7 @@ struct Routes: Sendable {
             ),
             ("/v1/credential-types/:type/method", [(.post, .frontEnd, setDiversification)]),
             ("/v1/credential-types/:type/key", [(.post, .frontEnd, changeCardKey)]),
+            ("/v1/credential-types/:type/serials", [(.post, .frontEnd, setReaderSerials)]),
             ("/v1/credential-types/:type/remove", [(.post, .frontEnd, removeCredentialType)]),
             (
                 "/v1/credentials",
@@ -88,6 +89,10 @@ struct Routes: Sendable {
             ("/v1/credentials/:type/:serial/history", [(.get, .cardReading, cardHistory)]),
             ("/v1/credentials/:type/:serial/change", [(.post, .frontEnd, changeCredential)]),
             ("/v1/credentials/:type/:serial/update", [(.post, .rolesOrTicket([.frontEnd]), beginUpdate)]),
+            (
+                "/v1/credentials/:type/:serial/algorithm",
+                [(.post, .rolesOrTicket([.frontEnd]), recordAlgorithm)]
+            ),
             ("/v1/credentials/:type/:serial/abandon", [(.post, .frontEnd, abandonUpdate)]),
             ("/v1/credentials/:type/:serial/reset", [(.post, .frontEnd, beginReset)]),
             ("/v1/credentials/:type/:serial/challenges", [(.post, .cardAuthentication, answerCard)]),
@@ -95,6 +100,9 @@ struct Routes: Sendable {
             ("/v1/credentials/:type/:serial/keys", [(.post, .rolesOrTicket([.frontEnd]), newKey)]),
             ("/v1/credentials/:type/:serial/try-again", [(.post, .helpDesk, tryAgain)]),
             ("/v1/credentials/:type/:serial/tickets", [(.post, .helpDesk, issueTicket)]),
+            ("/v1/update-ticket", [(.get, .cardAuthentication, ticketCard)]),
+            ("/v1/credential-lists/preview", [(.post, .frontEnd, previewList)]),
+            ("/v1/credential-lists/export", [(.get, .cardReading, exportList)]),
             (
                 "/v1/credential-campaigns",
                 [(.get, .reading(.frontEnd), campaigns), (.post, .frontEnd, startCampaign)]

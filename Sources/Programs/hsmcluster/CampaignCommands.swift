@@ -1,6 +1,7 @@
 // `hsmcluster credentials campaign`: the new keys of many cards, derived beforehand.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import ManagementClient
 import ManagementModel
@@ -30,12 +31,27 @@ extension Credentials {
             @Option(help: "Only cards of this type.")
             var type: String?
 
+ @Flag(help: "Count the cards that need an update without starting a campaign.")
+ var check = false
+
             @OptionGroup var request: RequestOptions
             @OptionGroup var options: GlobalOptions
 
             private static let pause = Duration.milliseconds(500)
 
+            private func count() async throws {
+                try await options.performWithList { directory in
+                    var total = 0
+                    try await directory.forEachCard(ListCredentials(type: type, states: [ListCredentials.updateNeeded])) { _ in total += 1 }
+                    switch options.output {
+                    case .json: Output.json(["total": total])
+                    case .text: print("Would prepare updates for \(cardCount(total)).")
+                    }
+                }
+            }
+
             func run() async throws {
+                if check { return try await count() }
                 let id = request.idOrNew
                 try await options.perform { client throws(ManagementClientError) in
                     var campaign = try await client.startCampaign(StartCampaign(type: type), requestID: id)

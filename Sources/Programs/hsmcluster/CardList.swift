@@ -1,5 +1,6 @@
 // The cards whose keys are derived together: what a CSV file says of them, and their results as a file.
 
+import CardLists
 import ClusterModel
 import Foundation
 import ManagementModel
@@ -19,7 +20,7 @@ struct DerivationTerms {
 
     func request(reveals: Bool) throws(CommandFailure) -> DiversifyKey {
         guard let master, let method else {
-            throw failure("There is no \(master == nil ? "master" : "method").")
+            throw failure("The \(master == nil ? "master key" : "method") is missing.")
         }
         guard let data = input.flatMap({ Hex.decode($0) }), data.count <= DiversifyKey.inputBytes else {
             throw failure("The input is not hexadecimal, or longer than \(DiversifyKey.inputBytes) bytes.")
@@ -28,7 +29,7 @@ struct DerivationTerms {
         if let keyVersion {
             guard !oddParity, let version = Hex.decode(keyVersion), version.count == 1 else {
                 throw failure(
-                    "The key version is not one byte in hexadecimal, or odd parity is asked for, too.")
+                    "The key version must be one hexadecimal byte and cannot be combined with odd parity.")
             }
             parity = .version(version[0])
         }
@@ -44,10 +45,10 @@ struct DerivationTerms {
     }
 
     /// What a line says goes before what these say.
-    fileprivate func changed(by record: CSVFile.Record) throws(CommandFailure) -> DerivationTerms {
+    fileprivate func changed(by record: ListReader.Row) throws(CommandFailure) -> DerivationTerms {
         func value<Value>(_ name: String, _ read: (String) -> Value?) throws(CommandFailure) -> Value? {
             guard let text = record[name] else { return nil }
-            guard let value = read(text) else { throw failure("'\(text.quotable)' is no \(name).") }
+            guard let value = read(text) else { throw failure("\(text.quotedCell) is not a valid value for \(name).") }
             return value
         }
         var terms = self
@@ -77,42 +78,44 @@ struct CardList {
         "type", "serial", "holder", "master", "method", "input", "bits", "purpose", "keyType", "oddParity",
         "keyVersion",
     ]
-    /// So many lines with mistakes are named.
-    private static let mistakes = 100
-
+    
     let path: String
     private(set) var cards: [Card] = []
-    private let separator: UInt8
+    private let separator: UInt8?
 
-    /// Reads a file; names every line that cannot be read.
-    init(
-        path: String, usual: DerivationTerms, reveals: Bool, _ reading: TableReading
-    ) throws(CommandFailure) {
+    /// One key of one card. A card may have several rows, for example one for each key purpose.
+    private struct KeyName: Hashable {
+        var type: String?
+        var serial: String
+        var master: String
+        var terms: DiversificationRequest
+    }
+
+    /// Reads a file and reports every invalid row.
+    init(path: String, usual: DerivationTerms, reveals: Bool, _ table: TableOptions) throws(ListError) {
         self.path = path
-        var file = try CSVFile(path: path, headings: Self.headings, needed: "input", reading)
-        file.noteUnused()
-        separator = file.separator
-        var mistakes: [String] = []
-        var isOver = false
-        while !isOver {
+        let reader = try table.open(path, fields: Self.headings, required: "input")
+        separator = reader.separator
+        var positions: [KeyName: Int] = [:]
+        try reader.read { row throws(ListError) in
+            let request: DiversifyKey
             do throws(CommandFailure) {
-                guard let record = try file.next() else { break }
-                do throws(CommandFailure) {
-                    cards.append(
-                        Card(
-                            line: file.line, type: record["type"], serial: record["serial"],
-                            holder: record["holder"],
-                            request: try usual.changed(by: record).request(reveals: reveals)))
-                } catch {
-                    throw file.failure(error.detail)
-                }
+                request = try usual.changed(by: row).request(reveals: reveals)
             } catch {
-                mistakes.append(error.detail)
-                isOver = mistakes.count >= Self.mistakes
+                throw ListError(error.detail)
             }
-        }
-        try CommandFailure.report(mistakes: mistakes)
-        guard !cards.isEmpty else { throw .usage("\(path.printable) has no cards.") }
+            if let serial = row["serial"] {
+                var name = KeyName(type: row["type"], serial: serial, master: request.master, terms: request.request)
+                name.terms.input = []
+                if let other = positions[name].map({ cards[$0] }), other.request.request != request.request || other.holder != row["holder"] {
+                    throw ListError(
+                        "the card is also on line \(other.line), with a different input or holder. To derive several keys "
+                            + "for it, give the rows different values in a column 'type'")
+                }
+                positions[name] = cards.count
+            }
+            cards.append(Card(line: row.line, type: row["type"], serial: row["serial"], holder: row["holder"], request: request))
+        }.check()
     }
 
     /// The results in the order of the cards; names every card that has none.
@@ -127,7 +130,9 @@ struct CardList {
                         type: card.type, serial: card.serial, holder: card.holder,
                         input: Hex.encode(card.request.request.input).uppercased(), key))
             case .problem(let problem):
-                Terminal.note("error: \("\(path):\(card.line): \(problem.detail)".printable)")
+                let master = card.request.master
+                let detail = problem.detail.replacing("'\(master.quotable)'", with: master.quotedCell)
+                Terminal.note("error: \(path):\(card.line): \(detail)".printable)
                 problems.append(problem)
             }
         }
@@ -164,27 +169,20 @@ struct DerivedKeys {
 
     var lines: [Line]
     /// As in the file that the cards came from, so that the same spreadsheet opens both.
-    var separator: UInt8
+    var separator: UInt8?
 
-    private static let columns: [(heading: String, value: @Sendable (Line) -> String?)] = [
+ private static let columns: [(heading: String, value: @Sendable (Line) -> String?)] = [
         ("type", { $0.type }), ("serial", { $0.serial }), ("holder", { $0.holder }), ("input", { $0.input }),
         ("master", { $0.master }), ("method", { $0.method }), ("bits", { "\($0.bits)" }), ("kcv", { $0.kcv }),
         ("kcvGlobalPlatform", { $0.kcvGlobalPlatform }), ("key", { $0.key }),
     ]
 
     /// The columns that have anything in them.
-    var csv: Data {
+    func file(_ format: ListFormat) throws(ListError) -> Data {
         let columns = Self.columns.filter { column in lines.contains { column.value($0) != nil } }
-        let comma = String(decoding: [separator], as: UTF8.self)
-        var text = columns.map(\.heading).joined(separator: comma) + "\r\n"
-        for line in lines {
-            text += columns.map { SpreadsheetText.field($0.value(line) ?? "", separator: separator) }
-                .joined(separator: comma)
-            text += "\r\n"
-        }
-        // Without the mark, Excel takes letters beyond ASCII for others.
-        let isPlain = text.utf8.allSatisfy { $0 < 0x80 }
-        return Data((isPlain ? "" : "\u{FEFF}").utf8) + Data(text.utf8)
+        var writer = ListWriter(format, headings: columns.map(\.heading), separator: separator)
+        for line in lines { writer.add(columns.map { $0.value(line) ?? "" }) }
+        return try writer.finish()
     }
 
     var json: Data { Output.encoded(lines) + Data("\n".utf8) }

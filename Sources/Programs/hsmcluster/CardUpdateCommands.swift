@@ -53,7 +53,7 @@ extension Credentials {
         func run() async throws {
             guard [challenge != nil, newKey != nil, abandon].count(where: { $0 }) <= 1 else {
                 return try options.fail(
-                    .usage("--challenge, --new-key and --abandon are different steps.", whatToDo: "Give one.")
+                    .usage("--challenge, --new-key and --abandon are different steps.", whatToDo: "Specify only one.")
                 )
             }
             if let challenge {
@@ -85,7 +85,8 @@ extension Credentials {
             abstract: "Compute the response that unblocks a card's PIN.",
             discussion: """
                 The cardholder reads out the challenge, for example by telephone, and enters the response. \
-                Report the result with 'credentials report'.
+                Report the result with 'credentials report'. If the card rejects the response, you can retry \
+                once with a new challenge, or more often if --tries-left shows that it has tries to spare.
 
                 Example:
                   hsmcluster credentials unblock staff 0A1B2C3D --challenge A892D75601617C5D
@@ -103,7 +104,7 @@ extension Credentials {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await CardAnswers.answer(card, challenge, triesLeft, nil, request, options)
+            try await CardAnswers.answer(card, challenge, triesLeft, nil, request, options, isManual: true)
         }
     }
 
@@ -140,7 +141,7 @@ extension Credentials {
 
         func run() async throws {
             guard accepted != refused else {
-                return try options.fail(.usage("Give --accepted or --refused."))
+                return try options.fail(.usage("Specify --accepted or --refused."))
             }
             let bytes = proof.flatMap { Hex.decode($0) }
             guard (proof == nil) == (bytes == nil) else {
@@ -232,7 +233,7 @@ struct TicketOptions: ParsableArguments {
     /// The ticket: it does not stand on the command line, where others could read it. A file that cannot be read holds
     /// a ticket that is refused.
     var ticket: String? {
-        ticketFile.map { (try? TextFile.firstLine(of: $0)) ?? "" }
+        ticketFile.map { (try? TicketFile($0).ticket) ?? "" }
     }
 }
 
@@ -240,19 +241,20 @@ struct TicketOptions: ParsableArguments {
 enum CardAnswers {
     static func answer(
         _ card: Credentials.Card, _ challenge: String, _ triesLeft: Int?, _ ticket: String?,
-        _ request: RequestOptions, _ options: GlobalOptions
+        _ request: RequestOptions, _ options: GlobalOptions, isManual: Bool = false
     ) async throws {
-        guard let bytes = Hex.decode(challenge), !bytes.isEmpty else {
+        guard let bytes = Hex.decode(challenge.filter { !$0.isWhitespace && $0 != "-" && $0 != ":" }), !bytes.isEmpty else {
             return try options.fail(.usage("The challenge is not hexadecimal."))
         }
         try await options.perform { client throws(ManagementClientError) in
-            let answer = try await client.answerCard(
-                card.name, CardChallenge(challenge: bytes, triesLeft: triesLeft), ticket: ticket,
+            var body = CardChallenge(challenge: bytes, triesLeft: triesLeft)
+ body.isManual = isManual
+ let answer = try await client.answerCard(card.name, body, ticket: ticket,
                 requestID: request.idOrNew)
             switch options.output {
             case .json: Output.json(answer)
             case .text:
-                var lines = ["Answer \(answer.attempt), with its \(answer.key) key: \(answer.response)"]
+                var lines = ["Response for attempt \(answer.attempt) (\(answer.key) key): \(answer.response)"]
                 if let own = answer.challenge { lines.append("Challenge for the card: \(own)") }
                 print(lines.map(\.printable).joined(separator: "\n"))
             }

@@ -26,7 +26,7 @@ struct ReaderOption: ParsableArguments {
             }
             return card
         } catch {
-            throw .usage("\(error).", whatToDo: "Put one card in, or name its reader with --reader.")
+            throw .usage("\(error).", whatToDo: "Insert one card, or select a reader with --reader.")
         }
     }
 }
@@ -68,7 +68,7 @@ extension Cards {
             guard case .gids(let gids) = card else {
                 return try options.fail(
                     .usage(
-                        "The card is a PIV card, whose PIN the management key cannot set.",
+                        "The management key of a PIV card cannot unblock its PIN.",
                         whatToDo: "Use its PUK, for instance with 'yubico-piv-tool -a unblock-pin'."))
             }
             var pin = try options.reading { () throws(CommandFailure) in try newPIN() }
@@ -111,6 +111,8 @@ extension Cards {
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
+ @OptionGroup var keyChange: CardKeyChange
+
         @OptionGroup var place: ReaderOption
         @OptionGroup var options: GlobalOptions
 
@@ -122,20 +124,17 @@ extension Cards {
                 guard Terminal.isInteractive else {
                     return try options.fail(
                         .usage(
-                            "With its factory key anybody can change the card, and there is no terminal to ask on.",
+                            "Restoring the factory key lets anyone modify the card and requires confirmation.",
                             whatToDo: "Repeat the command with --yes."))
                 }
                 guard
-                    Terminal.confirms("Give the card \(card.serials.first ?? "") its factory key?".printable)
+                    Terminal.confirms("Restore the factory key of card \(card.printedSerial ?? "")?".printable)
                 else {
                     return try options.fail(.declined)
                 }
             }
             try await options.change(card, "has its factory key") { client, name in
-                switch card {
-                case .piv(var card): try await client.reset(name, card: &card)
-                case .gids(var card): try await client.reset(name, card: &card)
-                }
+                try await keyChange.perform(on: card, name, hasFactoryKey: false, isReset: true, client)
             }
         }
     }
@@ -146,7 +145,7 @@ extension GlobalOptions {
         do throws(ReaderError) {
             return try Readers()
         } catch {
-            throw .usage("Cards cannot be reached: \(error).")
+            throw .usage("Cannot access card readers: \(error).")
         }
     }
 
@@ -157,8 +156,8 @@ extension GlobalOptions {
     ) async throws {
         var outcome: Result<CredentialInfo, any Error>?
         try await perform { client throws(ManagementClientError) in
-            guard let known = try await CardRegistry(client).find(card) else { return }
             do {
+ guard let known = try await CardRegistry(client).find(card) else { return }
                 let name = CredentialName(type: known.type, serial: known.serial)
                 outcome = .success(try await body(client, name))
             } catch let error as ManagementClientError {
@@ -172,8 +171,8 @@ extension GlobalOptions {
         case .failure(let error):
             try fail(
                 .usage(
-                    "The card was not changed: \(error).",
-                    whatToDo: "Put it in again, and repeat the command."))
+                    "The operation did not complete: \(error).",
+                    whatToDo: "Correct the cause and run the command again."))
         case .success(let info):
             switch output {
             case .json: Output.json(info)

@@ -57,13 +57,15 @@ struct Cards: AsyncParsableCommand {
                             lines.append(Line(reader: name, problem: "neither a PIV nor a GIDS card"))
                             continue
                         }
-                        let known = try await registry.find(card)
-                        lines.append(
-                            Line(
-                                reader: name, card: card.kindName,
-                                serial: known?.serial ?? card.serials.first,
-                                key: card.keyKind?.rawValue, credential: known,
-                                problem: known == nil ? "not registered" : nil))
+                        var line = Line(reader: name, card: card.kindName, serial: card.printedSerial, key: card.keyKind?.rawValue)
+                        do {
+                            line.credential = try await registry.find(card)
+                            line.serial = line.credential?.serial ?? line.serial
+                            if line.credential == nil { line.problem = "not registered" }
+                        } catch let error as ReaderError {
+                            line.problem = "\(error)"
+                        }
+                        lines.append(line)
                     } catch let error as ManagementClientError {
                         failure = error
                     } catch {
@@ -100,42 +102,4 @@ extension GlobalOptions {
     }
 }
 
-/// Finds the card in a reader among those that are registered.
-struct CardRegistry {
-    let client: ManagementClient
-    let types: [CredentialTypeInfo]
 
-    init(_ client: ManagementClient) async throws(ManagementClientError) {
-        self.client = client
-        types = try await client.credentialTypes()
-    }
-
-    /// What is registered for the card; nil for nothing.
-    func find(_ card: ReaderCard) async throws(ManagementClientError) -> CredentialInfo? {
-        for type in types where type.family == card.family.rawValue {
-            for serial in card.serials {
-                do throws(ManagementClientError) {
-                    return try await client.credential(CredentialName(type: type.name, serial: serial))
-                } catch {
-                    // Not this one, or not written like this.
-                    guard case .problem(let problem) = error.kind,
-                        [.credentialUnknown, .invalidRequest].contains(problem.code)
-                    else { throw error }
-                }
-            }
-        }
-        return nil
-    }
-
-    /// Why the cluster cannot speak with the card; nil when it can.
-    func misfit(_ card: ReaderCard, _ credential: CredentialInfo) -> String? {
-        guard let type = types.first(where: { $0.name == credential.type }), let kind = card.keyKind else {
-            return nil
-        }
-        // While its key is changed, the card may have either.
-        let known = Set([credential.key ?? type.key] + (credential.update == nil ? [] : [type.key]))
-        guard !known.contains(kind.rawValue) else { return nil }
-        return
-            "its administration key is \(kind.rawValue), and it should be \(known.sorted().joined(separator: " or "))"
-    }
-}

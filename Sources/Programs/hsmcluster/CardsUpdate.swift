@@ -15,8 +15,11 @@ extension Cards {
                 Runs until interrupted with Ctrl-C or, with --once, until the inserted cards are done. If a \
                 card is removed, its update resumes when it is next inserted.
 
-                With a ticket, no configuration or account is needed. Pass the output of 'credentials ticket \
-                TYPE SERIAL --output json' as --ticket-file.
+                With a ticket, no configuration or account is needed. Save the ticket from the console or \
+                from 'credentials ticket' and pass it as --ticket-file.
+
+                With --once or a ticket, the exit status is non-zero if an update failed or was interrupted, \
+                or if the ticket's card was not found.
 
                 Examples:
                   hsmcluster cards update
@@ -35,37 +38,24 @@ extension Cards {
             completion: .file())
         var ticketFile: String?
 
-        @OptionGroup var options: GlobalOptions
+        @OptionGroup var keyChange: CardKeyChange
+ @OptionGroup var options: GlobalOptions
 
         func run() async throws {
             let readers = try options.readers()
             let ticket = try options.reading { () throws(CommandFailure) in
-                try ticketFile.map { path throws(CommandFailure) in try TicketFile.read(path) }
+                try ticketFile.map { path throws(CommandFailure) in try TicketFile(path) }
             }
             let access = try options.resolved(withoutIdentity: ticket != nil)
-            var failed = 0
-            try await options.perform(access: access) { client throws(ManagementClientError) in
+            var isComplete = false
+ try await options.perform(access: access) { client throws(ManagementClientError) in
                 var run = CardUpdates(
-                    client: client, readers: readers, ticket: ticket, includesNew: new, output: options.output
+                    client: client, readers: readers, ticket: ticket?.ticket, ticketCard: try await ticket?.card(client), keyChange: keyChange, includesNew: new, output: options.output
                 )
-                try await run.work(endsWhenDone: once || ticket != nil)
-                failed = run.failed
+                isComplete = try await run.work(endsWhenDone: once || ticket != nil)
             }
-            if failed > 0 { throw ExitCode(ExitStatus.failed) }
+            if !isComplete { throw ExitCode(ExitStatus.failed) }
         }
-    }
-}
-
-enum TicketFile {
-    /// Reads what `credentials ticket` has given.
-    static func read(_ path: String) throws(CommandFailure) -> IssuedTicket {
-        let text = try TextFile.text(of: path)
-        guard let ticket = try? JSONDecoder().decode(IssuedTicket.self, from: Data(text.utf8)) else {
-            throw .usage(
-                "'\(path.printable)' is no ticket.",
-                whatToDo: "Make one with 'hsmcluster credentials ticket TYPE SERIAL --output json'.")
-        }
-        return ticket
     }
 }
 
@@ -73,46 +63,46 @@ enum TicketFile {
 struct CardUpdates {
     let client: ManagementClient
     let readers: Readers
-    let ticket: IssuedTicket?
+    let ticket: String?
+ let ticketCard: TicketCard?
+ let keyChange: CardKeyChange
     let includesNew: Bool
     let output: OutputFormat
-    /// How many cards did not get their key.
-    private(set) var failed = 0
+    var failed = 0
+ var updated = 0
+ /// Cards whose update was interrupted, by serial number or, if that could not be read, by reader.
+ var unfinished: Set<String> = []
 
     /// How often the readers are looked at.
     private static let pause = Duration.milliseconds(300)
     /// How long is waited before a cluster that did not answer is asked again.
     private static let longPause = Duration.seconds(2)
 
-    /// What came of one card.
+    /// How often a command that ends by itself retries.
+ private static let retryLimit = 5
+
+ /// What came of one card.
     private struct Line: Encodable {
         var reader: String
         var type: String?
         var serial: String?
         var outcome: String
         var masterKey: String?
-        var detail: String?
+        var key: String?
+ var detail: String?
     }
 
     private enum Outcome {
         case done(Line)
         /// The same card is tried again: the cluster or the card was away.
-        case again(String)
+        case again(String, serial: String?)
     }
 
-    init(
-        client: ManagementClient, readers: Readers, ticket: IssuedTicket?, includesNew: Bool,
-        output: OutputFormat
-    ) {
-        self.client = client
-        self.readers = readers
-        self.ticket = ticket
-        self.includesNew = includesNew
-        self.output = output
-    }
-
-    mutating func work(endsWhenDone: Bool) async throws(ManagementClientError) {
-        let registry = ticket == nil ? try await CardRegistry(client) : nil
+    /// Returns whether every update was completed.
+    mutating func work(endsWhenDone: Bool) async throws(ManagementClientError) -> Bool {
+        // Reports a missing permission before the first card is inserted.
+        if ticket == nil { _ = try await client.credentialTypes() }
+        var retries = 0
         // Which insertion of a card in each reader is done.
         var done: [String: UInt] = [:]
         var isTold = false
@@ -126,47 +116,53 @@ struct CardUpdates {
                 }
                 isEmpty = false
                 guard done[reader] != insertion else { continue }
-                switch await update(in: reader, registry) {
+                switch await update(in: reader) {
                 case .done(let line):
                     done[reader] = insertion
-                    show(line)
+                    unfinished.subtract([reader, line.serial ?? reader])
+ show(line)
                     isTold = false
-                case .again(let reason):
-                    isBusy = true
+                case .again(let reason, let serial):
+ unfinished.insert(serial ?? reader)
+ retries += 1
+ isBusy = !endsWhenDone || retries <= Self.retryLimit
                     Terminal.note("\(reader): \(reason)".printable)
                     try? await Task.sleep(for: Self.longPause)
                 }
             }
             if endsWhenDone, !isBusy {
-                if isEmpty { Terminal.note("There is no card in a reader.") }
-                return
+                if isEmpty { Terminal.note("No card is inserted.") }
+                if !unfinished.isEmpty { Terminal.note("error: The update is unfinished. Insert the card and run the command again.") }
+                return ticket == nil ? failed == 0 && unfinished.isEmpty : updated > 0
             }
             if !isBusy, !isTold {
-                Terminal.note("Put the next card in; Ctrl-C ends.")
+                Terminal.note("Insert the next card, or press Ctrl-C to exit.")
                 isTold = true
             }
             try? await Task.sleep(for: Self.pause)
         }
+ return false
     }
 
-    private func update(in reader: String, _ registry: CardRegistry?) async -> Outcome {
+    private func update(in reader: String) async -> Outcome {
         var line = Line(reader: reader, outcome: "failed")
         do {
             guard let card = try ReaderCard(try readers.open(reader)) else {
-                line.detail = "it is neither a PIV nor a GIDS card"
+                line.detail = "neither a PIV nor a GIDS card"
                 return .done(line)
             }
-            line.serial = card.serials.first
-            if let ticket {
-                let isMeant = card.serials.contains { $0.uppercased() == ticket.serial.uppercased() }
-                guard isMeant else {
+            line.serial = card.printedSerial
+            let hasFactoryKey: Bool
+            if let ticket = ticketCard {
+                guard card.identity.serials(ticket.numberFormat).contains(ticket.serial.uppercased()) else {
                     line.detail = "the ticket is for \(ticket.type) \(ticket.serial)"
                     return .done(line)
                 }
-                (line.type, line.serial) = (ticket.type, ticket.serial)
-            } else if let registry {
-                guard let known = try await registry.find(card) else {
-                    (line.outcome, line.detail) = ("unknown", "it is not registered")
+                if card.identity.isAmbiguous(ticket) { throw CardRegistry.ambiguity([ticket], card.identity) }
+ (line.type, line.serial, hasFactoryKey) = (ticket.type, ticket.serial, ticket.hasFactoryKey)
+ } else {
+                guard let known = try await CardRegistry(client).find(card) else {
+                    (line.outcome, line.detail) = ("unknown", "not registered")
                     return .done(line)
                 }
                 (line.type, line.serial) = (known.type, known.serial)
@@ -175,25 +171,19 @@ struct CardUpdates {
                     (line.outcome, line.masterKey) = ("up-to-date", known.masterKey)
                     return .done(line)
                 }
-                if let misfit = registry.misfit(card, known) {
-                    line.detail = misfit
-                    return .done(line)
-                }
+                hasFactoryKey = known.masterKey == nil
             }
             let name = CredentialName(type: line.type ?? "", serial: line.serial ?? "")
-            Terminal.note("\(reader): \(name) is being updated; leave it in.".printable)
-            let info = try await client.update(card, name, ticket: ticket?.ticket)
-            (line.outcome, line.masterKey) = ("updated", info.masterKey)
+            Terminal.note("\(reader): updating \(name); do not remove the card.".printable)
+            let info = try await keyChange.perform(on: card, name, hasFactoryKey: hasFactoryKey, ticket: ticket, client)
+            (line.outcome, line.masterKey, line.key) = ("updated", info.masterKey, info.key)
             return .done(line)
         } catch let error as ReaderError where error.kind == .cardGone {
-            return .again("the card was taken out; put it in again, and its update goes on.")
+            return .again("the card was removed; insert it again to resume the update.", serial: line.type == nil ? nil : line.serial)
         } catch let error as ManagementClientError {
             let failure = CommandFailure(error)
-            if failure.retryable { return .again("\(failure.detail) Trying again.") }
+            if failure.retryable { return .again("\(failure.detail) Retrying.", serial: line.type == nil ? nil : line.serial) }
             line.detail = "\(failure.detail) \(failure.whatToDo)"
-        } catch CardUpdateError.refused {
-            line.detail =
-                "it refuses every key that it could have; look at 'hsmcluster credentials try-again --help'"
         } catch {
             line.detail = "\(error)"
         }
@@ -202,6 +192,7 @@ struct CardUpdates {
 
     private mutating func show(_ line: Line) {
         if line.outcome == "failed" { failed += 1 }
+ if line.outcome == "updated" { updated += 1 }
         guard output == .text else {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -210,21 +201,12 @@ struct CardUpdates {
         let card = [line.type, line.serial].compactMap(\.self).joined(separator: " ")
         let outcome =
             switch line.outcome {
-            case "updated": "has a key of \(line.masterKey ?? "its maker") now"
-            case "up-to-date": "needs no update"
+            case "updated": "updated to \(line.masterKey ?? "the factory key")\(line.key.map { " (\($0))" } ?? "")"
+            case "up-to-date": line.masterKey == nil && !includesNew ? "has its factory key; use --new to replace it" : "no update needed"
             default: line.detail ?? "was not updated"
             }
         print("\(line.reader): \(card.isEmpty ? "the card" : card): \(outcome)".printable)
     }
 }
 
-extension ManagementClient {
-    func update(
-        _ card: ReaderCard, _ name: CredentialName, ticket: String?
-    ) async throws -> CredentialInfo {
-        switch card {
-        case .piv(var card): try await update(name, card: &card, ticket: ticket)
-        case .gids(var card): try await update(name, card: &card, ticket: ticket)
-        }
-    }
-}
+

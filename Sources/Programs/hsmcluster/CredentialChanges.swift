@@ -1,6 +1,7 @@
 // `hsmcluster credentials changes`: what a list says of its cards is noted of them.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import ManagementClient
 import ManagementModel
@@ -8,7 +9,7 @@ import ManagementModel
 extension Credentials {
     struct Changes: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change the holders, states and notes of the cards in a CSV file.",
+            abstract: "Change the holders, states and notes of the cards in a list.",
             discussion: """
                 The file has the same format as for 'import' and 'export'. The columns holder, note and \
                 states give the new values. Options apply to all cards where the file has no value. Empty \
@@ -21,7 +22,7 @@ extension Credentials {
                   hsmcluster credentials changes old.csv --type staff --retire --note "office closed"
                 """)
 
-        @Argument(help: "The CSV file.", completion: .file())
+        @Argument(help: "The CSV or .xlsx file.", completion: .file())
         var file: String
 
         @Option(help: "The card type for lines that do not specify one.")
@@ -48,12 +49,16 @@ extension Credentials {
         @Flag(help: "Retire cards without confirmation. Required without a terminal.")
         var yes = false
 
+        @Flag(help: "Validate the list and show its effect without changing anything.")
+        var check = false
+
         @OptionGroup var table: TableOptions
         @OptionGroup var options: GlobalOptions
 
         private struct Summary: Encodable {
             var changed: Int
-            var refused: Int
+            var unchanged: Int
+ var refused: Int
         }
 
         func run() async throws {
@@ -65,74 +70,31 @@ extension Credentials {
                 try body.validate()
                 return body
             }
-            let known = try await KnownTypes(options)
-            let changes = try options.reading { () throws(CommandFailure) in
-                try ChangeFile(
-                    path: file, type: type, usual: usual, clears: clear, known: known, try table.reading()
-                ).changes
-            }
-            let retired = changes.count { $0.change.adding.contains(.retired) }
-            if retired > 0 {
-                try options.confirm(yes, "\(retired) cards will be retired for good.", "Retire them?")
-            }
-            let outcome = try await options.each(changes, name: \.name) {
-                client, item throws(ManagementClientError) in
-                try await client.changeCredential(item.name, item.change, requestID: RequestOptions.fresh)
-            } done: { _ in
-            }
-            switch options.output {
-            case .json: Output.json(Summary(changed: outcome.done, refused: outcome.refused))
-            case .text: print("Noted of \(outcome.done) cards.")
-            }
-            if outcome.refused > 0 { throw ExitCode(ExitStatus.refused) }
-        }
-    }
-}
-
-/// What a list says of its cards.
-struct ChangeFile {
-    struct Line: Sendable {
-        var name: CredentialName
-        var change: ChangeCredential
-    }
-
-    private static let headings = ["type", "serial", "holder", "note", "states"]
-    /// What `states` decides. Whether a card is initiated follows from its key, and retired it stays.
-    private static let settable = CredentialStatus.known.subtracting([.initiated, .retired])
-
-    private(set) var changes: [Line] = []
-
-    /// Reads a file. What a line does not say is as in `usual`.
-    /// - Throws: after every line that cannot be read was named.
-    init(
-        path: String, type: String, usual: ChangeCredential, clears: Bool, known: KnownTypes,
-        _ reading: TableReading
-    ) throws(CommandFailure) {
-        var file = try CSVFile(path: path, headings: Self.headings, needed: "serial", reading)
-        file.noteUnused()
-        let said = file
-        func value(_ heading: String, _ record: CSVFile.Record) -> String? {
-            record[heading] ?? (clears && said.has(heading) ? "" : nil)
-        }
-        let (lines, mistakes) = file.read { record, _ throws(CommandFailure) in
-            let (card, serial) = try known.card(record, type)
-            var change = usual
-            change.holder = value("holder", record).map(CredentialFile.line) ?? change.holder
-            change.note = value("note", record).map(CredentialFile.line) ?? change.note
-            do throws(ManagementError) {
-                if let states = value("states", record) {
-                    let states = try CredentialStatus(words: CredentialFile.states(states))
-                    change.adding.formUnion(states.subtracting(.initiated))
-                    change.removing.formUnion(Self.settable.subtracting(states).subtracting(change.adding))
+            try await options.performWithList { directory in
+                let list = try await ChangeList(try table.open(file, fields: ChangeList.fields), type: type, defaults: usual, clears: clear, directory)
+                var outcome = (done: list.items.count, refused: 0)
+                if !check {
+                    let retired = list.items.count { $0.change.adding.contains(.retired) }
+                    if retired > 0 { try options.confirm(yes, "\(cardCount(retired)) will be retired permanently.", "Continue?") }
+                    outcome = try await options.each(list.items, using: directory.client, name: \.name) {
+                        client, item throws(ManagementClientError) in
+                        try await client.changeCredential(item.name, item.change, requestID: RequestOptions.fresh)
+                    } done: { _ in
+                    }
                 }
-                try change.validate()
-            } catch {
-                throw CredentialFile.failure(error)
+                switch options.output {
+                case .json: Output.json(Summary(changed: outcome.done, unchanged: list.unchanged, refused: outcome.refused))
+                case .text:
+                    for item in list.items where check { print("\(item.name): \(Self.text(item.change))".printable) }
+                    print("\(check ? "Would change" : "Changed") \(cardCount(outcome.done)); \(list.unchanged) unchanged.")
+                }
+                if outcome.refused > 0 { throw ExitCode(ExitStatus.refused) }
             }
-            return Line(name: CredentialName(type: card.name, serial: serial.text), change: change)
         }
-        try CommandFailure.report(mistakes: mistakes.map(\.text))
-        guard !lines.isEmpty else { throw .usage("\(path.printable) has no cards.") }
-        changes = lines
+
+        private static func text(_ change: ChangeCredential) -> String {
+            let texts = [change.holder.map { "holder '\($0)'" }, change.note.map { "note '\($0)'" }].compactMap(\.self)
+            return (texts + change.adding.words.map { "add \($0)" } + change.removing.words.map { "remove \($0)" }).joined(separator: ", ")
+        }
     }
 }

@@ -59,7 +59,7 @@ extension Credentials {
     ) async throws {
         let body = try options.checking { () throws(ManagementError) in
             let body = RegisterCredentials(
-                type: card.type, key: key, credentials: [.init(serial: card.serial)], revision: revision)
+                type: card.type, key: key, credentials: [.init(serial: card.name.serial)], revision: revision)
             try body.validate()
             return body
         }
@@ -74,13 +74,13 @@ extension Credentials {
                     local: ManagementError(
                         .credentialState,
                         detail:
-                            "The card \(card.name) is retired, or has proved the key that is recorded for it.",
+                            "The card \(card.name) is retired, or its recorded key has been confirmed.",
                         whatToDo:
-                            "Nothing was changed; 'hsmcluster credentials show' tells what is known of it.")))
+                            "Nothing was changed. See 'hsmcluster credentials show'.")))
         }
         switch options.output {
         case .json: Output.json(result)
-        case .text: print(CredentialTables.text(result))
+        case .text: print(CredentialTables.text(result, revision))
         }
     }
 }

@@ -1,6 +1,7 @@
 // `hsmcluster credentials export`: cards as a file.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import Foundation
 import ManagementClient
@@ -9,12 +10,15 @@ import ManagementModel
 extension Credentials {
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Export cards to a CSV file for spreadsheets or 'import'.",
+            abstract: "Export cards to an .xlsx workbook or a CSV file.",
             discussion: """
-                Values that a spreadsheet would alter, such as 0012, are written as ="0012".
+                The file name selects the format. Retired cards are included. 'credentials changes' applies \
+                an edited export, and 'credentials import' registers its cards.
+
+                In CSV, values that a spreadsheet would alter, such as 0012, are written as ="0012".
 
                 Examples:
-                  hsmcluster credentials export cards.csv
+                  hsmcluster credentials export cards.xlsx
                   hsmcluster credentials export new.csv --master-key factory
                 """)
 
@@ -26,67 +30,20 @@ extension Credentials {
 
         private struct Summary: Encodable {
             var cards: Int
-            var file: String
+            var retired: Int
+ var file: String
         }
 
         func run() async throws {
-            try options.reading { () throws(CommandFailure) in try WholeFile.check(file, besides: "") }
-            var cards: [CredentialInfo] = []
-            try await options.perform { client throws(ManagementClientError) in
-                cards = try await client.allCredentials(wanted.query(limit: CredentialLimits.page))
-            }
-            try options.reading { () throws(CommandFailure) in
-                try WholeFile.write(Self.csv(cards), to: file, isSecret: false)
-            }
-            switch options.output {
-            case .json: Output.json(Summary(cards: cards.count, file: file))
-            case .text: print("Wrote \(cards.count) cards: \(file)".printable)
+            try await options.performWithList { directory in
+                try WholeFile.check(file, besides: "")
+                let export = try await directory.export(wanted.query(limit: CredentialLimits.page), as: try ListFormat(fileName: file))
+                try WholeFile.write(export.file, to: file, isSecret: false)
+                switch options.output {
+                case .json: Output.json(Summary(cards: export.cards, retired: export.retired, file: file))
+                case .text: print("Exported \(cardCount(export.cards)) (\(export.retired) retired) to \(file)".printable)
+                }
             }
         }
-
-        static func csv(_ cards: [CredentialInfo]) -> Data {
-            let comma = UInt8(ascii: ",")
-            let known = Set(CredentialStatus.names.map(\.name))
-            var text = "type,serial,holder,states,key,note,updateNeeded,registeredAt,changedAt\r\n"
-            for card in cards {
-                let fields = [
-                    card.type, card.serial, card.holder,
-                    card.status.filter { known.contains($0) }.joined(separator: ";"),
-                    card.masterKey ?? RegisterCredentials.factoryKey, card.note ?? "",
-                    card.updateNeeded ? "yes" : "no", card.registeredAt, card.changedAt,
-                ]
-                text +=
-                    fields.map { SpreadsheetText.field($0, separator: comma) }.joined(separator: ",") + "\r\n"
-            }
-            // Without the mark, Excel takes letters beyond ASCII for others.
-            return Data((text.utf8.allSatisfy { $0 < 0x80 } ? "" : "\u{FEFF}").utf8) + Data(text.utf8)
-        }
-    }
-}
-
-extension ManagementClient {
-    /// All pages of a list.
-    func allCredentials(_ query: ListCredentials) async throws(ManagementClientError) -> [CredentialInfo] {
-        var query = query
-        var cards: [CredentialInfo] = []
-        while true {
-            let page = try await credentials(query)
-            cards += page.credentials
-            guard let next = page.next else { return cards }
-            query.after = next
-        }
-    }
-}
-
-extension KnownTypes {
-    /// Asks the cluster.
-    init(_ options: GlobalOptions) async throws {
-        self.init(types: [], masterKeys: [])
-        var known = self
-        try await options.perform { client throws(ManagementClientError) in
-            known.types = try await client.credentialTypes()
-            known.masterKeys = try await client.masterKeys().map(\.label)
-        }
-        self = known
     }
 }

@@ -2,6 +2,7 @@
 // import that broke off is simply run again; what was wrong with it is put right with the same list.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import ManagementClient
 import ManagementModel
@@ -9,25 +10,28 @@ import ManagementModel
 extension Credentials {
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Register cards from a CSV file.",
+            abstract: "Register cards from a CSV file or an .xlsx workbook.",
             discussion: """
-                The header names the columns: serial (required), type, holder, states (separated by ';') and \
-                key (active, factory or a master key label). Letter case, lines above the header and other \
-                columns are ignored. Use --column to map other names. The separator can be a comma, \
-                semicolon, tab or vertical bar. All lines are validated before any card is registered.
+                The header names the columns: serial (required), type, holder, note, states (separated by \
+                ';'), key (active, factory or a master key label) and keyAlgorithm. Letter case, lines above \
+                the header and other columns are ignored. All rows are validated before any card is \
+                registered. Registered cards are skipped; to edit them, use 'credentials changes'.
+
+                Limits: 4,000,000 rows, 64 KiB per row, 1 GiB per file, 256 MiB per unpacked workbook.
 
                 Specify the cards' current key; new cards have the factory key of their type. If the \
                 recorded key is wrong, authentication fails and the card's retry counter decreases. Until a \
-                card's key has been confirmed, --correct changes the recorded key and --take-back undoes the \
-                registration.
+                card's key has been confirmed, --correct changes the recorded key and --take-back removes the \
+                cards that the import of this list added.
 
                 Examples:
+                  hsmcluster credentials import delivery.xlsx --type yubikey --card-key factory --ignore-column Type
                   hsmcluster credentials import cards.csv --type staff --card-key factory --check
                   hsmcluster credentials import export.csv --type staff --column serial=CSN --card-key "CMS MK 4099"
                   hsmcluster credentials import cards.csv --type staff --card-key factory --correct
                 """)
 
-        @Argument(help: "The file to append to.", completion: .file())
+        @Argument(help: "The CSV or .xlsx file.", completion: .file())
         var file: String
 
         @Option(help: "The card type for lines that do not specify one.")
@@ -39,14 +43,20 @@ extension Credentials {
         @Flag(help: "Allow serial numbers of different lengths.")
         var mixedLengths = false
 
-        @Flag(help: "Validate the file without registering cards.")
+        @Flag(help: "Validate the list and show its effect without changing anything.")
         var check = false
 
         @Flag(help: "Change the recorded key of cards that are already registered.")
         var correct = false
 
-        @Flag(help: "Remove cards that were registered in error.")
+        @Flag(help: "Show and remove the cards that the import of this list added.")
         var takeBack = false
+
+        @Option(name: .customLong("import-id"), help: ArgumentHelp("With --take-back: the import to undo, if the list has changed since.", valueName: "id"))
+        var importID: String?
+
+        @Flag(help: "Skip the confirmation prompt of --take-back.")
+        var yes = false
 
         @Option(help: ArgumentHelp("The number of concurrent requests, 1 to 16.", valueName: "n"))
         var parallel = 4
@@ -54,7 +64,8 @@ extension Credentials {
         @OptionGroup var options: GlobalOptions
 
         func validate() throws {
-            if correct, takeBack { throw ValidationError("--correct and --take-back do not go together.") }
+            if correct, takeBack { throw ValidationError("--correct and --take-back cannot be combined.") }
+ if importID != nil, !takeBack { throw ValidationError("--import-id requires --take-back.") }
         }
 
         private var revision: RegisterCredentials.Revision? {
@@ -65,29 +76,67 @@ extension Credentials {
             guard (1...16).contains(parallel) else {
                 return try options.fail(.usage("--parallel must be 1 to 16."))
             }
-            let known = try await KnownTypes(options)
-            let cards = try options.reading { () throws(CommandFailure) in
-                let cards = try CredentialFile(
-                    path: file, usual: .init(type: type, states: given.state, key: given.key),
-                    known: known, mayDifferInLength: mixedLengths, try table.reading())
-                guard !correct || cards.groups.allSatisfy({ $0.group.key != nil }) else {
-                    throw .usage(
-                        "Nobody says which key the cards have.",
-                        whatToDo: "Give --card-key, or a column 'key'.")
+            try await options.performWithList { directory in
+                var list = try ImportList(
+                    try table.open(file, fields: ImportList.fields),
+                    defaults: .init(type: type, states: try CredentialStatus(words: given.state), key: given.key),
+                    allowsMixedLengths: mixedLengths || revision != nil, types: try await directory.types(),
+                    masterKeys: try await directory.masterKeyLabels())
+                list.id = importID?.lowercased() ?? list.id
+                if !takeBack {
+                    let unspecified = list.cards.count { $0.group.key == nil }
+                    guard unspecified == 0 || !correct else {
+                        throw ListError("The cards' key is not specified.", remedy: "Use --card-key or a column 'key'.")
+                    }
+                    try await list.validate(with: directory)
+                    if unspecified > 0 { CredentialStates.warn(of: unspecified) }
                 }
-                return cards
+                let effects = check || revision != nil ? try await list.preview(revision, in: directory) : [:]
+                if check { return showCheck(list, effects) }
+                try await apply(list, effects, directory.client)
             }
-            if check { return Self.show(cards, options) }
-            let unsaid = cards.groups.filter { $0.group.key == nil }.reduce(0) { $0 + $1.items.count }
-            if unsaid > 0, !takeBack { CredentialStates.warn(of: unsaid) }
-            try await options.perform { client throws(ManagementClientError) in
-                let run = BulkRegistration(client: client, total: cards.count, parallel: parallel)
-                let result = try await run.register(cards.batches(revision))
-                switch options.output {
-                case .json: Output.json(result)
-                case .text: print(CredentialTables.text(result))
+        }
+
+        private typealias Effects = [ImportEffect: [ImportList.Card]]
+
+        /// Up to this many corrections are sent one by one, so that each appears in its card's history. More would
+        /// displace too much of the audit log.
+        private static let individualCorrections = 1_000
+        private static let namedCards = 20
+
+        private func apply(_ list: ImportList, _ effects: Effects, _ client: ManagementClient) async throws {
+            let cards = revision == nil ? list.cards : effects[takeBack ? .remove : .correct] ?? []
+            for line in summary(effects) { Terminal.note(line) }
+            if takeBack, !cards.isEmpty, !yes, Terminal.isInteractive, !Terminal.confirms("Remove \(cardCount(cards.count))?") {
+                throw CommandFailure.declined
+            }
+            let size = correct && cards.count <= Self.individualCorrections ? 1 : CredentialLimits.batch
+            var result = try await BulkRegistration(client: client, total: cards.count, parallel: parallel)
+                .register(list.requests(for: cards, revision, size: size))
+            if revision != nil {
+                let confirmed = effects[.confirmed] ?? []
+                result.revised = result.revised ?? 0
+                result.proven = (result.proven ?? 0) + confirmed.count
+                result.present += (effects[.unchanged] ?? effects[.notImported] ?? []).count
+                result.differingSerials += confirmed.prefix(8).map(\.item.serial)
+            }
+            switch options.output {
+            case .json: Output.json(result)
+            case .text: print(CredentialTables.text(result, revision))
+            }
+        }
+
+        private func summary(_ effects: Effects) -> [String] {
+            var lines = ImportEffect.allCases.compactMap { effect in
+                effects[effect].map { cards in
+                    let names = cards.prefix(Self.namedCards).map(\.item.serial) + (cards.count > Self.namedCards ? ["…"] : [])
+                    return "\(cardCount(cards.count)) \(effect.summary): \(names.joined(separator: ", "))"
                 }
             }
+            if effects[.notImported] != nil, effects[.remove] == nil {
+                lines.append("If the list has changed since its import, pass the ID from 'credentials show' as --import-id.")
+            }
+            return lines
         }
 
         private struct Checked: Encodable {
@@ -95,25 +144,25 @@ extension Credentials {
             var cards: Int
             var status: [String]
             var key: String?
+            /// The serial numbers for each effect.
+            var effects: [String: [String]] = [:]
         }
 
-        private static func show(_ cards: CredentialFile, _ options: GlobalOptions) {
-            let groups = cards.groups.map {
-                Checked(
-                    type: $0.group.type, cards: $0.items.count, status: $0.group.states, key: $0.group.key)
-            }
-            switch options.output {
-            case .json: Output.json(groups)
-            case .text:
-                var table = Table("TYPE", "CARDS", "STATES", "KEY")
-                for group in groups {
-                    table.add(
-                        group.type, "\(group.cards)",
-                        group.status.isEmpty ? "-" : group.status.joined(separator: ","),
-                        group.key ?? "not said: active")
+        private func showCheck(_ list: ImportList, _ effects: Effects) {
+            let groups = ImportList.grouped(list.cards).map { group, cards in
+                var checked = Checked(type: group.type, cards: cards.count, status: group.states.words, key: group.key)
+                for (effect, cards) in effects {
+                    checked.effects[effect.rawValue] = cards.filter { $0.group == group }.map(\.item.serial)
                 }
-                print(table.text(otherwise: ""))
+                return checked
             }
+            guard options.output == .text else { return Output.json(groups) }
+            var table = Table("TYPE", "CARDS", "STATES", "KEY")
+            for group in groups {
+                table.add(group.type, "\(group.cards)", group.status.isEmpty ? "-" : group.status.joined(separator: ","), group.key ?? "active (default)")
+            }
+            if !takeBack { print(table.text(otherwise: "")) }
+            print((summary(effects) + ["Nothing was changed."]).joined(separator: "\n"))
         }
     }
 }
@@ -142,7 +191,7 @@ struct BulkRegistration {
         progress.end()
         sum.differingSerials = Array(sum.differingSerials.sorted().prefix(8))
         if let failure {
-            Terminal.note("\(done) of \(total) cards are done; run the command again to go on.")
+            Terminal.note("\(done) of \(total) cards are done; run the command again to continue.")
             throw failure
         }
         return sum

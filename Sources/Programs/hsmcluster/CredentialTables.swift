@@ -12,7 +12,7 @@ enum CredentialTables {
                 card.type, card.serial, card.holder.isEmpty ? "-" : card.holder,
                 card.masterKey ?? "factory key", words(card).joined(separator: ","))
         }
-        return table.text(otherwise: "no such credentials")
+        return table.text(otherwise: "No matching cards.")
     }
 
     /// Its states. A key that was derived beforehand waits for the card, and nobody is at work.
@@ -22,43 +22,45 @@ enum CredentialTables {
     }
 
     static func history(_ events: [CardEvent]) -> String {
-        var table = Table("WHEN", "WHO", "WHAT", "CARD", "OUTCOME")
+        var table = Table("WHEN", "WHO", "WHAT", "DETAILS", "OUTCOME")
         for event in events { table.add(event.at, event.actor, event.action, event.subject, event.outcome) }
-        return table.text(otherwise: "nothing since the audit begins; it was registered with others")
+        return table.text(otherwise: "The audit log has no records for this card.")
     }
 
     static func text(_ card: CredentialInfo) -> String {
         var lines = [
             "\(card.type) \(card.serial)", "Status: \(words(card).joined(separator: ", "))",
             "Holder: \(card.holder.isEmpty ? "-" : card.holder)", "Note: \(card.note ?? "-")",
-            "Key: \(card.masterKey.map { "of \($0) by \(card.method ?? "-")" } ?? "factory key")",
+            "Key: \(card.masterKey.map { "derived from \($0) with \(card.method ?? "-")" } ?? "factory key")",
         ]
-        if let update = card.update {
-            let place = update.keyHandedOut ? "the card may have it already" : "it has not left the cluster"
-            lines.append("Next key: of \(update.masterKey); \(place)")
+        if let algorithm = card.key { lines.append("Algorithm: \(algorithm)") }
+ if let update = card.update {
+            let place = update.keyHandedOut ? "the card may already have it" : "not yet released"
+            lines.append("Next key: derived from \(update.masterKey); \(place)")
         }
-        if card.openAnswers > 0 { lines.append("Answers without a known end: \(card.openAnswers)") }
+        if card.openAnswers > 0 { lines.append("Unconfirmed attempts: \(card.openAnswers)") }
         if card.stuck {
-            lines.append("Needs somebody to look at the card: see 'credentials try-again --help'")
+            lines.append("Authentication is suspended to protect the card; see 'credentials try-again --help'")
         }
         lines.append("Registered: \(card.registeredAt), changed: \(card.changedAt)")
+ if let id = card.importID { lines.append("Import ID: \(id)") }
         return lines.map(\.printable).joined(separator: "\n")
     }
 
-    static func text(_ result: RegistrationResult) -> String {
+    static func text(_ result: RegistrationResult, _ revision: RegisterCredentials.Revision? = nil) -> String {
         var text: String
         var left = result.differing
         if let revised = result.revised {
             left = result.proven ?? 0
-            text = "Put right \(revised)"
-            if left > 0 { text += ", \(left) are retired or have proved their key, and stay" }
+            text = "\(revision == .removal ? "Removed" : "Corrected") \(cardCount(revised))"
+            if left > 0 { text += ", \(left) kept (retired, or key confirmed)" }
         } else {
-            text = "Registered \(result.added) new, \(result.present) were there"
+            text = "Registered \(result.added) new, \(result.present) already registered"
             if let keys = result.otherKeys, keys > 0 {
-                text += ", \(keys) are there with another key (see --correct)"
+                text += ", \(keys) skipped because of a different key (see --correct)"
                 left -= keys
             }
-            if left > 0 { text += ", \(left) are there with another holder or retired" }
+            if left > 0 { text += ", \(left) skipped because of different values (see 'credentials changes')" }
         }
         let named = result.differingSerials
         return (text + (named.isEmpty ? "" : ": \(named.joined(separator: ", "))")).printable
@@ -72,7 +74,7 @@ enum CredentialTables {
                 return "\(method.masterKey): \(method.method)\(key) (\(method.credentials))"
             }
             table.add(
-                type.name, type.family, type.key, type.factoryKey, type.serials, type.method,
+                type.name, type.family, type.key, type.factoryKey, type.readerSerials.map { "\($0) (stored as \(type.serials))" } ?? type.serials, type.method,
                 methods.isEmpty ? "-" : methods.joined(separator: ", "))
         }
         return table.text(otherwise: "no types; define one with 'hsmcluster credentials types define NAME'")

@@ -9,7 +9,7 @@ import ManagementModel
 struct CredentialTypes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "types", abstract: "Manage card types.",
-        subcommands: [List.self, Define.self, Remove.self, SetMethod.self, SetKey.self])
+        subcommands: [List.self, Define.self, Remove.self, SetMethod.self, SetKey.self, SetSerials.self])
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -37,10 +37,14 @@ struct CredentialTypes: AsyncParsableCommand {
             abstract: "Define a card type.",
             discussion: """
                 The card key size is independent of the master key. The method for each master key is fixed \
-                on first use. Once a type has cards, only its key length and its method for future master \
+                on first use. Once a type has cards, only its algorithm and its method for future master \
                 keys can change.
 
+                The yubikey preset selects PIV, decimal serial numbers and AES-192 keys. The algorithm of \
+                each factory key is read from the card.
+
                 Examples:
+                  hsmcluster credentials types define yubikey --preset yubikey
                   hsmcluster credentials types define staff --family minidriver
                   hsmcluster credentials types define token --family piv --card-key aes192 --serials text
                   hsmcluster credentials types define token --family piv --card-key aes256 --replace
@@ -50,11 +54,16 @@ struct CredentialTypes: AsyncParsableCommand {
         @Argument(help: "The name: letters, digits, '.', '_', '-'.")
         var name: String
 
-        @Option(help: "The card protocol.")
-        var family: CardFamily
+        enum Preset: String, ExpressibleByArgument, CaseIterable { case yubikey }
+
+        @Option(help: "Defaults for a product. Other options override them.")
+        var preset: Preset?
+
+        @Option(help: "The card protocol. Required without --preset.")
+        var family: CardFamily?
 
         @Option(help: "The algorithm of the administration key.")
-        var cardKey = CardKeyKind.tripleDES
+        var cardKey = Defaulted(CardKeyKind.tripleDES)
 
         @Option(
             help: ArgumentHelp(
@@ -64,7 +73,7 @@ struct CredentialTypes: AsyncParsableCommand {
         var factoryKey: String?
 
         @Option(help: "The serial number format.")
-        var serials = SerialForm.hex
+        var serials = Defaulted(SerialForm.hex)
 
         @Option(help: "The diversification method.")
         var method = DiversificationMethod.sp800108CMAC
@@ -75,10 +84,15 @@ struct CredentialTypes: AsyncParsableCommand {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
+        func validate() throws {
+            if preset == nil, family == nil { throw ValidationError("Specify --family or --preset.") }
+        }
+
         func run() async throws {
+            let isYubiKey = preset == .yubikey
             let factory = DefineCredentialType.factoryKey(factoryKey)
             let body = DefineCredentialType(
-                name: name, family: family, key: cardKey, factoryKey: factory.published, serials: serials,
+                name: name, family: family ?? .piv, key: cardKey.value(or: isYubiKey ? .aes192 : nil), factoryKey: factory.published, serials: serials.value(or: isYubiKey ? .decimal : nil),
                 method: method, replaces: replace, supplierKey: factory.label)
             try await options.perform { client throws(ManagementClientError) in
                 options.show(try await client.defineCredentialType(body, requestID: request.idOrNew))
@@ -147,14 +161,64 @@ struct CredentialTypes: AsyncParsableCommand {
     }
 }
 
+/// An option whose default a preset can replace.
+struct Defaulted<Value: ExpressibleByArgument>: ExpressibleByArgument {
+    private let value: Value
+    private let isGiven: Bool
+
+    init(_ value: Value) { (self.value, isGiven) = (value, false) }
+
+    init?(argument: String) {
+        guard let value = Value(argument: argument) else { return nil }
+        (self.value, isGiven) = (value, true)
+    }
+
+    func value(or preset: Value?) -> Value { isGiven ? value : preset ?? value }
+
+    var defaultValueDescription: String { value.defaultValueDescription }
+    static var allValueStrings: [String] { Value.allValueStrings }
+    static var defaultCompletionKind: CompletionKind { Value.defaultCompletionKind }
+}
+
 extension CredentialTypes {
+    struct SetSerials: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set-serials",
+            abstract: "Declare whether a PIV type's serial numbers are hexadecimal or decimal.",
+            discussion: """
+                Use this when a card in a reader is reported as ambiguous. It changes only how cards are \
+                matched to their records. Derived keys do not change.
+
+                Example:
+                  hsmcluster credentials types set-serials token --serials decimal
+                """)
+
+        @Argument(help: "The name of the card type.")
+        var name: String
+
+        enum Format: String, ExpressibleByArgument, CaseIterable { case hex, decimal }
+
+        @Option(help: "The format in which the serial numbers were registered.")
+        var serials: Format
+
+        @OptionGroup var request: RequestOptions
+        @OptionGroup var options: GlobalOptions
+
+        func run() async throws {
+            let body = SetReaderSerials(serials: serials == .hex ? .hex : .decimal)
+            try await options.perform { client throws(ManagementClientError) in
+                options.show(try await client.setReaderSerials(type: name, body, requestID: request.idOrNew))
+            }
+        }
+    }
+
     struct SetKey: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set-key",
-            abstract: "Change the AES key length of a card type.",
+            abstract: "Change the key algorithm of a card type.",
             discussion: """
                 All cards of the type show 'Update needed' and keep their current key until they are \
-                updated.
+                updated. AES types can change their key length, and PIV types can move from triple DES to AES.
 
                 Example:
                   hsmcluster credentials types set-key token --card-key aes256

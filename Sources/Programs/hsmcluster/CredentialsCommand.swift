@@ -37,7 +37,8 @@ struct Credentials: AsyncParsableCommand {
         @Argument(help: "The card's serial number.")
         var serial: String
 
-        var name: CredentialName { CredentialName(type: type, serial: serial) }
+        /// No serial number format contains spaces or colons, but people use them to group digits.
+ var name: CredentialName { CredentialName(type: type, serial: serial.filter { !$0.isWhitespace && $0 != ":" }) }
     }
 
     struct Register: AsyncParsableCommand {
@@ -66,7 +67,7 @@ struct Credentials: AsyncParsableCommand {
                 let body = RegisterCredentials(
                     type: card.type, status: try CredentialStatus(words: given.state),
                     key: given.cardKey.name,
-                    credentials: [.init(serial: card.serial, holder: holder)])
+                    credentials: [.init(serial: card.name.serial, holder: holder)])
                 try body.validate()
                 return body
             }
@@ -88,7 +89,7 @@ struct Credentials: AsyncParsableCommand {
             discussion: """
                 The states are Assigned, Cert enrolled, Issued, Initiated and Retired. 'Update needed' \
                 selects cards that use an older master key, and 'Update under way' selects cards with an \
-                update in progress.
+                update in progress. A search by holder or serial number includes retired cards.
 
                 Examples:
                   hsmcluster credentials list --state "Update needed" --limit 500
@@ -231,10 +232,10 @@ struct Credentials: AsyncParsableCommand {
                 guard Terminal.isInteractive else {
                     return try options.fail(
                         .usage(
-                            "Retiring a card cannot be undone, and there is no terminal to ask on.",
+                            "Retiring a card cannot be undone and requires confirmation.",
                             whatToDo: "Repeat the command with --yes."))
                 }
-                guard Terminal.confirms("Retire \(card.name) for good?".printable) else {
+                guard Terminal.confirms("Retire \(card.name) permanently?".printable) else {
                     return try options.fail(.declined)
                 }
             }
@@ -275,9 +276,9 @@ struct CredentialStates: ParsableArguments {
     /// Nobody has said which key cards have.
     static func warn(of count: Int) {
         Terminal.note(
-            "warning: neither --card-key nor a column 'key' says which key \(count == 1 ? "the card has" : "\(count) cards have"), "
-                + "so one of the master key in use is recorded. A card with another key refuses it and loses a try. New "
-                + "cards have --card-key factory; 'credentials correct' and 'import --correct' put it right.")
+            "warning: neither --card-key nor a column 'key' specifies the key of \(cardCount(count)), so the active "
+                + "master key is assumed. A card with another key will fail authentication and lose a try. For new cards, "
+                + "use --card-key factory. To fix existing records, use 'credentials correct' or 'import --correct'.")
     }
 }
 

@@ -2,6 +2,7 @@
 // are told, which is enough to see that a card has the right key.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import ManagementClient
 import ManagementModel
@@ -28,10 +29,11 @@ struct Diversify: AsyncParsableCommand {
             The key size is independent of the master key. For example, --bits 192 --key-type des derives a \
             minidriver card's key from an AES master key.
 
-            For a batch, pass a CSV file with a header line to --from. The column input is required. The \
+            For a batch, pass a CSV file or an .xlsx workbook to --from. The column input is required. The \
             columns master, method, bits, purpose, keyType, oddParity (yes or no) and keyVersion override \
             the corresponding options; type, serial and holder are copied to the output. If any line is \
-            invalid, nothing is sent. The --to file is written when all results are available, as CSV or, \
+            invalid, nothing is sent. The --to file is written when all results are available, as a workbook \
+            if its name ends in .xlsx, and otherwise as CSV or, \
             with --output json, as JSON. In CSV, values that a spreadsheet would alter are written as \
             ="0012".
 
@@ -51,7 +53,7 @@ struct Diversify: AsyncParsableCommand {
     var input: String?
 
     @Option(
-        help: ArgumentHelp("Derive the keys of all cards in this CSV file.", valueName: "file"),
+        help: ArgumentHelp("Derive the keys of all cards in this list.", valueName: "file"),
         completion: .file())
     var from: String?
 
@@ -76,7 +78,10 @@ struct Diversify: AsyncParsableCommand {
             "The key version, 00 to FF, to store in the DES parity bits (an10922).", valueName: "hex"))
     var keyVersion: String?
 
-    @OptionGroup var table: TableOptions
+    @Flag(help: "Validate the --from list without revealing keys or writing a file.")
+ var check = false
+
+ @OptionGroup var table: TableOptions
 
     @Flag(help: "Print the key. The caller must be listed in revealDerivedKeys.")
     var reveal = false
@@ -84,9 +89,9 @@ struct Diversify: AsyncParsableCommand {
     @OptionGroup var options: GlobalOptions
 
     func validate() throws {
-        if from != nil || to != nil {
-            guard from != nil, to != nil, input == nil else {
-                throw ValidationError("--from and --to go together, and without --input.")
+        if from != nil || to != nil || check {
+ guard from != nil, to != nil || check, input == nil else {
+                throw ValidationError("Use --from with --to or --check, and without --input.")
             }
             return
         }
@@ -99,13 +104,7 @@ struct Diversify: AsyncParsableCommand {
         let terms = DerivationTerms(
             master: master, method: method, input: input, bits: bits, purpose: purpose, keyType: keyType,
             oddParity: oddParity, keyVersion: keyVersion)
-        if let from, let to {
-            let list = try options.reading { () throws(CommandFailure) in
-                try WholeFile.check(to, besides: from)
-                return try CardList(path: from, usual: terms, reveals: reveal, try table.reading())
-            }
-            return try await derive(list, into: to)
-        }
+        if let from { return try await derive(from, terms) }
         let body = try options.reading { () throws(CommandFailure) in try terms.request(reveals: reveal) }
         try await options.perform { client throws(ManagementClientError) in
             let derived = try await client.diversify(body, requestID: RequestOptions.fresh)
@@ -118,22 +117,25 @@ struct Diversify: AsyncParsableCommand {
 
     private struct Summary: Encodable {
         var derived: Int
-        var file: String
-    }
+        var file: String?
+}
 
-    private func derive(_ list: CardList, into file: String) async throws {
-        var items: [DiversifiedItem] = []
-        try await options.perform { client throws(ManagementClientError) in
-            items = try await BulkDerivation(client: client).derive(list.cards.map(\.request))
-        }
-        try options.reading { () throws(CommandFailure) in
+    private func derive(_ path: String, _ terms: DerivationTerms) async throws {
+        try await options.performWithList { directory in
+            if let to { try WholeFile.check(to, besides: path) }
+            let format = try to.map { try ListFormat(fileName: $0) } ?? .csv
+            let list = try CardList(path: path, usual: terms, reveals: reveal && !check, table)
+            let items = try await BulkDerivation(client: directory.client).derive(list.cards.map(\.request))
             let results = try list.results(items)
-            let data = options.output == .json ? results.json : results.csv
-            try WholeFile.write(data, to: file, isSecret: reveal)
-        }
-        switch options.output {
-        case .json: Output.json(Summary(derived: items.count, file: file))
-        case .text: print("Derived \(items.count) keys: \(file.printable)")
+            let file = check ? nil : to
+            if let file {
+                let data = options.output == .json && format == .csv ? results.json : try results.file(format)
+                try WholeFile.write(data, to: file, isSecret: reveal)
+            }
+            switch options.output {
+            case .json: Output.json(Summary(derived: items.count, file: file))
+            case .text: print(file.map { "Derived \(items.count) keys: \($0.printable)" } ?? "Valid rows: \(items.count). No file was written.")
+            }
         }
     }
 

@@ -12,13 +12,13 @@ extension GlobalOptions {
     /// - Parameter done: Gets the answers one at a time, in any order. When it throws, nothing more is asked.
     /// - Returns: How many cards are done, and how many were refused.
     func each<Item: Sendable, Answer: Sendable>(
-        _ items: [Item], name: @escaping @Sendable (Item) -> CredentialName,
+        _ items: [Item], using client: ManagementClient, name: @escaping @Sendable (Item) -> CredentialName,
         _ work: @escaping @Sendable (ManagementClient, Item) async throws(ManagementClientError) -> Answer,
         done: (Answer) throws(CommandFailure) -> Void
     ) async throws -> (done: Int, refused: Int) {
         var count = (done: 0, refused: 0)
         var problem: CommandFailure?
-        try await perform { client throws(ManagementClientError) in
+        
             var progress = Progress(total: items.count)
             let failure = await SeveralAtOnce.run(items, atOnce: Self.atOnce) {
                 item async throws(ManagementClientError) -> Result<Answer, ManagementError> in
@@ -47,8 +47,8 @@ extension GlobalOptions {
                 return true
             }
             progress.end()
-            guard let failure else { return }
-            Terminal.note("\(count.done) of \(items.count) cards are done; run the command again to go on.")
+            if let failure {
+            Terminal.note("\(count.done) of \(items.count) cards are done; run the command again to continue.")
             throw failure
         }
         if let problem {

@@ -41,7 +41,7 @@ extension ScriptedCluster {
         try await act()
         var result = RegistrationResult(added: 0, present: 0, differing: 0, differingSerials: [])
         result.revised = 0
-        for item in request.credentials {
+        for item in request.credentials where !request.isCheck {
             let name = CredentialName(type: request.type, serial: item.serial)
             guard var card = cards[name] else { continue }
             card.masterKey = request.key == RegisterCredentials.factoryKey ? nil : request.key
@@ -98,7 +98,7 @@ extension ScriptedCluster {
             throw ManagementError(.credentialUnknown, detail: "No type is called \(request.type).")
         }
         var result = RegistrationResult(added: 0, present: 0, differing: 0, differingSerials: [])
-        for item in request.credentials {
+        for item in request.credentials where !request.isCheck {
             let name = CredentialName(type: request.type, serial: item.serial)
             guard cards[name] == nil else {
                 result.present += 1
@@ -109,6 +109,7 @@ extension ScriptedCluster {
                 name: name, holder: item.holder ?? "", status: request.status.words,
                 masterKey: "CMS MK 4099", method: "sp800-108-cmac", updateNeeded: false, update: nil,
                 openAnswers: 0, stuck: false, registeredAt: 0, changedAt: 0)
+ cards[name]?.importID = request.importID
         }
         return result
     }

@@ -83,6 +83,30 @@ extension ScriptedCluster {
         return IssuedTicket(name: name, ticket: Self.validTicket, expiresAt: request.seconds)
     }
 
+    package func setReaderSerials(
+        type: String, _ request: SetReaderSerials, requestID: RequestID
+    ) async throws(ManagementError) -> CredentialTypeInfo {
+        try await act()
+        guard let position = cardTypes.firstIndex(where: { $0.name == type }) else {
+            throw ManagementError(.credentialUnknown, detail: "The card type does not exist.")
+        }
+        cardTypes[position].readerSerials = request.serials.rawValue
+        return cardTypes[position]
+    }
+
+    package func recordAlgorithm(
+        _ name: CredentialName, _ request: CardAlgorithm, ticket: TicketValue?, requestID: RequestID
+    ) async throws(ManagementError) -> CredentialInfo {
+        try demand(ticket)
+        cards[name]?.key = request.key.rawValue
+        return try await credential(name)
+    }
+
+    package func card(of ticket: TicketValue) async throws(ManagementError) -> TicketCard {
+        try demand(ticket)
+        return TicketCard(type: "staff", serial: "0A", numberFormat: nil, hasFactoryKey: true)
+    }
+
     /// None.
     package func campaigns() async throws(ManagementError) -> [CampaignInfo] {
         try await act()

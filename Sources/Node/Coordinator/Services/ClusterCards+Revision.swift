@@ -25,7 +25,8 @@ extension ClusterCards {
         _ request: RegisterCredentials, _ revision: RegisterCredentials.Revision, requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult {
         let key = revision == .key ? try await registeredKey(of: request, requestID) : .factory
-        let outcome = try await change(
+        if request.isCheck { return try await checked(request, key, requestID) }
+ let outcome = try await change(
             .revise(request.batch(key), revision == .key ? .key : .removal), requestID)
         guard case .registered(let tally) = outcome else { throw unexpected(requestID) }
         return RegistrationResult(tally)
@@ -41,9 +42,18 @@ extension ClusterCards {
         let card = try await credential(name)
         let trail = await onLoop { $0.snapshot.catalog.audit }
         let known = CredentialName(type: card.type, serial: card.serial)
-        return trail.records(of: known, limit: CardEvent.most).map {
+        var events = trail.records(of: known, limit: CardEvent.most).map {
             CardEvent(at: $0.at, actor: $0.actor, action: $0.action, subject: $0.subject, outcome: $0.outcome)
         }
+        // The audit record of a batch does not list its cards.
+        let action = "credential.register"
+        if events.count < CardEvent.most, !events.contains(where: { $0.action == action }) {
+            let origin = card.importID.map { ", import \($0)" } ?? ""
+            var event = CardEvent(at: 0, actor: "-", action: action, subject: "\(known)\(origin)", outcome: "done")
+            event.at = card.registeredAt
+            events.append(event)
+        }
+        return events
     }
 
     package func changeCardKey(
@@ -66,7 +76,15 @@ extension ClusterCards {
             }
             try checkMethod(longer, method, active, requestID)
         }
-        _ = try await change(.changeKeyKind(type: name, to: request.key, method: method), requestID)
+        let known = try await typeInfo(name)
+        var command = CredentialCommand.changeKeyKind(type: name, to: request.key, method: method)
+        if CardKeyKind(rawValue: known.key)?.cipher != request.key.cipher {
+            guard known.family == CardFamily.piv.rawValue, request.key.cipher == .aes else {
+                throw .invalid("only PIV types can change their cipher, and only from triple DES to AES", "Define a separate card type.")
+            }
+            command = .moveToAES(type: name, to: request.key, method: method)
+        }
+        _ = try await change(command, requestID)
         return try await typeInfo(name)
     }
 
@@ -79,12 +97,12 @@ extension ClusterCards {
             let key = try await usableKey(labelled: label)
             guard key.isFactoryKey == true else {
                 throw .invalid(
-                    "\(label.quotable) is a master key, and no factory key",
-                    "Bring the supplier's key in with 'hsmcluster masterkey import --supplier NAME'.")
+                    "\(label.quotable) is a master key, not a factory key",
+                    "Import the supplier's key with 'hsmcluster masterkey import --supplier NAME'.")
             }
             guard key.algorithm.rawValue == definition.keyKind.rawValue else {
                 throw .invalid(
-                    "\(label.quotable) is a key of \(key.algorithm.displayName), and the cards have "
+                    "\(label.quotable) uses \(key.algorithm.displayName), but the card type uses "
                         + definition.keyKind.rawValue, "Correct --card-key.")
             }
             definition.supplierKey = key.operation
@@ -109,9 +127,14 @@ extension DefineCredentialType {
 
 extension RegisterCredentials {
     func batch(_ key: RegisteredKey) -> CredentialBatch {
-        CredentialBatch(
+        var batch = CredentialBatch(
             type: type, status: status, key: key,
             items: credentials.map { .init(serial: $0.serial, holder: $0.holder ?? "") })
+        batch.keyKind = algorithm
+        batch.importID = importID.flatMap { UInt64($0, radix: 16) }
+        if credentials.contains(where: { $0.note != nil }) { batch.notes = credentials.map { $0.note ?? "" } }
+        if status.contains(.retired) { batch.isRetired = true }
+        return batch
     }
 }
 

@@ -50,20 +50,25 @@ extension ClusterCards {
         // Checked before the answer is counted.
         let isPIV = type.family == CardFamily.piv.rawValue
         let length = request.challenge.count
-        guard length.isMultiple(of: kind.blockBytes), !isPIV || length == kind.blockBytes else {
-            throw .invalid(
-                "the challenge has \(length) bytes", "Send \(kind.blockBytes) bytes, as the card gave them.")
+        if isPIV, request.isManual {
+            throw ManagementError(
+                .credentialState, detail: "The management key of a PIV card cannot unblock its PIN.",
+                whatToDo: "Use the card's PUK.", requestID: requestID)
         }
+        if isPIV { try denyHelpDesk(unless: ticket) }
+        guard isPIV || length.isMultiple(of: kind.blockBytes) else { throw Self.wrongLength(length, kind) }
         let own =
             isPIV
-            ? Array(Identifier128.fresh().bytes.prefix(kind.blockBytes))
+            ? Array(Identifier128.fresh().bytes.prefix(length))
             : GIDS.challenge(in: request.challenge)
         let computation = isPIV ? CardComputation.decrypt(request.challenge) : .encrypt(request.challenge)
         try await demandTicket(
             CredentialOrder(
                 .beginTrial(name, challenge: [], triesLeft: request.triesLeft), ticketHash: ticket?.hash,
                 at: Clock.moment.wallClock))
-        let expected = await onLoop { $0.snapshot.catalog.nextTrial(name, triesLeft: request.triesLeft) }
+        if isPIV { try await checkWitness(length, of: name, ticket: ticket) }
+        var expected = await onLoop { $0.snapshot.catalog.nextTrial(name, triesLeft: request.triesLeft) }
+        if isPIV, expected?.keyKind.blockBytes != length { expected = nil }
         var response: [UInt8] = []
         if let expected {
             response = try await keyUse.compute(computation, with: expected.key, expected.keyKind)
@@ -82,9 +87,11 @@ extension ClusterCards {
         _ name: CredentialName, _ request: CardChallenge, _ own: [UInt8], _ ticket: TicketValue?,
         _ requestID: RequestID
     ) async throws(ManagementError) -> CredentialTrial {
-        let command = CredentialCommand.beginTrial(
-            name, challenge: own, triesLeft: request.triesLeft,
-            question: Array(SHA256.hash(request.challenge).prefix(Self.questionBytes)))
+        let question = Array(SHA256.hash(request.challenge).prefix(Self.questionBytes))
+        var command = CredentialCommand.beginTrial(name, challenge: own, triesLeft: request.triesLeft, question: question)
+        if request.isManual, own.isEmpty, await supportsCardDetails {
+            command = .beginManualTrial(name, triesLeft: request.triesLeft, question: question)
+        }
         guard case .trial(let trial) = try await change(command, ticket: ticket?.hash, requestID) else {
             throw unexpected(requestID)
         }
@@ -98,6 +105,7 @@ extension ClusterCards {
         _ name: CredentialName, _ request: CardOutcome, ticket: TicketValue?, requestID: RequestID
     ) async throws(ManagementError) -> CredentialInfo {
         if let isTaken = request.isKeyTaken {
+ try denyHelpDesk(unless: ticket)
             return try await changed(
                 .noteKey(name, number: request.attempt, isTaken: isTaken), ticket: ticket?.hash, requestID)
         }
@@ -112,7 +120,7 @@ extension ClusterCards {
                 guard try await isProved(trial, by: request.proof) else {
                     throw ManagementError(
                         .credentialState, detail: "The card has not proved that it has the key.",
-                        whatToDo: "Send the card's answer to the challenge as 'proof'.", requestID: requestID)
+                        whatToDo: "Send the card's response to the challenge as 'proof'.", requestID: requestID)
                 }
             }
         }
@@ -151,7 +159,7 @@ extension ClusterCards {
         guard case .trial(let trial) = try await change(command, ticket: ticket?.hash, requestID) else {
             throw unexpected(requestID)
         }
-        if trial.key != expected?.key { made = try await make(trial, requestID) }
+        if trial.key != expected?.key || trial.keyKind != expected?.keyKind { made = try await make(trial, requestID) }
         guard let made else { throw unexpected(requestID) }
         var key = made.value.bytes()
         defer { key.zero() }

@@ -39,9 +39,29 @@ struct ClusterCards: CredentialService, ServicePart {
         _ request: RegisterCredentials, requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult {
         let key = try await registeredKey(of: request, requestID)
-        let outcome = try await change(.register(request.batch(key)), requestID)
+        if request.isCheck { return try await checked(request, key, requestID) }
+        var batch = request.batch(key)
+        if batch.importID != nil, await !supportsCardDetails { batch.importID = nil }
+        let outcome = try await change(.register(batch), requestID)
         guard case .registered(let tally) = outcome else { throw unexpected(requestID) }
         return RegistrationResult(tally)
+    }
+
+    /// Completes the validation of a request with `check`, in place of the catalog.
+    func checked(
+        _ request: RegisterCredentials, _ key: RegisteredKey, _ requestID: RequestID
+    ) async throws(ManagementError) -> RegistrationResult {
+        guard case .types(let types) = try await askCredentials(.types) else { throw unexpected(requestID) }
+        guard let type = types.first(where: { $0.type.name == request.type })?.type else {
+            throw ManagementError(CredentialRefusal.typeUnknown(request.type), requestID: requestID)
+        }
+        if let item = request.credentials.first(where: { type.serial($0.serial) == nil }) {
+            throw ManagementError(CredentialRefusal.serialRefused(item.serial), requestID: requestID)
+        }
+        if key == .active, try await catalogView().keyStores.allSatisfy({ $0.activeKey == nil }) {
+            throw ManagementError(CredentialRefusal.noActiveKey, requestID: requestID)
+        }
+        return RegistrationResult(RegistrationTally())
     }
 
     /// Which key cards are said to have.
@@ -49,6 +69,12 @@ struct ClusterCards: CredentialService, ServicePart {
     func registeredKey(
         of request: RegisterCredentials, _ requestID: RequestID
     ) async throws(ManagementError) -> RegisteredKey {
+        if let algorithm = request.algorithm {
+            let type = try await typeInfo(request.type)
+            guard type.family == CardFamily.piv.rawValue || CardKeyKind(rawValue: type.key)?.cipher == algorithm.cipher else {
+                throw .invalid("cards of the type \(type.name) cannot have \(algorithm.rawValue) keys", "Use another card type.")
+            }
+        }
         let key: RegisteredKey
         let master: MasterKey?
         switch request.key {
@@ -70,8 +96,9 @@ struct ClusterCards: CredentialService, ServicePart {
             }
             return (binding.flatMap { type?.asBound(by: $0.number) } ?? type, binding?.method)
         }
-        if let type {
-            for item in request.credentials {
+        if var type {
+ type.keyKind = request.algorithm ?? type.keyKind
+ for item in request.credentials {
                 try checkDerivation(
                     type, item.serial, master, recorded ?? type.method, isRecorded: recorded != nil, requestID
                 )
@@ -160,7 +187,7 @@ extension CredentialListQuery {
         }
         var words: [String] = []
         self.init(type: list.type, masterKey: list.masterKey, limit: list.limit)
-        (holder, serial) = (list.holder, list.serial)
+        (holder, serial, includesRetired) = (list.holder, list.serial, list.includesRetired)
         for state in list.states {
             switch state.lowercased().replacing("-", with: " ") {
             case ListCredentials.updateNeeded.lowercased(): isUpdateNeeded = true
@@ -172,7 +199,7 @@ extension CredentialListQuery {
         if let after = list.after {
             guard after.utf8.count <= 2 * (CredentialLimits.serialBytes + 2), let key = Hex.decode(after)
             else {
-                throw .invalid("'after' is not what a page gave as 'next'", "Begin with the first page.")
+                throw .invalid("'after' is not the 'next' value of a page", "Start with the first page.")
             }
             self.after = key
         }
@@ -191,6 +218,7 @@ extension CredentialTypeInfo {
                     masterKey: $0.masterKey, method: $0.method.rawValue, credentials: $0.credentials,
                     key: $0.formerKind?.rawValue)
             })
+ readerSerials = type.readerSerials?.rawValue
     }
 }
 
@@ -206,5 +234,7 @@ extension CredentialInfo {
             openAnswers: view.openAnswers, stuck: view.isStuck, registeredAt: view.registeredAt,
             changedAt: view.changedAt)
         key = view.keyKind?.rawValue
+ importID = view.importID.map { String($0, radix: 16) }
+ keyConfirmed = view.isConfirmed
     }
 }

@@ -52,7 +52,7 @@ export function campaigns(cards, types) {
       && rowButton('Cancel', `the campaign for ${each.masterKey}`, () => cancel(each), { kind: 'danger', roles: ['front-end'] }) },
   ], all().slice(0, 5), {
     key: (each) => each.id,
-    empty: cards?.updateNeeded ? 'Cards need an update. A campaign derives their new keys beforehand.' : 'No card needs an update.',
+    empty: cards?.updateNeeded ? 'Cards need an update. A campaign derives their new keys in advance.' : 'No card needs an update.',
   }))
 }
 
@@ -60,13 +60,13 @@ function start(cards, types) {
   requestDialog({
     title: 'Start update campaign', path: '/v1/credential-campaigns', answer: 'Start',
     content: [
-      h('p', {}, `${count(cards.updateNeeded)} cards have keys of older master keys. Their new keys are derived now; `
-        + 'each card gets its own when it is updated next.'),
+      h('p', {}, `${count(cards.updateNeeded)} cards need an update. Their new keys are derived now; `
+        + 'each card receives its key at its next update.'),
       field('Cards', 'type', { control: 'select', options: [['', 'All types'], ...types.map((type) => [type.name, type.name])] }),
     ],
     done: (campaign) => {
       loadCampaigns()
-      return `The campaign for ${count(campaign?.total ?? 0)} cards has begun.`
+      return `The campaign for ${count(campaign?.total ?? 0)} cards has started.`
     },
   })
 }
@@ -74,7 +74,7 @@ function start(cards, types) {
 function cancel(campaign) {
   requestDialog({
     title: 'Cancel the campaign', path: `/v1/credential-campaigns/${campaign.id}/cancel`, answer: 'Cancel the campaign', kind: 'danger',
-    content: h('p', {}, 'Keys that have been derived stay. Cards that lack one get it when they are updated.'),
+    content: h('p', {}, 'Prepared updates are kept. The remaining keys are derived when their cards are updated.'),
     done: () => {
       loadCampaigns()
       return 'The campaign has been cancelled.'

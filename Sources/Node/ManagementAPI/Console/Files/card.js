@@ -1,15 +1,17 @@
 // One smart card: what is known of it, and what the help desk does with it.
 
-import { read } from './cluster.js'
+import { change as post, read } from './cluster.js'
+import { closing, open } from './dialog.js'
 import { h } from './dom.js'
 import { time } from './format.js'
-import { choice, explained, field, mark, notice, panel, refusal, rowButton, secret, table } from './parts.js'
+import { choice, explained, field, mark, notice, panel, refusal, rowButton, secret, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
 import { changed, remembered } from './state.js'
 
 const shown = remembered(() => ({ place: null, card: null, history: [], problem: null }))
-const roles = ['front-end']
+const editors = ['front-end']
+const helpDesk = ['front-end', 'help-desk']
 /** What people set; the rest follows from the card's keys. */
 const settable = ['Assigned', 'Cert enrolled', 'Issued']
 
@@ -40,7 +42,7 @@ export function refreshCard() {
 }
 
 /** The page of the chosen card. */
-export function cardPage() {
+export function cardPage(types) {
   if (shown.place !== chosenCard()) {
     Object.assign(shown, { place: chosenCard(), card: null, history: [], problem: null })
     load()
@@ -48,17 +50,20 @@ export function cardPage() {
   const { card, problem } = shown
   return [
     h('p', {}, h('a', { href: '#/smart-cards' }, '← All smart cards')), refusal(problem),
-    !card && !problem && h('p', { class: 'quiet' }, 'Asking the cluster…'),
-    card && panel(`${card.type} ${card.serial}`, null, h('div', { class: 'body' }, advice(card), facts(card), actions(card))),
+    !card && !problem && h('p', { class: 'quiet' }, 'Loading…'),
+    card && panel(`${card.type} ${card.serial}`, null, h('div', { class: 'body' }, advice(card), facts(card),
+      actions(card, types.find((type) => type.name === card.type)?.family))),
     card && panel('History', null, history(card)),
   ]
 }
 
 /** What the audit says of a card, in the words of this page. */
 const deeds = {
-  register: 'registered', change: 'record changed', update: 'update begun', answer: 'answer computed', outcome: 'answer tried on the card',
-  'new-key': 'new key handed out', abandon: 'update given up', release: 'update given up', 'try-again': 'allowed to be tried again',
-  ticket: 'update ticket issued', reset: 'return to the factory key begun', 'correct-key': 'recorded key corrected',
+  register: 'Registered', remove: 'Removed', change: 'Record changed', update: 'Update started', answer: 'Response computed',
+  outcome: 'Authentication result', 'new-key': 'New key released', abandon: 'Update cancelled', release: 'Update cancelled',
+  'try-again': 'Further attempts allowed', ticket: 'Update ticket issued', reset: 'Reset to the factory key started',
+  'correct-key': 'Recorded key corrected', algorithm: 'Algorithm read from the card', 'key-taken': 'New key stored on the card',
+  'key-not-taken': 'New key not stored on the card',
 }
 
 function history(card) {
@@ -69,17 +74,17 @@ function history(card) {
     { title: 'Who', cell: (event) => event.actor },
     { title: 'What', kind: 'wide', cell: deed },
     { title: 'Outcome', cell: (event) => mark(event.outcome, event.outcome === 'done' ? 'good' : 'bad') },
-  ], shown.history, { empty: 'The audit keeps nothing of this card any more.' })
+  ], shown.history, { empty: 'The audit log has no records for this card.' })
 }
 
 function advice(card) {
   if (card.stuck) {
-    return notice('bad', 'The card has refused every key that it could have, or gave no proof of them. It gets no further answer, so that '
-      + 'it does not block itself. Have a look at it: when it still has tries left, let it be tried again.')
+    return notice('bad', 'Authentication is suspended after rejected or unconfirmed responses, so that the card does not block. '
+      + 'Check its retry counter. If it has tries left, select “Allow more attempts”.')
   }
-  if (card.update?.keyHandedOut) return notice('warn', `The card may have its new key (${card.update.masterKey}) already. Go on with its update.`)
+  if (card.update?.keyHandedOut) return notice('warn', `The card may already have its new key (${card.update.masterKey}). Resume its update.`)
   if (card.update) return notice('warn', `A new key (${card.update.masterKey}) is ready for it. Update the card.`)
-  return card.updateNeeded && notice('warn', 'Its key comes from an older master key. Update the card when it is next in a reader.')
+  return card.updateNeeded && notice('warn', 'The card uses an older master key or algorithm. Update it in a reader, or issue a ticket.')
 }
 
 function facts(card) {
@@ -87,21 +92,21 @@ function facts(card) {
   return h('dl', { class: 'facts-of' },
     fact('Holder', card.holder || '–'), fact('Note', card.note || '–'),
     fact('Status', card.status.join(', ') || '–'),
-    fact('Key', card.masterKey ? `${card.masterKey}${card.method ? `, by ${card.method}` : ''}` : 'the factory key'),
-    fact('Answers whose end is not known', card.openAnswers), fact('Registered', time(card.registeredAt)), fact('Changed', time(card.changedAt)))
+    fact('Key', card.masterKey ? `${card.masterKey}${card.method ? `, ${card.method}` : ''}` : 'Factory key'), fact('Algorithm', card.key ?? '–'),
+    fact('Unconfirmed attempts', card.openAnswers), fact('Registered', time(card.registeredAt)), fact('Changed', time(card.changedAt)))
 }
 
-function actions(card) {
-  if (!may(...roles)) return null
-  const name = `${card.type} ${card.serial}`
-  const button = (text, act, kind) => rowButton(text, name, () => act(card), { kind, roles })
-  const isRetired = card.status.includes('Retired')
-  return h('p', {}, !isRetired && [
-    button('Change', change), button('Unblock by telephone', unblock), button('Issue an update ticket', issueTicket),
-    card.stuck && button('Let it be tried again', tryAgain),
-    card.update && !card.update.keyHandedOut && button('Give the update up', abandon),
-    button('Retire', retire, 'danger'),
-  ], isRetired && mark('retired', 'none'))
+function actions(card, family) {
+  if (card.status.includes('Retired')) return h('p', {}, mark('retired', 'none'))
+  const button = (text, act, roles, kind) => may(...roles) && rowButton(text, `${card.type} ${card.serial}`, () => act(card), { kind })
+  return [h('p', {},
+    button('Change', change, editors),
+    family === 'minidriver' && !card.stuck && button('Unblock by telephone', unblock, helpDesk),
+    (card.updateNeeded || card.update || !card.masterKey) && button('Issue an update ticket', issueTicket, helpDesk),
+    card.stuck && button('Allow more attempts', tryAgain, helpDesk),
+    card.update && !card.update.keyHandedOut && button('Cancel the update', abandon, editors),
+    button('Retire', retire, editors, 'danger')),
+  family === 'piv' && h('p', { class: 'quiet' }, 'The PIN of a PIV card is unblocked with its PUK.')]
 }
 
 const path = (card, verb) => `/v1/credentials/${placeOf(card)}/${verb}`
@@ -117,7 +122,7 @@ function change(card) {
   requestDialog({
     title: `Change ${card.serial}`, path: path(card, 'change'), answer: 'Change',
     content: [
-      field('Holder', 'holder', { value: card.holder, maxlength: 64 }),
+      field('Holder', 'holder', { value: card.holder, maxlength: 256 }),
       field('Note', 'note', { value: card.note ?? '', maxlength: 200 }),
       h('fieldset', { key: 'status' }, h('legend', {}, 'Status'),
         settable.map((status) => choice('checkbox', status, 'yes', status, { checked: card.status.includes(status) }))),
@@ -130,29 +135,57 @@ function change(card) {
   })
 }
 
+/** One dialog for the whole call. After a rejected response it returns to the challenge while the cluster allows that. */
 function unblock(card) {
-  requestDialog({
-    title: `Unblock ${card.serial}`, path: path(card, 'challenges'), answer: 'Compute the answer',
-    content: [
-      h('p', {}, 'The card’s user chooses to unblock the card at the sign-in screen, and reads out the challenge.'),
-      field('Challenge', 'challenge', { required: true, pattern: '[0-9A-Fa-f \\-]{16,}', hint: 'Sixteen digits and letters from A to F.' }),
-    ],
-    body: ({ challenge }) => ({ challenge: challenge.replace(/[ \-]/g, '') }),
-    done: saying((answer) => [
-      'Read this answer out: ', secret('card-answer', answer.response.toUpperCase().replace(/(.{4})(?=.)/g, '$1 ')), h('br'),
-      'Then say what the card made of it: ',
-      rowButton('It was accepted', card.serial, () => report(card, answer.attempt, true)),
-      rowButton('It was refused', card.serial, () => report(card, answer.attempt, false)),
-    ]), isSecret: true,
-  })
-}
-
-function report(card, attempt, accepted) {
-  requestDialog({
-    title: accepted ? 'The card accepted the answer' : 'The card refused the answer', path: path(card, 'outcomes'), answer: 'Write it down',
-    content: h('p', {}, accepted ? 'Then its key is the one that the cluster knows.'
-      : 'Cards block themselves after some wrong answers, so the cluster counts them.'),
-    body: () => ({ attempt, accepted }), done: saying('It is written down.'),
+  const call = { response: null, result: null, problem: null, isBusy: false }
+  const send = async (verb, body, next) => {
+    if (call.isBusy) return
+    Object.assign(call, { isBusy: true, problem: null })
+    changed()
+    try {
+      Object.assign(call, next(await post(path(card, verb), body)))
+    } catch (problem) {
+      call.problem = problem
+    }
+    call.isBusy = false
+    changed()
+    load()
+  }
+  const reportButton = (text, accepted) => h('button', {
+    type: 'button', key: text, class: accepted && 'main', disabled: call.isBusy,
+    onclick: () => send('outcomes', { attempt: call.response.attempt, accepted },
+      ({ stuck }) => ({ response: null, result: accepted ? 'accepted' : stuck ? 'suspended' : 'retry' })),
+  }, text)
+  const title = `Unblock ${card.serial}`
+  open((dialog) => {
+    if (call.response) {
+      const digits = call.response.response.toUpperCase().replace(/(.{4})(?=.)/g, '$1 ')
+      return {
+        title, answers: [closing(dialog, 'Close'), reportButton('The card rejected it', false), reportButton('The card accepted it', true)],
+        content: [refusal(call.problem), h('p', { key: 'response' }, 'Read out this response: ', secret('card-answer', digits))],
+      }
+    }
+    if (call.result === 'accepted' || call.result === 'suspended') {
+      return {
+        title, answers: closing(dialog, 'Close'),
+        content: call.result === 'accepted' ? notice('good', 'The card is unblocked.') : advice({ stuck: true }),
+      }
+    }
+    return {
+      title, answers: [closing(dialog), h('button', { class: 'main', key: 'compute', disabled: call.isBusy }, 'Compute the response')],
+      content: [
+        refusal(call.problem),
+        call.result === 'retry' && notice('warn', 'A digit may have been misheard. Ask for a new challenge and try again.'),
+        h('p', {}, 'The cardholder selects the unblock option at the sign-in screen and reads out the challenge.'),
+        field('Challenge', 'challenge', { required: true, pattern: '[0-9A-Fa-f \\-]{16,}', hint: 'Digits and letters from A to F. Read them back.' }),
+        field('Tries left', 'triesLeft', { type: 'number', min: 0, max: 255, hint: 'Optional: the retry counter of the administration key.' }),
+      ],
+      submit: (form) => {
+        const { challenge = '', triesLeft } = values(form)
+        send('challenges', { challenge: challenge.replace(/[ -]/g, ''), manual: true, triesLeft: triesLeft && Number(triesLeft) },
+          (response) => ({ response }))
+      },
+    }
   })
 }
 
@@ -160,35 +193,38 @@ function issueTicket(card) {
   requestDialog({
     title: `Update ticket for ${card.serial}`, path: path(card, 'tickets'), answer: 'Issue',
     content: [
-      h('p', {}, 'With it, the card’s user updates this one card, once, without an account.'),
-      field('It ends after', 'seconds', { control: 'select', options: [[86_400, 'a day'], [604_800, 'a week'], [2_592_000, '30 days']] }),
+      h('p', {}, 'A ticket lets the cardholder update this card once, without an account.'),
+      field('Valid for', 'seconds', { control: 'select', options: [[86_400, 'a day'], [604_800, 'a week'], [2_592_000, '30 days']] }),
     ],
     body: ({ seconds }) => ({ seconds: Number(seconds) }), isSecret: true,
-    done: saying((answer) => ['This is shown once: ', secret('new-ticket', answer.ticket), ' It ends ', time(answer.expiresAt), '.']),
+    done: saying((answer) => [
+      'The ticket is shown only once: ', secret('new-ticket', answer.ticket), ' It expires ', time(answer.expiresAt),
+      '. The cardholder saves it in a file and runs ', h('code', {}, `hsmcluster cards update --ticket-file FILE --node ${location.origin} --ca ca.pem`),
+    ]),
   })
 }
 
 function tryAgain(card) {
   requestDialog({
-    title: `Let ${card.serial} be tried again`, path: path(card, 'try-again'), answer: 'Let it be tried',
-    content: field('Tries that the card has left', 'triesLeft', {
-      type: 'number', min: 0, max: 255, required: true, hint: 'Its maker’s program shows them. With too few left, no answer is given.',
+    title: `Allow more attempts for ${card.serial}`, path: path(card, 'try-again'), answer: 'Allow',
+    content: field('Tries left', 'triesLeft', {
+      type: 'number', min: 0, max: 255, required: true, hint: 'The vendor’s tool shows the retry counter. At least two tries are required.',
     }),
-    body: ({ triesLeft }) => ({ triesLeft: Number(triesLeft) }), done: saying('The card can be tried again.'),
+    body: ({ triesLeft }) => ({ triesLeft: Number(triesLeft) }), done: saying('Further attempts are allowed.'),
   })
 }
 
 function abandon(card) {
   requestDialog({
-    title: `Give the update of ${card.serial} up`, path: path(card, 'abandon'), answer: 'Give it up',
-    content: h('p', {}, 'The card keeps the key that it has.'), done: saying('The update has been given up.'),
+    title: `Cancel the update of ${card.serial}`, path: path(card, 'abandon'), answer: 'Cancel the update',
+    content: h('p', {}, 'The card keeps its current key.'), done: saying('The update has been cancelled.'),
   })
 }
 
 function retire(card) {
   requestDialog({
     title: `Retire ${card.serial}`, path: path(card, 'change'), answer: 'Retire', kind: 'danger',
-    content: h('p', {}, 'The card gets no keys and no answers any more. This can’t be taken back.'),
+    content: h('p', {}, 'The card can no longer be updated or unblocked. This cannot be undone.'),
     body: () => ({ add: ['Retired'] }), done: saying('The card is retired.'),
   })
 }

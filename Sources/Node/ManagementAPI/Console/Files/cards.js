@@ -3,6 +3,7 @@
 
 import { campaigns, loadCampaigns } from './campaigns.js'
 import { cardPage, chosenCard, placeOf, refreshCard } from './card.js'
+import { exportList, importList } from './card-lists.js'
 import { read, withParameters } from './cluster.js'
 import { h } from './dom.js'
 import { count, time } from './format.js'
@@ -14,6 +15,7 @@ import { changed, remembered, state } from './state.js'
 
 /** How many cards a page shows. */
 const limit = 50
+const campaignReaders = ['front-end', 'auditor']
 const nothing = { serial: '', holder: '', type: '', state: '', masterKey: '' }
 const filter = remembered(() => ({ ...nothing }))
 const list = paged(async (place) => {
@@ -31,20 +33,24 @@ const known = remembered(() => ({ types: [] }))
 
 export const cards = {
   title: 'Smart cards',
-  roles: ['front-end', 'auditor'],
+  roles: ['front-end', 'help-desk', 'auditor'],
   enter: () => {
     loadTypes()
     list.first()
-    loadCampaigns()
+    if (may(...campaignReaders)) loadCampaigns()
   },
   refresh: () => {
     refreshCard()
+    loadTypes()
     // What took a search through many thousand cards is not searched for again and again.
     if (list.answer?.asked === 1) list.refresh()
   },
-  tools: () => !chosenCard() && h('div', {}, h('button', { onclick: define, disabled: !may('front-end') }, 'Define a type'), ' ',
-    h('button', { class: 'main', onclick: register, disabled: !may('front-end') || !known.types.length }, 'Register a card')),
-  draw: () => chosenCard() ? cardPage() : [campaigns(list.answer, known.types), repository()],
+  tools: () => !chosenCard() && h('div', {}, h('button', { onclick: () => exportList(filter) }, 'Export'), ' ', may('front-end') && [
+    h('button', { onclick: define }, 'Define a type'), ' ',
+    h('button', { onclick: () => importList(known.types, keyField, list.refresh), disabled: !known.types.length }, 'Import a list'), ' ',
+    h('button', { class: 'main', onclick: register, disabled: !known.types.length }, 'Register a card'),
+  ]),
+  draw: () => chosenCard() ? cardPage(known.types) : [may(...campaignReaders) && campaigns(list.answer, known.types), repository()],
 }
 
 function loadTypes() {
@@ -68,8 +74,8 @@ function repository() {
     { title: 'Changed', cell: (card) => time(card.changedAt) },
   ], answer.credentials, {
     key: (card) => `${card.type}/${card.serial}`,
-    empty: answer.inUse ? 'No card is like that.' : known.types.length ? 'No smart cards yet. Register the first one.' : 'No types of cards yet. Define the first one.',
-  }) : h('p', { class: 'empty' }, 'Asking the cluster…'))
+    empty: answer.inUse || Object.values(filter).some(Boolean) ? 'No matching cards.' : known.types.length ? 'No smart cards yet. Register the first one.' : 'No card types yet. Define the first one.',
+  }) : h('p', { class: 'empty' }, 'Loading…'))
 }
 
 function status(card) {
@@ -77,8 +83,8 @@ function status(card) {
   return [words || '–',
     card.updateNeeded && h('div', {}, mark('Update needed', 'warn')),
     card.update && h('span', { class: 'under' }, card.update.keyHandedOut
-      ? `being given a key of ${card.update.masterKey}` : `a key of ${card.update.masterKey} is ready`),
-    card.stuck && h('div', {}, mark('An operator has to look at it', 'bad'))]
+      ? `updating to ${card.update.masterKey}` : `new key ready (${card.update.masterKey})`),
+    card.stuck && h('div', {}, mark('Authentication suspended', 'bad'))]
 }
 
 function filters() {
@@ -91,8 +97,8 @@ function filters() {
       list.first()
     },
   },
-  field('Serial number', 'serial', { type: 'search', id: 'search-serial', placeholder: 'or a part of it' }),
-  field('Holder', 'holder', { type: 'search', id: 'search-holder', placeholder: 'or a part of the name' }),
+  field('Serial number', 'serial', { type: 'search', id: 'search-serial', placeholder: 'Full or partial' }),
+  field('Holder', 'holder', { type: 'search', id: 'search-holder', placeholder: 'Full or partial' }),
   field('Type', 'type', { control: 'select', id: 'search-type', options: options('All', known.types.map((type) => type.name)) }),
   field('Status', 'state', {
     control: 'select', options: options('All', ['Update needed', 'Update under way', 'Assigned', 'Issued', 'Initiated', 'Retired']),
@@ -103,11 +109,15 @@ function filters() {
 
 function define() {
   requestDialog({
-    title: 'Define a type of cards', path: '/v1/credential-types', answer: 'Define',
+    title: 'Define a card type', path: '/v1/credential-types', answer: 'Define',
     content: [
       field('Name', 'name', { required: true, maxlength: 32, pattern: '[A-Za-z0-9._\\-]+', hint: 'Letters, digits, dots and dashes, such as staff.' }),
-      field('Kind', 'family', { control: 'select', options: [['minidriver', 'Minidriver cards'], ['piv', 'PIV cards']] }),
+      field('Kind', 'family', {
+        control: 'select', options: [['minidriver', 'Minidriver cards'], ['yubikey', 'YubiKey'], ['piv', 'Other PIV cards']],
+        hint: 'YubiKey: decimal serial numbers and AES-192 keys. Others: hexadecimal serial numbers and triple DES keys.',
+      }),
     ],
+    body: ({ name, family }) => family === 'yubikey' ? { name, family: 'piv', key: 'aes192', serials: 'decimal' } : { name, family },
     done: () => {
       loadTypes()
       return 'The type is defined. Its cards can be registered now.'
@@ -115,23 +125,27 @@ function define() {
   })
 }
 
-function register() {
+function keyField() {
   const keys = state.status.masterKeys.filter((key) => key.state === 'active').reverse()
+  return field('Current key', 'key', {
+    control: 'select', options: [['factory', 'Factory key (new cards)'], ...keys.map((key) => [key.label, `Derived from ${key.label}`])],
+    hint: 'If this is wrong, authentication fails and the card loses a try.',
+  })
+}
+
+function register() {
   requestDialog({
     title: 'Register a card', path: '/v1/credentials', answer: 'Register',
     content: [
       field('Type', 'type', { control: 'select', options: known.types.map((type) => [type.name, type.name]) }),
-      field('Serial number', 'serial', { required: true, maxlength: 64, hint: 'As the card or its maker gives it.' }),
-      field('Holder', 'holder', { maxlength: 64 }),
-      field('The key that the card has now', 'key', {
-        control: 'select', options: [['factory', 'its factory key: nobody has changed it'], ...keys.map((key) => [key.label, `one of ${key.label}`])],
-        hint: 'With another key than it has, the card refuses its first answers.',
-      }),
+      field('Serial number', 'serial', { required: true, maxlength: 64, hint: 'As printed on the card or in the supplier’s list.' }),
+      field('Holder', 'holder', { maxlength: 256 }),
+      keyField(),
     ],
-    body: ({ type, serial, holder, key }) => ({ type, key, credentials: [{ serial, ...(holder && { holder }) }] }),
+    body: ({ type, serial, holder, key }) => ({ type, key, credentials: [{ serial: serial.replace(/[\s:]/g, ''), ...(holder && { holder }) }] }),
     done: (answer) => {
       list.refresh()
-      return answer.added ? 'The card is registered.' : 'The card was registered before, and is as it was.'
+      return answer.added ? 'The card is registered.' : 'The card was already registered and has not been changed.'
     },
   })
 }

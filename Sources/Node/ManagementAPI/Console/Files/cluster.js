@@ -103,6 +103,7 @@ async function ask(kind, path, options, told = () => {}) {
   while (true) {
     try {
       const answer = await send(origin, path, { ...options, asker, wait: patience[kind] })
+      if (options.isFile) return await answer.blob()
       return answer.status === 204 ? null : await answer.json()
     } catch (error) {
       if (asker.aborted || options.signal?.aborted) throw error
@@ -130,6 +131,11 @@ export function withParameters(path, parameters) {
 /** Reads a resource. */
 export function read(path, options = {}) {
   return ask('read', path, options)
+}
+
+/** Reads a resource as a file. The node may need as long as for a change. */
+export function readFile(path) {
+  return ask('change', path, { isFile: true })
 }
 
 /** Changes something, once, however many nodes it takes. */

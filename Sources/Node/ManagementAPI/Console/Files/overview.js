@@ -7,7 +7,7 @@ import { graphs } from './graphs.js'
 import { history } from './load.js'
 import { behind, nodeState } from './nodes.js'
 import { explained, mark, notice, panel, shortMark, table } from './parts.js'
-import { state } from './state.js'
+import { isAvailable, state } from './state.js'
 
 /** So many keys have their replicas shown here; the others are under Master keys. */
 const keysShown = 12
@@ -29,7 +29,7 @@ function alarms() {
     .map((endpoint) => h('div', { class: 'notice bad', role: 'alert', key: `lost-${endpoint.name}` },
       h('p', {}, h('strong', {}, endpoint.name), endpoint.state === 'credential error'
         ? ': its token refused the PIN. Nobody tries it again until somebody has corrected it.'
-        : ` cannot be used${endpoint.error ? `: ${endpoint.error}` : ''}.`),
+        : ` cannot be used${endpoint.error ? `: ${endpoint.error}` : ''}${/[.…]$/.test(endpoint.error ?? '') ? '' : '.'}`),
       h('p', {}, meaning(endpoint), h('a', { href: '#/connections' }, 'To the connections'))))
 }
 
@@ -61,7 +61,7 @@ function tiles() {
     tile('Endpoints in service', `${kept.filter((each) => each.inService).length} of ${kept.length}`,
       orphans > 0 ? `${several(orphans, 'orphaned object')} known` : 'no orphaned objects'),
     tile('Master key in use', key?.label ?? 'none', key
-      ? `${key.algorithm}, ${several(key.replicas.filter((each) => each.verified).length, 'verified replica')}`
+      ? `${key.algorithm}, ${several(key.replicas.filter(isAvailable).length, 'available replica')}`
       : 'generate one under Master keys'),
     now && tile('Operations a second', count(Math.round(now.reduce((sum, each) => sum + each.operationsPerSecond, 0))),
       `${several(now.reduce((sum, each) => sum + (each.outstanding ?? 0), 0), 'call')} under way`))
@@ -115,6 +115,6 @@ function replicas() {
 
 function replica(key, endpoint, show) {
   const found = key.replicas.find((each) => each.endpoint === endpoint.name)
-  if (found?.verified) return show('verified')
+  if (found?.verified) return isAvailable(found) ? show('verified') : show('unavailable', 'bad')
   return found ? h('span', { title: found.error }, show('not verified', 'warn')) : show('none', 'none')
 }

@@ -56,6 +56,12 @@ export function nodeAt(origin) {
   return state.status?.nodes.find((node) => node.api === origin)
 }
 
+/** Whether a replica can be used now: it is verified, and its endpoint is in service. */
+export function isAvailable(replica) {
+  const endpoint = state.status.endpoints.find((each) => each.name === replica.endpoint)
+  return Boolean(replica.verified && endpoint?.inService) && !['unreachable', 'credential error'].includes(endpoint.state)
+}
+
 /** Runs `body` each second, as long as the page lives. */
 export function everySecond(body) {
   setInterval(body, 1000)

@@ -11,41 +11,37 @@ struct WrittenSerial {
     let text: String
 
     /// - Throws: what is wrong with it.
-    init(_ written: String, _ form: SerialForm) throws(CommandFailure) {
+    init(_ written: String, _ type: CredentialTypeInfo) throws(ListError) {
+        func invalid(_ reason: String) -> ListError { ListError("the serial number \(written.quotedCell) \(reason)") }
         guard !Self.isNumber(written) else {
-            throw .usage(
-                "the serial number '\(written.quotable)' has lost digits in a spreadsheet. Give that column the "
-                    + "format 'text', fill it anew, and save the list again")
+            throw invalid("has lost digits in a spreadsheet. Format the column as text and enter the values again")
         }
-        // Neither form has them.
-        var text = written.filter { !$0.isWhitespace && $0 != ":" }
-        if form == .hex {
-            text = text.filter { $0 != "-" }.uppercased()
-            if text.hasPrefix("0X") { text.removeFirst(2) }
-        }
-        guard (1...CredentialLimits.serialBytes).contains(text.utf8.count) else {
-            throw .usage(
-                text.isEmpty
-                    ? "the card has no serial number"
-                    : "the serial number '\(written.quotable)' has more than \(CredentialLimits.serialBytes) characters"
-            )
-        }
+        let form = SerialForm(rawValue: type.serials) ?? .text
+        var text = written.filter { !$0.isWhitespace && $0 != ":" && (form == .text || $0 != "-") }
         switch form {
         case .hex:
-            guard text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else {
-                throw .usage("the serial number '\(written.quotable)' is not hexadecimal, as this type's are")
-            }
+            text = text.uppercased()
+            if text.hasPrefix("0X") { text.removeFirst(2) }
+            guard text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else { throw invalid("is not hexadecimal") }
+            if type.numberFormat == .decimal, !text.count.isMultiple(of: 2) { text = "0" + text }
             guard text.count.isMultiple(of: 2) else {
-                throw .usage(
-                    "the serial number '\(written.quotable)' has \(text.count) digits, and two make a byte; a "
-                        + "spreadsheet may have taken zeros from its front")
+                let hint = type.family == CardFamily.piv.rawValue ? ". Decimal YubiKey serial numbers need a type with the YubiKey preset" : ""
+                throw invalid(
+                    "has \(text.count) digits, but hexadecimal serial numbers have an even number. A spreadsheet may "
+                        + "have removed leading zeros\(hint)")
             }
+        case .decimal:
+            guard !written.hasPrefix("-"), !written.contains(":"), text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
+                throw invalid("is not a decimal number")
+            }
+            text = String(text.dropLast().drop { $0 == "0" } + text.suffix(1))
         case .text:
             guard text.utf8.allSatisfy(NameAlphabet.contains) else {
-                throw .usage(
-                    "the serial number '\(written.quotable)' has other signs than letters, digits, '.', '_', '-'"
-                )
+                throw invalid("may contain only letters, digits, '.', '_' and '-'")
             }
+        }
+        guard (1...CredentialLimits.serialBytes).contains(text.utf8.count) else {
+            throw invalid("must have 1 to \(CredentialLimits.serialBytes) characters")
         }
         self.text = text
     }
@@ -53,7 +49,8 @@ struct WrittenSerial {
     /// Whether a spreadsheet has made a number of it and shows only its first digits, as in 1.23457E+15, or a program,
     /// as in 12345678.0.
     private static func isNumber(_ written: String) -> Bool {
-        let text = written.uppercased().replacing(",", with: ".")
+        guard written.utf8.contains(where: { (0x2B...0x2E).contains($0) }) else { return false }
+ let text = written.uppercased().replacing(",", with: ".")
         if text.hasSuffix(".0"), text.dropLast(2).allSatisfy(\.isNumber) { return true }
         let parts = text.split(separator: "E+", omittingEmptySubsequences: false)
         return parts.count == 2 && Int(parts[1]) != nil && Double(parts[0]) != nil

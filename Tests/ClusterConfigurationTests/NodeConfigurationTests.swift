@@ -151,7 +151,7 @@ import Testing
         let error = try #require(try Samples.nodeError("weight: 2", "wieght: 2"))
         #expect(
             error.description
-                == "/c/node-1/node.yaml:15: endpoints[0].wieght: the key is not known here. Remove it; known "
+                == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Remove it; known "
                 + "are environment, module, name, nodes, pin, priority, site, token, weight.")
     }
 

@@ -12,7 +12,7 @@ extension ClusterScenarios {
             var wrong: Int
         }
 
-        private static let inUse = "the renewed certificate is in use"
+        private static let inUse = "loaded the renewed certificate"
 
         /// The commands below a heading of the page, one block after the other.
         private func commands(under heading: String) throws -> [String] {

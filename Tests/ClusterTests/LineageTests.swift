@@ -67,7 +67,7 @@ extension ClusterScenarios {
                 let made = try await cluster.hsmcluster("backup", file, at: 1)
                 #expect(made.exitCode == 0, "\(made.everything)")
                 let refused = try await hsmclusterd("restore", file, node: 2, of: cluster)
-                #expect(refused.exitCode == 74 && refused.errorOutput.contains("holds the state of a node"))
+                #expect(refused.exitCode == 74 && refused.errorOutput.contains("contains a node's state"))
                 for node in ["2", "3"] { try await cluster.start("node", node) }
                 let newer = try await eventually("a key newer than the backup") {
                     try await cluster.generate(at: 1)

@@ -61,7 +61,7 @@ import Testing
             let before = try Data(contentsOf: URL(filePath: folder + "/ca.key"))
             for again in ["init production", "node 1 10.0.0.1", "client payments"] {
                 let refused = try await run("hsmcluster certificates " + again, in: folder, expecting: 64)
-                #expect(refused.standardError.contains("is there already"))
+                #expect(refused.standardError.contains("already exists"))
             }
             try await run("rm node-1.key; hsmcluster certificates node 1 10.0.0.1", in: folder, expecting: 64)
             #expect(!FileManager.default.fileExists(atPath: folder + "/node-1.key"))

@@ -77,8 +77,8 @@ import Testing
     @Test func aModuleThatHangsOrCrashesOrTalksIsOnlyAnError() async throws {
         try await withTokens([]) { line, variable in
             for (script, words) in [
-                ("sleep 100", "did not answer within"), ("kill -SEGV $$", "ended the process"),
-                ("echo rubbish", "ended the process"), ("yes", "more than can be listed"),
+                ("sleep 100", "did not respond within"), ("kill -SEGV $$", "terminated the process"),
+                ("echo rubbish", "terminated the process"), ("yes", "slot list is too large"),
             ] {
                 let scan = try await line.run(
                     "connections", "scan", "--module", Self.module, "--module-timeout", "1s",

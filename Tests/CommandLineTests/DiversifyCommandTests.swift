@@ -157,7 +157,7 @@ import Testing
         #expect(try text(results).hasSuffix("66E94B,0A\r\n"))
         let itself = try await line.run(
             "diversify", "--master", "K", "--method", "an10922", "--from", cards, "--to", cards)
-        #expect(itself.status == 64 && itself.standardError.contains("is the file that is read"))
+        #expect(itself.status == 64 && itself.standardError.contains("is also the input file"))
         try await server.stop()
     }
 

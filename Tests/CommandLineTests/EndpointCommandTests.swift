@@ -126,7 +126,7 @@ import Testing
                 #expect(stale.status == 0, "\(stale.standardError)")
                 #expect(
                     stale.standardError
-                        == "stale: what node 1 knows, up to log entry 41; it last heard of a leader 1500 ms ago.\n"
+                        == "stale: local state of node 1, up to log entry 41; last leader contact 1500 ms ago.\n"
                 )
             }
             let json = try await line.run("endpoints", "list", "--stale", "--output", "json")

@@ -10,13 +10,13 @@ import Testing
             let named = try await line.run("failures", "explain", "CKR_DEVICE_MEMORY")
             #expect(named.status == 0)
             #expect(named.standardOutput.hasPrefix("CKR_DEVICE_MEMORY (0x31): capacity\n"))
-            #expect(named.standardOutput.contains("busy, not broken"))
+            #expect(named.standardOutput.contains("temporarily out of sessions"))
             #expect(try await line.run("failures", "explain", "0x31").standardOutput == named.standardOutput)
             let vendor = try await line.run(
                 "failures", "explain", "0x80000018", "--vendor", "primus", "--output", "json")
             #expect(vendor.standardOutput.contains("\"failureClass\" : \"capacity\""))
             let login = try await line.run("failures", "explain", "pin_incorrect")
-            #expect(login.standardOutput.contains("log in: stop, never try again, tell an operator"))
+            #expect(login.standardOutput.contains("log in: stop without retrying and alert an operator"))
         }
     }
 

@@ -53,13 +53,13 @@ import TransportSecurity
         #expect(look() == 0, "it may be half written")
         #expect(look() == 1)
         #expect(look() == 1)
-        #expect(log.lines == ["notice: the renewed certificate is in use, until 1972-09-27T00:00:00Z"])
+        #expect(log.lines == ["notice: loaded the renewed certificate, valid until 1972-09-27T00:00:00Z"])
 
         duty.isUsable.store(false, ordering: .relaxed)
         try write("of no use")
         for _ in 0..<3 { #expect(look() == 1) }
         #expect(
-            log.lines.count == 2 && log.lines[1].hasPrefix("error: the files of the certificate were changed")
+            log.lines.count == 2 && log.lines[1].hasPrefix("error: cannot load the changed certificate files")
         )
         duty.isUsable.store(true, ordering: .relaxed)
         try write("mended")
@@ -79,7 +79,7 @@ import TransportSecurity
         #expect(duty.validity.warnings(of: NodeID(2), at: end)[0].contains("expired on 1970-04-11"))
         // Renewing would not help.
         let authority = CertificateValidity(endsAt: end, authorityEndsAt: end)
-        #expect(authority.warnings(of: NodeID(2), at: end - day)[0].contains("change the authority"))
+        #expect(authority.warnings(of: NodeID(2), at: end - day)[0].contains("rotate the cluster's CA"))
     }
 
     @Test func aLeaderWithAnExpiredCertificateLetsOthersLeadNowAndThen() {

@@ -21,7 +21,7 @@ import TransportSecurity
         #expect(recorder.lines.count == 4)
         #expect(
             recorder.lines[0]
-                == "warning: the link from 10.0.0.2:40000 is refused: certificateRejected (expired): renew the peer's certificate"
+                == "warning: rejected the connection from 10.0.0.2:40000: certificateRejected (expired): renew the peer's certificate"
         )
         #expect(recorder.lines[1].hasSuffix("certificate expired): renew the certificate of this side"))
         log.failed(NodeID(3), at: "10.0.0.3:7100", .connectTimedOut, at: seconds(601), recorder.logger)

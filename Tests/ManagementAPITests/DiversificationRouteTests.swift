@@ -79,7 +79,7 @@ import Testing
             for (body, reason) in [
                 ("[]", "the list has 0 items"), ("[\(tooMany.joined(separator: ","))]", "1001 items"),
                 ("[\(item("0A")),7]", "'[1]' has the wrong type"), ("[\(item("0A"))", "not JSON"),
-                (#"[{"master":"a","master":"b","method":"an10922","input":"0A"}]"#, "stands there twice"),
+                (#"[{"master":"a","master":"b","method":"an10922","input":"0A"}]"#, "duplicate field"),
             ] {
                 let answer = try await post(body)
                 #expect(answer.status == 400)

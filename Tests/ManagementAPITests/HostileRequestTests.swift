@@ -14,15 +14,15 @@ import Testing
         (#"{"algorithm":["aes256"]}"#, "wrong type"),
         (#"{"algorithm":"aes512"}"#, "'aes512' is not a known algorithm"),
         (#"{"algorithm":"aes256","comment":7}"#, "'comment' has the wrong type"),
-        (#"{"algorithm":"aes256","Comment":"x"}"#, "'Comment' is not known"),
-        (#"{"algorithm":"aes256","pin":"1234"}"#, "'pin' is not known"),
+        (#"{"algorithm":"aes256","Comment":"x"}"#, "unknown field 'Comment'"),
+        (#"{"algorithm":"aes256","pin":"1234"}"#, "unknown field 'pin'"),
         (#"{"algorithm":"aes256","comment":"\u0000"}"#, "control character"),
         (#"{"algorithm":"aes256","comment":"\ud800"}"#, "not JSON"),
         (#"{"algorithm":"aes256"} {"algorithm":"aes128"}"#, "not JSON"),
         (String(repeating: "[", count: 60_000), "not JSON"),
         (String(repeating: #"{"a":"#, count: 12_000), "not JSON"),
         (#"{"algorithm":"aes256","comment":"\#(String(repeating: "x", count: 60_000))"}"#, "60000 bytes"),
-        (#"{"\#(String(repeating: "k", count: 60_000))":1}"#, "not known here"),
+        (#"{"\#(String(repeating: "k", count: 60_000))":1}"#, "unknown field"),
     ]
 
     @Test(arguments: bodies.indices)

@@ -145,11 +145,11 @@ import Testing
             let url = server.url + "/v1/master-keys"
             let twice = try await Curl.post(
                 url, certificates.client, #"{"algorithm":"aes256","comment":"a","comment":"b"}"#)
-            #expect(twice.problem?.detail.contains("'comment' stands there twice") == true)
+            #expect(twice.problem?.detail.contains("duplicate field 'comment'") == true)
             let inside = try await Curl.post(
                 server.url + "/v1/credentials", certificates.client,
                 #"{"type":"t","credentials":[{"serial":"1","serial":"2"}]}"#)
-            #expect(inside.problem?.detail.contains("'serial' stands there twice") == true)
+            #expect(inside.problem?.detail.contains("duplicate field 'serial'") == true)
             #expect(await cluster.calls == 0)
             // The same name in another object, or as a value, is fine.
             let fine = try await Curl.post(

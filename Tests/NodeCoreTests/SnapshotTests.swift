@@ -133,7 +133,7 @@ import Testing
         }
         cluster.restart(away)
         cluster.run(milliseconds: 15_000)
-        let stuck = cluster.nodes[leader]?.notices.filter { $0.text.contains("got stuck") } ?? []
+        let stuck = cluster.nodes[leader]?.notices.filter { $0.text.contains("stalled") } ?? []
         #expect(!stuck.isEmpty)
         cluster.loses = nil
         expectAgreement(cluster)
@@ -254,7 +254,7 @@ import Testing
         cluster.restart(away)
         cluster.run(milliseconds: 2_000)
         #expect(cluster.nodes[away]?.disk.installations == 0)
-        let refused = cluster.nodes[leader]?.notices.filter { $0.text.contains("refused a snapshot") } ?? []
+        let refused = cluster.nodes[leader]?.notices.filter { $0.text.contains("rejected a snapshot") } ?? []
         #expect(!refused.isEmpty)
     }
 }

@@ -34,7 +34,7 @@ import Testing
         ("default-user = a\ndefault-user = b", 2, "twice"), ("hedge-milliseconds = 0", 1, "1 to 600000"),
         ("#\n\ndeadline-milliseconds = fast", 3, "milliseconds"), ("= x", 1, "known are"),
         ("failures.acme.0x31 = gone", 1, "primus"), ("failures.primus.0x31 = odd", 1, "bad-request"),
-        ("failures.standard.CKR_PIN_INCORRECT = capacity", 1, "no PIN is tried again"),
+        ("failures.standard.CKR_PIN_INCORRECT = capacity", 1, "to prevent PIN retries"),
     ])
     func whatIsNoSettingIsRefusedWithItsLineAndWhatToDo(text: String, line: Int, hint: String) {
         do throws(ConfigurationProblem) {

@@ -82,7 +82,7 @@ private func stop(_ supervisor: TokenHostSupervisor) async {
         let program = try scratch.script("echo $$ >> \(scratch.path)/pids; exec sleep 1000")
         let supervisor = supervisor(scratch, executable: program, states)
         supervisor.start()
-        #expect(try await eventually { states.details.contains("doesn't begin to serve") })
+        #expect(try await eventually { states.details.contains("startup timed out") })
         await stop(supervisor)
         let pids = try String(contentsOfFile: scratch.path + "/pids", encoding: .utf8)
         for pid in pids.split(separator: "\n").compactMap({ pid_t($0) }) {

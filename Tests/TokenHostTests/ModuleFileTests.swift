@@ -18,7 +18,7 @@ import Testing
         #expect(ModuleFile.objection(to: file) == nil)
         #expect(chmod(file, 0o757) == 0)
         #expect(ModuleFile.objection(to: file)?.contains("chmod o-w") == true)
-        #expect(ModuleFile.objection(to: folder)?.contains("is no file") == true)
+        #expect(ModuleFile.objection(to: folder)?.contains("is not a file") == true)
         if geteuid() == 0 {
             #expect(chmod(file, 0o755) == 0 && chown(file, 1, 1) == 0)
             #expect(ModuleFile.objection(to: file)?.contains("belongs to user 1") == true)

@@ -26,8 +26,8 @@ enum ConnectionFailure {
                 ? failure(.refused, "the connection is refused")
                 : failure(.broken, "the connection failed (\(name(of: error.errnoCode)))", arrived: true)
         case let error as ChannelError:
-            if case .connectTimeout = error { return failure(.silent, "it cannot be connected to in time") }
-            return failure(.broken, "the connection broke", arrived: true)
+            if case .connectTimeout = error { return failure(.silent, "the connection attempt timed out") }
+            return failure(.broken, "the connection was lost", arrived: true)
         case let error as NIOSSLExtraError where error == .failedToValidateHostname:
             return failure(.hostName, "its certificate is not for this address")
         case is NIOSSLError, is BoringSSLError:
@@ -40,14 +40,14 @@ enum ConnectionFailure {
     private static func classify(_ error: HTTPClientError, node: String) -> NodeFailure {
         switch error {
         case .connectTimeout, .tlsHandshakeTimeout:
-            NodeFailure(node: node, kind: .silent, reason: "it cannot be connected to in time")
+            NodeFailure(node: node, kind: .silent, reason: "the connection attempt timed out")
         case .deadlineExceeded, .readTimeout, .cancelled:
-            NodeFailure(node: node, kind: .silent, reason: "it does not answer in time", mayHaveArrived: true)
+            NodeFailure(node: node, kind: .silent, reason: "the request timed out", mayHaveArrived: true)
         case .invalidURL, .emptyHost, .emptyScheme:
-            NodeFailure(node: node, kind: .foreign, reason: "this is not an address")
+            NodeFailure(node: node, kind: .foreign, reason: "invalid address")
         default:
             NodeFailure(
-                node: node, kind: .broken, reason: "the connection was closed before the answer",
+                node: node, kind: .broken, reason: "the connection was closed before the response",
                 mayHaveArrived: true)
         }
     }
@@ -60,14 +60,14 @@ enum ConnectionFailure {
         ]
         if alerts.contains(where: { text.contains($0) }) {
             return NodeFailure(
-                node: node, kind: .clientCertificate, reason: "it refuses this client's certificate")
+                node: node, kind: .clientCertificate, reason: "the node rejected the client certificate")
         }
         if text.contains("CERTIFICATE_VERIFY_FAILED") {
             return NodeFailure(
-                node: node, kind: .authority, reason: "its certificate is not from the configured authority")
+                node: node, kind: .authority, reason: "its certificate was not issued by the configured CA")
         }
         if text.contains("WRONG_VERSION_NUMBER") || text.contains("HTTP_REQUEST") {
-            return NodeFailure(node: node, kind: .foreign, reason: "it does not speak TLS")
+            return NodeFailure(node: node, kind: .foreign, reason: "the server does not use TLS")
         }
         return NodeFailure(
             node: node, kind: .broken, reason: "the TLS connection failed", mayHaveArrived: true)

@@ -97,34 +97,34 @@ extension ManagementClientError {
         case .clientCertificate:
             return make(
                 .certificate, "The cluster does not accept this client's certificate",
-                "Use a certificate that the cluster's authority issued and that has not expired.")
+                "Use an unexpired certificate issued by the cluster's CA.")
         case .authority:
             return make(
-                .certificate, "The node's certificate is not from the configured authority",
-                "Check that 'authority' (--ca) is this cluster's, and that no certificate has expired.")
+                .certificate, "The node's certificate was not issued by the configured CA",
+                "Check that 'authority' (--ca) is this cluster's CA and that no certificate has expired.")
         case .hostName:
             return make(
                 .certificate, "The node's certificate is for another address",
-                "Use an address that the certificate names, or have it issued for this one.")
+                "Use an address listed in the certificate, or reissue the certificate for this address.")
         case .foreign:
             return make(
                 .unexpectedAnswer, "This is not a node's management API",
-                "Check the address and port; the API speaks HTTPS.")
+                "Check the address and port. The API uses HTTPS.")
         default:
             if isOutOfTime || worst?.kind == .silent {
                 return make(
                     .timeout, "No answer in time",
                     mayHaveArrived && requestID != nil
-                        ? "Ask again with the same request id." : "Check the nodes, or allow more time.")
+                        ? "Ask again with the same request id." : "Check the nodes, or increase the timeout.")
             }
             if mayHaveArrived, requestID != nil {
                 return make(
-                    .unreachable, "The connection broke before the answer",
+                    .unreachable, "The connection was lost before the response",
                     "Ask again with the same request id.")
             }
             return make(
                 .unreachable, "No node can be reached",
-                "Check that the nodes run, and their addresses in the configuration.")
+                "Check that the nodes are running and that the configured addresses are correct.")
         }
     }
 }

@@ -140,8 +140,8 @@ extension EndpointDefinition {
         guard path.hasPrefix("/"), isText(path) else {
             return DefinitionComplaint(
                 problem: "the path of the \(what) is not absolute",
-                whatToDo: "Write a path that starts with / and has at most "
-                    + "\(EndpointDefinitionLimits.textBytes) bytes; it must be the same on every node.")
+                whatToDo: "Use an absolute path of at most \(EndpointDefinitionLimits.textBytes) bytes. It "
+                    + "must be the same on every node.")
         }
         return nil
     }
@@ -154,22 +154,21 @@ extension EndpointDefinition {
             return DefinitionComplaint(
                 problem: "the token is not a PKCS#11 URI",
                 whatToDo:
-                    "Write one such as pkcs11:token=hsm-a; other characters are written as %20 and so on "
-                    + "(RFC 7512).")
+                    "Use a URI such as pkcs11:token=hsm-a, and percent-encode special characters (RFC 7512).")
         }
         for attribute in token.dropFirst(scheme.count).split(whereSeparator: { ";?&".contains($0) }) {
             let name = attribute.prefix { $0 != "=" }
             if ["pin-value", "pin-source"].contains(name) {
                 return DefinitionComplaint(
-                    problem: "the token's URI holds a PIN or where to find it",
+                    problem: "the token URI contains a PIN or PIN source",
                     whatToDo:
-                        "Remove that part and name the PIN's file, variable or credential. Change the PIN "
-                        + "if it has been written here.")
+                        "Remove that attribute and specify a PIN file, variable or credential. If "
+                        + "the URI contained the PIN, change the PIN.")
             }
             if ["module-name", "module-path"].contains(name) {
                 return DefinitionComplaint(
-                    problem: "the token's URI names a module",
-                    whatToDo: "Remove that part; the module is given by itself.")
+                    problem: "the token URI specifies a module",
+                    whatToDo: "Remove that attribute and specify the module separately.")
             }
         }
         return nil
@@ -181,14 +180,14 @@ extension EndpointDefinition {
         case .environment(let name):
             guard !Self.isVariableName(name) else { return nil }
             return DefinitionComplaint(
-                problem: "the PIN's environment variable has no acceptable name",
-                whatToDo: "Write a name such as HSM_A_PIN, not the PIN itself.")
+                problem: "the name of the PIN's environment variable is invalid",
+                whatToDo: "Use a name such as HSM_A_PIN, not the PIN itself.")
         case .credential(let name):
             let isName = name.utf8.allSatisfy(NameAlphabet.contains)
             guard !isName || name.isEmpty || name.hasPrefix(".") || !isText(name) else { return nil }
             return DefinitionComplaint(
-                problem: "the PIN's systemd credential has no acceptable name",
-                whatToDo: "Write the name that LoadCredential= gives, such as hsm-a-pin.")
+                problem: "the name of the PIN's systemd credential is invalid",
+                whatToDo: "Use the credential's name, such as hsm-a.pin.")
         }
     }
 
@@ -197,8 +196,8 @@ extension EndpointDefinition {
         let isForLoader = environment.keys.contains { $0.hasPrefix("LD_") || $0 == "GLIBC_TUNABLES" }
         guard !isForLoader else {
             return DefinitionComplaint(
-                problem: "the environment holds a variable of the dynamic loader",
-                whatToDo: "Leave it out; where the module needs it, name the endpoint in the nodes' files.")
+                problem: "the environment contains a dynamic loader variable",
+                whatToDo: "Remove it. If the module requires it, define the endpoint in node.yaml.")
         }
         let areAcceptable = environment.allSatisfy { name, value in
             Self.isVariableName(name) && value.utf8.count <= EndpointDefinitionLimits.textBytes
@@ -206,8 +205,8 @@ extension EndpointDefinition {
         }
         guard environment.count <= EndpointDefinitionLimits.variables, areAcceptable else {
             return DefinitionComplaint(
-                problem: "the environment is not acceptable",
-                whatToDo: "Write at most \(EndpointDefinitionLimits.variables) variables with names such as "
+                problem: "the environment is invalid",
+                whatToDo: "Use at most \(EndpointDefinitionLimits.variables) variables, with names such as "
                     + "SOFTHSM2_CONF and values of at most \(EndpointDefinitionLimits.textBytes) bytes.")
         }
         return nil
@@ -221,12 +220,12 @@ extension EndpointDefinition {
         ]
         for (what, number, range) in numbers where !range.contains(number) {
             return DefinitionComplaint(
-                problem: "the \(what) is out of bounds",
-                whatToDo: "Write a number from \(range.lowerBound) to \(range.upperBound).")
+                problem: "the \(what) is out of range",
+                whatToDo: "Use a number from \(range.lowerBound) to \(range.upperBound).")
         }
         guard isText(vendor ?? "-") else {
             return DefinitionComplaint(
-                problem: "the vendor has no acceptable name", whatToDo: "Leave it out.")
+                problem: "the vendor name is invalid", whatToDo: "Omit it.")
         }
         return nil
     }

@@ -5,24 +5,25 @@ extension FailureClass {
     /// What it says about the endpoint, in one sentence.
     package var meaning: String {
         switch self {
-        case .gone: "The device, its module or the way to it is gone."
-        case .ambiguous: "It could be anything: drivers use this value for lost links as well as for trifles."
+        case .gone: "The device, its module or its connection is unavailable."
+        case .ambiguous:
+            "The cause is unknown: modules return this value for both lost connections and minor errors."
         case .staleSession:
-            "The session, the login or a handle is no longer valid; the endpoint itself is well."
-        case .capacity: "The endpoint has no session or memory to spare: busy, not broken."
-        case .credential: "The PIN or another credential was rejected; every further try may lock the token."
-        case .badRequest: "The request is at fault and would fail on every endpoint."
+            "The session, the login or a handle is no longer valid. The endpoint is healthy."
+        case .capacity: "The endpoint is temporarily out of sessions or memory."
+        case .credential: "The PIN or another credential was rejected. Further attempts may lock the token."
+        case .badRequest: "The request is invalid and would fail on every endpoint."
         }
     }
 
     /// What becomes of the endpoint, in one sentence.
     package var consequence: String {
         switch self {
-        case .gone: "It is left alone for a second at least, until a probe in the background succeeds."
-        case .ambiguous: "After three in a row it is left alone, until a probe in the background succeeds."
-        case .staleSession: "If it happens again after a new login, it counts like an ambiguous one."
-        case .capacity: "It gets fewer operations at once, and none for some milliseconds."
-        case .credential: "It is left alone, and an operator has to correct the credential."
+        case .gone: "It is ejected for at least one second, until a health check succeeds."
+        case .ambiguous: "After three consecutive failures it is ejected until a health check succeeds."
+        case .staleSession: "If the failure recurs after a new login, it is treated as ambiguous."
+        case .capacity: "Its concurrency is reduced, and it receives no operations for a few milliseconds."
+        case .credential: "It is not used until an operator corrects the credential."
         case .badRequest: "Nothing."
         }
     }
@@ -32,13 +33,13 @@ extension Disposition {
     /// What is done, in a few words.
     package var explanation: String {
         switch self {
-        case .tryAnotherEndpoint: "let another endpoint do it"
-        case .retryOnceHere: "repeat it there once, then let another endpoint do it"
-        case .reopenSession: "open a new session, log in, find the objects again, and repeat it once"
-        case .backOff: "wait a moment, or let another endpoint do it"
-        case .stopAndAlarm: "stop, never try again, tell an operator"
-        case .reject: "give the error to the caller"
-        case .reconcile: "look for the object by its CKA_ID before anything else"
+        case .tryAnotherEndpoint: "fail over to another endpoint"
+        case .retryOnceHere: "retry once, then fail over to another endpoint"
+        case .reopenSession: "open a new session, log in, find the objects again, and retry once"
+        case .backOff: "wait briefly, or fail over to another endpoint"
+        case .stopAndAlarm: "stop without retrying and alert an operator"
+        case .reject: "return the error to the caller"
+        case .reconcile: "first search for the object by its CKA_ID"
         }
     }
 }

@@ -240,17 +240,17 @@ package enum FailureTableError: Error, Hashable, Sendable, CustomStringConvertib
         case .unknownVendor(let name):
             "no failure table for vendor '\(name)'; use one of: \(FailureTable.vendors.joined(separator: ", "))"
         case .malformedLine(let line):
-            "line \(line): write VALUE = CLASS, such as 0x80000018 = capacity"
+            "line \(line): expected VALUE = CLASS, such as 0x80000018 = capacity"
         case .unknownValue(let name, let line):
-            "line \(line): '\(name)' is no return value; write hexadecimal such as 0x80000018, or a CKR_ name"
+            "line \(line): '\(name)' is not a return value; use hexadecimal such as 0x80000018, or a CKR_ name"
         case .unknownClass(let name, let line):
-            "line \(line): '\(name)' is no class; use one of: \(classes)"
+            "line \(line): '\(name)' is not a class; use one of: \(classes)"
         case .duplicateValue(let line):
-            "line \(line): this return value has a class already; remove one of the lines"
+            "line \(line): this return value already has a class; remove one of the lines"
         case .successCannotFail(let line):
             "line \(line): CKR_OK means success; remove the line"
         case .credentialIsFixed(let line):
-            "line \(line): this value means a rejected PIN and stays 'credential', so that no PIN is tried again"
+            "line \(line): this value means a rejected PIN and must remain 'credential' to prevent PIN retries"
         case .lineTooLong(let line):
             "line \(line): longer than \(FailureTable.Limits.lineBytes) bytes; move the comment to lines of its own"
         case .tooManyOverrides:

@@ -52,12 +52,12 @@ package struct AuditChain: Hashable, Sendable {
     @discardableResult
     package mutating func take(_ record: AuditList.Record) throws(Fault) -> Signature? {
         if let last, record.number != last + 1 {
-            throw Fault(number: record.number, problem: "follows \(last): records are missing or double")
+            throw Fault(number: record.number, problem: "follows \(last): records are missing or duplicated")
         }
         guard let expected = record.expectedHash(after: hash), expected == record.hash,
             let bytes = Hex.decode(expected)
         else {
-            throw Fault(number: record.number, problem: "is not what was written: its hash does not fit")
+            throw Fault(number: record.number, problem: "has been modified: its hash does not match")
         }
         hash = bytes
         last = record.number
@@ -75,11 +75,11 @@ package struct AuditChain: Hashable, Sendable {
         let parts = record.subject.split(separator: " ")
         guard parts.count == 2, let number = UInt64(parts[0]), let signed = Hex.decode(String(parts[1])),
             let bytes = Hex.decode(record.outcome)
-        else { throw Fault(number: record.number, problem: "is a signature that cannot be read") }
+        else { throw Fault(number: record.number, problem: "contains an unreadable signature") }
         // The signed record may lie before those that are at hand.
         guard let known = recent[number] else { return nil }
         guard known == String(parts[1]) else {
-            throw Fault(number: record.number, problem: "signs another record \(number) than there is")
+            throw Fault(number: record.number, problem: "signs a different version of record \(number)")
         }
         let found = Signature(
             record: number, message: ByteOrder.bigEndian(number) + signed, bytes: bytes)

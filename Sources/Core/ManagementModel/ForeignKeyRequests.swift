@@ -45,14 +45,17 @@ package struct ImportWrappedKey: Hashable, Sendable {
         guard (16...WrappedMasterKey.wrappedBytes).contains(wrapped.count) else {
             throw .invalid(
                 "the wrapped key has \(wrapped.count) bytes",
-                "Give 16 to \(WrappedMasterKey.wrappedBytes) bytes.")
+                "Provide 16 to \(WrappedMasterKey.wrappedBytes) bytes.")
         }
         try Self.check(label: wrappingKey, "the wrapping key's label")
         let allowed = CeremonyLimits.checkValueBytes
         guard allowed.contains(checkValue.count) else {
             throw .invalid(
                 "the check value has \(checkValue.count) bytes",
-                "Give the first \(allowed.lowerBound) to \(allowed.upperBound) bytes of the encryption of a zero block."
+                """
+                Provide the first \(allowed.lowerBound) to \(allowed.upperBound) bytes of an encrypted zero \
+                block.
+                """
             )
         }
     }
@@ -68,7 +71,7 @@ package struct ImportWrappedKey: Hashable, Sendable {
         guard name.utf8.count <= ManagementLimits.quotedBytes, let wrapping = ForeignWrapping(rawValue: name)
         else {
             throw .invalid(
-                "'\(name.quotable)' is no way to wrap a key",
+                "'\(name.quotable)' is not a key wrapping method",
                 "Use \(ForeignWrapping.allCases.map(\.rawValue).joined(separator: ", ")).")
         }
         return wrapping
@@ -213,11 +216,12 @@ package struct AdoptMasterKey: Hashable, Sendable {
         try GenerateMasterKey(algorithm: algorithm ?? .aes256, comment: comment).validate()
         try ImportWrappedKey.check(label: label, "the label")
         guard Hex.decode(checkValue)?.count == 3 else {
-            throw .invalid("the check value is not six hexadecimal digits", "Give it as 'discover' shows it.")
+            throw .invalid(
+                "the check value is not six hexadecimal digits", "Use the value shown by 'discover'.")
         }
         guard id.map({ Hex.decode($0).map { $0.count <= EndpointLimits.attributeBytes } ?? false }) ?? true
         else {
-            throw .invalid("the id is not hexadecimal, or too long", "Give it as 'discover' shows it.")
+            throw .invalid("the id is not hexadecimal, or too long", "Use the value shown by 'discover'.")
         }
     }
 }
@@ -309,7 +313,7 @@ extension DecideNumbering: Codable {
         let name = try decoder.container(keyedBy: Keys.self).decode(String.self, forKey: .numbering)
         guard ["decimal", "hexadecimal"].contains(name) else {
             throw ManagementError.invalid(
-                "'\(name.quotable)' is no numbering", "Use decimal or hexadecimal.")
+                "'\(name.quotable)' is not a numbering scheme", "Use decimal or hexadecimal.")
         }
         isHexadecimal = name == "hexadecimal"
     }

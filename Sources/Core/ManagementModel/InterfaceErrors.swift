@@ -25,28 +25,28 @@ extension ManagementError.Code {
         switch self {
         case .notReady:
             Facts(
-                httpStatus: 503, retryable: true, title: "The node cannot be used now",
-                whatToDo: "Ask another node.")
+                httpStatus: 503, retryable: true, title: "The node is not ready",
+                whatToDo: "Try another node.")
         case .notLeader:
             Facts(
-                httpStatus: 503, retryable: true, title: "The node does not lead",
-                whatToDo: "Ask another node, if it has to be the leader; any node takes any request.")
+                httpStatus: 503, retryable: true, title: "The node is not the leader",
+                whatToDo: "Try another node if you need the leader. Every node accepts all requests.")
         case .originRefused:
             Facts(
-                httpStatus: 403, retryable: false, title: "The page is not one of this cluster",
-                whatToDo: "Open the console at the address under which the cluster's nodes list their API.")
+                httpStatus: 403, retryable: false, title: "Cross-origin request rejected",
+                whatToDo: "Open the console at the API address of one of the cluster's nodes.")
         case .keyUnknown:
             Facts(
                 httpStatus: 404, retryable: false, title: "No such key",
-                whatToDo: "Check the label, and whether the key may do this.")
+                whatToDo: "Check the label and the key's permitted uses.")
         case .keyAmbiguous:
             Facts(
                 httpStatus: 409, retryable: false, title: "Several keys have this label",
-                whatToDo: "Give the keys labels of their own.")
+                whatToDo: "Give each key a unique label.")
         case .operationFailed:
             Facts(
-                httpStatus: 503, retryable: true, title: "No endpoint did it",
-                whatToDo: "Ask another node, and see 'hsmcluster endpoints list'.")
+                httpStatus: 503, retryable: true, title: "No endpoint completed the operation",
+                whatToDo: "Try another node, and see 'hsmcluster endpoints list'.")
         default: nil
         }
     }

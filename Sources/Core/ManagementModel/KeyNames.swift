@@ -42,10 +42,10 @@ enum SupplierKeyName {
     /// Throws `invalid-request` when a supplier's key cannot be called so.
     static func check(_ name: String?) throws(ManagementError) {
         guard let name else { return }
-        try ImportWrappedKey.check(label: name, "the supplier's key's name")
+        try ImportWrappedKey.check(label: name, "the factory key's name")
         guard !taken.contains(name.lowercased()), KeyLabel.read(name) == .other else {
             throw .invalid(
-                "'\(name.quotable)' is what other keys are called", "Name the supplier, for instance.")
+                "'\(name.quotable)' is reserved for other keys", "Use another name, such as the supplier's.")
         }
     }
 }

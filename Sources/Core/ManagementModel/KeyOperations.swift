@@ -45,7 +45,7 @@ package struct SignatureMechanism: Hashable, Sendable {
         let plain = name.uppercased().hasPrefix("CKM_") ? String(name.dropFirst(4)) : name
         guard let known = Self.all.first(where: { $0.name == plain.uppercased() }) else {
             throw .invalid(
-                "'\(name.quotable)' is no mechanism for signatures",
+                "'\(name.quotable)' is not a signature mechanism",
                 "Use one of \(Self.all.map(\.name).joined(separator: ", ")).")
         }
         self = known
@@ -183,7 +183,7 @@ extension SignData: Codable {
         }
         mechanism = try SignatureMechanism(named: members.decode(String.self, forKey: .mechanism))
         guard let bytes = Hex.decode(try members.decode(String.self, forKey: .data)) else {
-            throw ManagementError.invalid("data is not hexadecimal", "Write two digits for each byte.")
+            throw ManagementError.invalid("data is not hexadecimal", "Use two digits for each byte.")
         }
         data = bytes
     }
@@ -207,7 +207,7 @@ extension VerifySignature: Codable {
         let members = try decoder.container(keyedBy: Keys.self)
         guard let bytes = Hex.decode(try members.decode(String.self, forKey: .signature)) else {
             throw ManagementError.invalid(
-                "the signature is not hexadecimal", "Write two digits for each byte.")
+                "the signature is not hexadecimal", "Use two digits for each byte.")
         }
         signature = bytes
     }
@@ -229,7 +229,7 @@ extension RandomBytes: Codable {
         bytes = try decoder.container(keyedBy: Keys.self).decode(Int.self, forKey: .bytes)
         guard (1...Self.most).contains(bytes) else {
             throw ManagementError.invalid(
-                "bytes is out of bounds", "Ask for 1 to \(Self.most) bytes at a time.")
+                "bytes is out of range", "Request 1 to \(Self.most) bytes at a time.")
         }
     }
 }

@@ -40,7 +40,7 @@ package struct ImportMasterKey: Hashable, Sendable {
         guard (1...CeremonyLimits.components).contains(components.count) else {
             throw .invalid(
                 "there are \(components.count) components",
-                "Give 1 to \(CeremonyLimits.components) components, each in a file of its own.")
+                "Provide 1 to \(CeremonyLimits.components) components, each in a separate file.")
         }
         for (index, component) in components.enumerated() {
             guard component.value.count == algorithm.keyBytes else {
@@ -186,8 +186,8 @@ extension DiversifyKey: Codable {
         case (nil, let version?) where (0...255).contains(version): parity = .version(UInt8(version))
         default:
             throw ManagementError.invalid(
-                "parity and key version do not go together or are out of bounds",
-                "Give parity 'odd', or a keyVersion of 0 to 255, or neither.")
+                "parity and key version conflict or are out of range",
+                "Specify parity 'odd', a keyVersion from 0 to 255, or neither.")
         }
         self.init(
             master: try members.decode(String.self, forKey: .master),
@@ -205,7 +205,7 @@ extension DiversifyKey: Codable {
         }
         guard (request.bits ?? 1) > 0 else {
             throw ManagementError.invalid(
-                "bits is \(request.bits ?? 0)", "Leave it out for the size that the method gives.")
+                "bits is \(request.bits ?? 0)", "Omit it to use the method's key size.")
         }
     }
 
@@ -215,7 +215,7 @@ extension DiversifyKey: Codable {
         guard name.utf8.count <= ManagementLimits.quotedBytes, let value = Value(rawValue: name.lowercased())
         else {
             throw .invalid(
-                "'\(name.quotable)' is no \(what)",
+                "'\(name.quotable)' is not a valid \(what)",
                 "Use \(Value.allCases.map(\.rawValue).joined(separator: ", ")).")
         }
         return value

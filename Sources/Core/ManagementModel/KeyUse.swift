@@ -15,7 +15,7 @@ extension KeyUsage {
                 })
             else {
                 throw .invalid(
-                    "'\(word.quotable)' is nothing that a master key may do", "Use derive, encrypt and sign.")
+                    "'\(word.quotable)' is not a valid use for a master key", "Use derive, encrypt and sign.")
             }
             insert(known.use)
         }

@@ -44,12 +44,12 @@ package struct AddNode: Hashable, Sendable {
 
     /// Throws `invalid-request` when a value is out of bounds.
     package func validate() throws(ManagementError) {
-        guard id.rawValue > 0 else { throw .invalid("id is 0", "Give a number from 1.") }
+        guard id.rawValue > 0 else { throw .invalid("id is 0", "Use a number of 1 or higher.") }
         for (name, text) in [("address", address), ("api", api)] {
             guard (1...ManagementLimits.addressBytes).contains(text.utf8.count) else {
                 throw .invalid(
                     "\(name) has \(text.utf8.count) bytes",
-                    "Give an address of 1 to \(ManagementLimits.addressBytes) bytes.")
+                    "Use an address of 1 to \(ManagementLimits.addressBytes) bytes.")
             }
         }
     }

@@ -66,7 +66,8 @@ package struct OperationStatus: Hashable, Sendable, Codable {
         masterKey = key
         if state == .failed {
             problem = ManagementError(
-                .generationFailed, detail: "\(key.label) was given up: \(key.error ?? "no reason is known").",
+                .generationFailed,
+                detail: "\(key.label) was abandoned: \(key.error ?? "no reason is known").",
                 requestID: id)
         }
     }

@@ -47,23 +47,23 @@ package struct CreateKeyStore: Hashable, Sendable {
         guard !bytes.isEmpty, bytes.count <= ManagementLimits.keyStoreNameBytes else {
             throw .invalid(
                 "name has \(bytes.count) bytes",
-                "Give a name of 1 to \(ManagementLimits.keyStoreNameBytes) bytes.")
+                "Use a name of 1 to \(ManagementLimits.keyStoreNameBytes) bytes.")
         }
         guard bytes.allSatisfy({ NameAlphabet.contains($0) || $0 == 0x20 }), bytes.first != 0x20,
             bytes.last != 0x20
         else {
             throw .invalid(
-                "name holds a character that is not allowed",
+                "name contains an invalid character",
                 "Use letters, digits, '.', '_', '-' and inner spaces, such as 'HSM Keystore'.")
         }
         if let minimumReplicas, !(1...ManagementLimits.replicas).contains(minimumReplicas) {
             throw .invalid(
                 "minimumReplicas is \(minimumReplicas)",
-                "Give a number from 1 to \(ManagementLimits.replicas), or leave it out.")
+                "Use a number from 1 to \(ManagementLimits.replicas), or omit it.")
         }
         guard kind == .hsm || minimumReplicas == nil else {
             throw .invalid(
-                "a software key store has no replicas on endpoints", "Leave minimumReplicas out.")
+                "a software key store has no replicas on endpoints", "Omit minimumReplicas.")
         }
     }
 }
@@ -121,7 +121,7 @@ package struct GenerateMasterKey: Hashable, Sendable {
                 "Shorten it to \(ManagementLimits.commentBytes) bytes.")
         }
         guard comment.unicodeScalars.allSatisfy({ !$0.isControl }) else {
-            throw .invalid("comment holds a control character", "Write it on one line, without tabs.")
+            throw .invalid("comment contains a control character", "Use a single line without tabs.")
         }
     }
 
@@ -171,8 +171,8 @@ struct AnyKey: CodingKey {
         let names = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
         guard let unknown = names.filter({ !known.contains($0) }).min() else { return }
         throw ManagementError.invalid(
-            "the member '\(unknown.quotable)' is not known here",
-            "Remove it; known are \(known.sorted().joined(separator: ", ")).")
+            "unknown field '\(unknown.quotable)'",
+            "Remove it. Valid names: \(known.sorted().joined(separator: ", ")).")
     }
 }
 

@@ -131,7 +131,7 @@ struct SnapshotExchange: Sendable {
         effects.append(
             .notice(
                 Notice(
-                    level: .info, text: "node \(peer) gets a snapshot up to entry \(metadata.lastIndex)",
+                    level: .info, text: "sending node \(peer) a snapshot up to entry \(metadata.lastIndex)",
                     fields: ["peer": "\(peer)", "rows": "\(rows.count)"])))
         sendChunk(to: peer, at: now, &effects)
     }
@@ -166,7 +166,7 @@ struct SnapshotExchange: Sendable {
             outgoing[peer]?.furthest = next == 0 ? 0 : max(next, snapshot.furthest)
             sendChunk(to: peer, at: now, &effects)
         case .refused(let reason):
-            abandon(peer, "node \(peer) refused a snapshot: \(reason)", &effects)
+            abandon(peer, "node \(peer) rejected a snapshot: \(reason)", &effects)
         }
     }
 
@@ -188,7 +188,7 @@ struct SnapshotExchange: Sendable {
             if !isLeader || snapshot.term != raft.term || !raft.configuration.isMember(peer) {
                 outgoing[peer] = nil
             } else if now - snapshot.advancedAt > settings.snapshotPatience {
-                abandon(peer, "a snapshot to node \(peer) got stuck; it will be tried again", &effects)
+                abandon(peer, "the snapshot transfer to node \(peer) stalled and will be retried", &effects)
             } else if now - snapshot.sentAt >= settings.snapshotResend, links.contains(peer) {
                 sendChunk(to: peer, at: now, &effects)
             }

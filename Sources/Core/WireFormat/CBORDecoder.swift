@@ -44,7 +44,7 @@ extension CBORItem {
     }
 
     fileprivate func mismatch(_ type: Any.Type) -> DecodingError {
-        .typeMismatch(type, .init(codingPath: path, debugDescription: "another kind of CBOR item"))
+        .typeMismatch(type, .init(codingPath: path, debugDescription: "unexpected CBOR item type"))
     }
 
     /// Where the item stands in the whole; put together only when an error has to say it.

@@ -127,7 +127,7 @@ package final class NodeLinks: Sendable {
     /// Why each configured node is unreachable.
     package var troubles: String {
         links.filter { !$0.dialer.isLocal }.map { link in
-            "\(link.dialer.name): " + (link.lastFailure.map { $0.description } ?? "no answer yet")
+            "\(link.dialer.name): " + (link.lastFailure.map { $0.description } ?? "no response yet")
         }.sorted().joined(separator: "; ")
     }
 

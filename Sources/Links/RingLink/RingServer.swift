@@ -161,7 +161,7 @@ package final class RingServer: Sendable {
         guard result == 0 else {
             threads.subtract(1, ordering: .sequentiallyConsistent)
             throw RingServerError(
-                description: "no thread can be started: \(String(cString: strerror(result)))")
+                description: "cannot start a thread: \(String(cString: strerror(result)))")
         }
     }
 

@@ -121,11 +121,11 @@ package enum ModuleProbe {
         guard isComplete else {
             throw ModuleProbeFailure(
                 bytes.count > answerBytes
-                    ? "the module shows more than can be listed"
-                    : "the module did not answer within \(deadline)")
+                    ? "the module's slot list is too large"
+                    : "the module did not respond within \(deadline)")
         }
         guard let answer = try? CBORDecoder.decode(ModuleProbeAnswer.self, from: bytes) else {
-            throw ModuleProbeFailure("the module ended the process that had loaded it: \(ending)")
+            throw ModuleProbeFailure("the module terminated the process that loaded it: \(ending)")
         }
         switch answer {
         case .listing(let listing): return listing
@@ -137,7 +137,7 @@ package enum ModuleProbe {
         _ module: String, _ executable: String, _ environment: [String: String]
     ) throws(ModuleProbeFailure) -> (child: pid_t, output: Int32) {
         var ends: [Int32] = [0, 0]
-        guard pipe(&ends) == 0 else { throw ModuleProbeFailure("no pipe can be made") }
+        guard pipe(&ends) == 0 else { throw ModuleProbeFailure("cannot create a pipe") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -168,7 +168,7 @@ package enum ModuleProbe {
         while true {
             switch ProcessLauncher.reap(child) {
             case .ended(let ending): return "\(ending)"
-            case .notAChild: return "it ended"
+            case .notAChild: return "it exited"
             case .running:
                 if SuspendingClock.now >= end { kill(child, SIGKILL) }
                 usleep(2_000)

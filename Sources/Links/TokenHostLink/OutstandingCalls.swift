@@ -89,10 +89,10 @@ final class OutstandingCalls {
     }
 
     private var lateness: EndpointFailure {
-        EndpointFailure(.deadlineExceeded, detail: "\(endpoint) gave no answer within the deadline")
+        EndpointFailure(.deadlineExceeded, detail: "\(endpoint) did not respond within the deadline")
     }
 
     private var busyness: EndpointFailure {
-        EndpointFailure(.busy, detail: "too many requests to \(endpoint) are unanswered; try again")
+        EndpointFailure(.busy, detail: "too many requests to \(endpoint) are pending; try again")
     }
 }

@@ -26,8 +26,9 @@ enum ProcessEnding: Hashable, Sendable, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .status(let status): "it ended with status \(status)"
-        case .signal(let signal): "it was ended by signal \(signal) (\(String(cString: strsignal(signal))))"
+        case .status(let status): "it exited with status \(status)"
+        case .signal(let signal):
+            "it was terminated by signal \(signal) (\(String(cString: strsignal(signal))))"
         }
     }
 }

@@ -179,7 +179,7 @@ extension TokenHostConfiguration {
             throw TokenHostConfigurationError("cannot read \(path): \(error)")
         } catch {
             throw TokenHostConfigurationError(
-                "\(path) is no token host configuration; let hsmclusterd write it anew")
+                "\(path) is not a token host configuration; restart hsmclusterd to recreate it")
         }
         if let complaint = complaint { throw TokenHostConfigurationError("\(path): \(complaint)") }
     }
@@ -200,7 +200,7 @@ extension TokenHostConfiguration {
         }
         if hangLimitMilliseconds == 0 { return "the hang limit must be more than 0 ms" }
         for variable in environment where !variable.isAcceptable {
-            return "'\(variable.name)' is no name or value for an environment variable"
+            return "invalid name or value for environment variable '\(variable.name)'"
         }
         return nil
     }

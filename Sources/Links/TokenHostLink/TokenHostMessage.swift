@@ -113,10 +113,10 @@ package enum TokenHostProtocolError: Error, Hashable, Sendable, CustomStringConv
     /// One sentence for people.
     package var description: String {
         switch self {
-        case .frameTooLong(let bytes, let bound): "a message of \(bytes) bytes exceeds the bound of \(bound)"
-        case .malformed: "the bytes received are no message of this version"
+        case .frameTooLong(let bytes, let bound): "a message of \(bytes) bytes exceeds the limit of \(bound)"
+        case .malformed: "received a message that this version cannot decode"
         case .unexpected(let what): "unexpected message: \(what)"
-        case .readerTooSlow: "the other side doesn't read its messages"
+        case .readerTooSlow: "the peer is not reading its messages"
         }
     }
 }

@@ -36,11 +36,11 @@ extension TokenHostSupervisor {
     private func awaitChild(_ process: pid_t) {
         let (isGone, how) = hasEnded(process)
         if isGone {
-            let end = how.map(String.init(describing:)) ?? "it ended"
-            return loseProcess(process, "\(end) before it served: see its log", signal: nil)
+            let end = how.map(String.init(describing:)) ?? "it exited"
+            return loseProcess(process, "\(end) during startup: see its log", signal: nil)
         }
         guard SuspendingClock.now - childStartedAt < timing.startLimit else {
-            return loseProcess(process, "it doesn't begin to serve", signal: SIGKILL)
+            return loseProcess(process, "its startup timed out", signal: SIGKILL)
         }
         wake(after: timing.pollInterval)
     }
@@ -64,7 +64,7 @@ extension TokenHostSupervisor {
             forgetRequest()
             startsInARow += 1
             earliestStart = SuspendingClock.now + backoff
-            publishLoss(isStarting ? "it doesn't begin to serve" : "it ended before it served: see its log")
+            publishLoss(isStarting ? "its startup timed out" : "it exited during startup: see its log")
             return wake(after: backoff)
         }
         wake(after: timing.pollInterval)

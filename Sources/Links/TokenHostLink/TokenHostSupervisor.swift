@@ -201,12 +201,12 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     func greet(_ descriptor: Int32) {
         guard let peer = UnixSocket.peer(of: descriptor), peer.process > 1 else {
             close(descriptor)
-            return retrySeeking("the kernel doesn't tell who listens on \(configuration.socketPath)")
+            return retrySeeking("cannot identify the process listening on \(configuration.socketPath)")
         }
         guard peer.user == geteuid() else {
             close(descriptor)
             return retrySeeking(
-                "\(configuration.socketPath) belongs to user \(peer.user): end process \(peer.process)")
+                "\(configuration.socketPath) belongs to user \(peer.user): stop process \(peer.process)")
         }
         strangerSeenAt = nil
         let channel = TokenHostChannel(
@@ -224,7 +224,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
 
     private func tick(_ link: Link) {
         if link.unansweredTicks >= timing.missedPings {
-            return lose(link, "it doesn't answer: frozen or hung", signal: SIGKILL)
+            return lose(link, "it is not responding: frozen or hung", signal: SIGKILL)
         }
         link.unansweredTicks += 1
         // A process of ours that lost the race for the lock is not the one that serves.
@@ -261,7 +261,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
             phase = .serving(link)
         case (.serving(let link), .reply(let id, let outcome)):
             guard calls.finish(id, with: outcome.result) else {
-                return lose(link, "it gave an answer of the wrong kind", signal: SIGKILL)
+                return lose(link, "it returned an unexpected response", signal: SIGKILL)
             }
         case (.serving(let link), .state(let state)): adoptState(state, link)
         case (.serving(let link), .pong(_, let vitals)):
@@ -270,7 +270,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         case (.serving(let link), .objects(let id, let request, let user)):
             pass(id, request, of: user, from: link)
         case (.greeting(let link), _), (.serving(let link), _):
-            lose(link, "it doesn't keep to the protocol", signal: SIGKILL)
+            lose(link, "it violated the protocol", signal: SIGKILL)
         default: break
         }
     }
@@ -315,7 +315,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
             let seconds = vitals.openingMilliseconds / 1_000
             lose(link, "the module has been loading for \(seconds) s", signal: SIGKILL)
         } else if vitals.residentKibibytes / 1_024 > configuration.memoryLimitMebibytes {
-            lose(link, "it holds \(vitals.residentKibibytes / 1_024) MiB of memory", signal: SIGTERM)
+            lose(link, "it uses \(vitals.residentKibibytes / 1_024) MiB of memory", signal: SIGTERM)
         }
     }
 

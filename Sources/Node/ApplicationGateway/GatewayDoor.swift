@@ -67,7 +67,7 @@ final class GatewayDoor: Sendable {
             guard loggedAt == .min || now - loggedAt >= Self.logNanoseconds else { return }
             loggedAt = now
             logger.notice(
-                "an application was refused: \(failure)",
+                "rejected an application connection: \(failure)",
                 metadata: ["address": "\(address)", "failure": "\(failure.name)"])
         }
         while !mustStop.load(ordering: .sequentiallyConsistent) {

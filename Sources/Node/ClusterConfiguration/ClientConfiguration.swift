@@ -34,7 +34,7 @@ package struct ClientConfiguration: Hashable, Sendable {
             let address = try SharedRules.api(root, element, "nodes[\(position)]")
             guard !nodes.contains(address) else {
                 throw root.failure(
-                    "nodes[\(position)]", at: element.line, "the node is there twice", "Remove one of them.")
+                    "nodes[\(position)]", at: element.line, "duplicate node", "Remove one of them.")
             }
             nodes.append(address)
         }

@@ -47,7 +47,8 @@ enum ConfigurationFile {
         var facts = stat()
         guard fstat(descriptor, &facts) == 0 else { throw unreadable(path, errno) }
         guard facts.st_mode & S_IFMT == S_IFREG else {
-            throw ConfigurationError(file: path, problem: "this is not a file", whatToDo: "Name a YAML file.")
+            throw ConfigurationError(
+                file: path, problem: "this is not a file", whatToDo: "Specify a YAML file.")
         }
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65_536)
@@ -59,7 +60,7 @@ enum ConfigurationFile {
             bytes += chunk[..<count]
             guard bytes.count <= ConfigurationLimits.fileBytes else {
                 throw ConfigurationError(
-                    file: path, problem: "the file is larger than 1 MiB", whatToDo: "Name the right file.")
+                    file: path, problem: "the file is larger than 1 MiB", whatToDo: "Check the path.")
             }
         }
         do throws(PlainTextError) {
@@ -82,13 +83,14 @@ enum ConfigurationFile {
             guard access(path, R_OK) == 0 else {
                 throw ConfigurationError(
                     file: file, key: "\(key).\(name)", problem: "\(path): \(message(errno))",
-                    whatToDo: "Correct the path, or let this user read the file.")
+                    whatToDo: "Correct the path, or give this user read access.")
             }
         }
         var facts = stat()
         guard stat(files.key, &facts) == 0, facts.st_mode & 0o007 == 0 else {
             throw ConfigurationError(
-                file: file, key: "\(key).key", problem: "\(files.key) is open to every user of this machine",
+                file: file, key: "\(key).key",
+                problem: "\(files.key) is accessible to every user of this machine",
                 whatToDo: "Run 'chmod 600' on it.")
         }
     }

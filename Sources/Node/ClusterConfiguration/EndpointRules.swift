@@ -19,7 +19,7 @@ enum EndpointRules {
             guard !endpoints.contains(where: { $0.name == endpoint.name }) else {
                 throw members.failure(
                     "name", at: element.line, "two endpoints have this name",
-                    "Give every endpoint a name of its own.")
+                    "Give each endpoint a unique name.")
             }
             endpoints.append(endpoint)
         }
@@ -50,7 +50,7 @@ enum EndpointRules {
         }
         guard isValid, text.utf8.count <= 32 else {
             throw members.failure(
-                "name", at: value.line, "this cannot be an endpoint's name",
+                "name", at: value.line, "invalid endpoint name",
                 "Use 1 to 32 lower-case letters, digits and '-', such as hsm-a.")
         }
         return EndpointName(text)
@@ -66,19 +66,20 @@ enum EndpointRules {
         else {
             throw members.failure(
                 "token", at: value.line, "this is not a PKCS#11 URI",
-                "Write \(example); other characters are written as %20 and so on (RFC 7512).")
+                "Use \(example), and percent-encode special characters (RFC 7512).")
         }
         let attributes = text.dropFirst("pkcs11:".count).split { ";?&".contains($0) }
         for attribute in attributes {
             let name = attribute.prefix { $0 != "=" }
             guard !["pin-value", "pin-source"].contains(name) else {
                 throw members.failure(
-                    "token", at: value.line, "the URI holds a PIN or where to find it",
-                    "Remove that part and write 'pin: { file: hsm-a.pin }'.")
+                    "token", at: value.line, "the URI contains a PIN or PIN source",
+                    "Remove that attribute and set 'pin: { file: hsm-a.pin }'.")
             }
             guard !["module-name", "module-path"].contains(name) else {
                 throw members.failure(
-                    "token", at: value.line, "the URI names a module", "Remove that part and use 'module'.")
+                    "token", at: value.line, "the URI specifies a module",
+                    "Remove that attribute and set 'module'.")
             }
         }
         return text

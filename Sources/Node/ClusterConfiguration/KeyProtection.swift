@@ -22,7 +22,7 @@ package struct KeyProtection: Hashable, Sendable {
         if let text = try section.optionalText("sessionKeyFailover", example: "false") {
             guard let isEnabled = Bool(text) else {
                 throw section.failure(
-                    "sessionKeyFailover", at: nil, "it is neither true nor false",
+                    "sessionKeyFailover", at: nil, "expected true or false",
                     "Write 'sessionKeyFailover: false'.")
             }
             sessionKeyFailover = isEnabled

@@ -18,13 +18,13 @@ struct MappingReader {
         line = value.line
         guard case .mapping(let pairs) = value.content else {
             throw ConfigurationError(
-                file: file, line: value.line, key: key, problem: "this is not a mapping",
+                file: file, line: value.line, key: key, problem: "expected a mapping",
                 whatToDo: "Write \(expected).")
         }
         for pair in pairs {
             // Yams compares keys as they are tagged, so `1` and `"1"` would both pass it.
             guard members.updateValue((pair.line, pair.value), forKey: pair.key) == nil else {
-                throw failure(pair.key, at: pair.line, "the key is there twice", "Remove one of them.")
+                throw failure(pair.key, at: pair.line, "duplicate key", "Remove one of them.")
             }
         }
     }
@@ -57,13 +57,13 @@ struct MappingReader {
     /// The text of `value`: not empty, on one line.
     func text(of value: YAMLValue, _ name: String, example: String) throws(ConfigurationError) -> String {
         guard case .scalar(let text, let isQuoted) = value.content else {
-            throw failure(name, at: value.line, "this is not a single value", "Write '\(name): \(example)'.")
+            throw failure(name, at: value.line, "expected a single value", "Write '\(name): \(example)'.")
         }
         guard !text.isEmpty, isQuoted || (text != "~" && text != "null") else {
-            throw failure(name, at: value.line, "there is no value", "Write '\(name): \(example)'.")
+            throw failure(name, at: value.line, "the value is missing", "Write '\(name): \(example)'.")
         }
         guard text.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
-            throw failure(name, at: value.line, "the text holds a control character", "Remove it.")
+            throw failure(name, at: value.line, "the text contains a control character", "Remove it.")
         }
         return text
     }
@@ -82,12 +82,12 @@ struct MappingReader {
     ) throws(ConfigurationError) -> Int {
         let text = try text(of: value, name, example: example)
         guard text.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let number = Int(text) else {
-            throw failure(name, at: value.line, "this is not a whole number", "Write '\(name): \(example)'.")
+            throw failure(name, at: value.line, "expected an integer", "Write '\(name): \(example)'.")
         }
         guard range.contains(number) else {
             throw failure(
-                name, at: value.line, "the number is out of bounds",
-                "Write a number from \(range.lowerBound) to \(range.upperBound).")
+                name, at: value.line, "the number is out of range",
+                "Use a number from \(range.lowerBound) to \(range.upperBound).")
         }
         return number
     }
@@ -98,7 +98,7 @@ struct MappingReader {
     ) throws(ConfigurationError) -> [YAMLValue] {
         let value = try required(name, example: example)
         guard case .list(let elements) = value.content else {
-            throw failure(name, at: value.line, "this is not a list", "Write '\(name): \(example)'.")
+            throw failure(name, at: value.line, "expected a list", "Write '\(name): \(example)'.")
         }
         guard elements.count <= limit else {
             throw failure(name, at: value.line, "more than \(limit) entries", "Shorten the list.")
@@ -118,8 +118,8 @@ struct MappingReader {
             .sorted { ($0.value.line, $0.key) < ($1.value.line, $1.key) }
         guard let first = unknown.first else { return }
         throw failure(
-            quoted(first.key), at: first.value.line, "the key is not known here",
-            "Remove it; known are \(asked.sorted().joined(separator: ", ")).")
+            quoted(first.key), at: first.value.line, "unknown key",
+            "Remove it. Valid names: \(asked.sorted().joined(separator: ", ")).")
     }
 
     /// An error about the member `name` of this mapping.

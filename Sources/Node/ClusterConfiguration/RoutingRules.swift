@@ -19,8 +19,8 @@ enum RoutingRules {
         try members.finish()
         guard routing.hedge < routing.deadline else {
             throw root.failure(
-                "routing.hedge", at: value.line, "it is not shorter than the deadline",
-                "Write a time after which a second endpoint still has time to answer, such as 300ms.")
+                "routing.hedge", at: value.line, "the value must be shorter than the deadline",
+                "Leave enough time for a second endpoint to respond, for example with 300ms.")
         }
         return routing
     }
@@ -34,12 +34,12 @@ enum RoutingRules {
         for (position, element) in elements.enumerated() {
             var members = try MappingReader(
                 element, file: routing.file, key: "routing.endpoints[\(position)]",
-                expected: "'- name: hsm-a' and what is special about it")
+                expected: "'- name: hsm-a' and the endpoint's routing settings")
             let endpoint = try endpoint(&members)
             guard !endpoints.contains(where: { $0.name == endpoint.name }) else {
                 throw members.failure(
-                    "name", at: element.line, "the endpoint is there twice",
-                    "Write one entry for each endpoint.")
+                    "name", at: element.line, "duplicate endpoint",
+                    "Use one entry for each endpoint.")
             }
             endpoints.append(endpoint)
         }
@@ -52,14 +52,14 @@ enum RoutingRules {
         let name = EndpointName(try members.text("name", example: "hsm-a"))
         guard name.isAcceptable else {
             throw members.failure(
-                "name", at: members.line, "this cannot be an endpoint's name",
+                "name", at: members.line, "invalid endpoint name",
                 "Use 1 to 32 lower-case letters, digits and '-', such as hsm-a.")
         }
         var endpoint = NodeConfiguration.EndpointRouting(name: name)
         if let text = try members.optionalText("standby", example: "true") {
             guard let isStandby = Bool(text) else {
                 throw members.failure(
-                    "standby", at: members.line, "it is neither true nor false", "Write 'standby: true'.")
+                    "standby", at: members.line, "expected true or false", "Write 'standby: true'.")
             }
             endpoint.isStandby = isStandby
         }
@@ -81,8 +81,8 @@ enum RoutingRules {
                 table = try FailureTable(vendor: vendor)
             } catch {
                 throw members.failure(
-                    "vendor", at: value.line, "there is no table of failures for this vendor",
-                    "Write one of \(FailureTable.vendors.joined(separator: ", ")).")
+                    "vendor", at: value.line, "there is no failure table for this vendor",
+                    "Use one of \(FailureTable.vendors.joined(separator: ", ")).")
             }
             routing.vendor = vendor
         }
@@ -97,7 +97,7 @@ enum RoutingRules {
                     table = try table.overridden(by: line)
                 } catch {
                     throw pairs.failure(
-                        pair.name, at: pair.line, "this is no acceptable class of a return value",
+                        pair.name, at: pair.line, "invalid failure class override",
                         "Correct it: " + error.description.drop { $0 != ":" }.dropFirst(2) + ".")
                 }
                 routing.overrides += line

@@ -23,10 +23,10 @@ struct SecretSourceRules {
         let value = try members.required(name, example: example)
         guard case .mapping = value.content else {
             throw members.failure(
-                name, at: value.line, "a \(what) must not stand in the configuration",
-                "Put it into a file that only the node can read and write '\(name): \(example)', or use "
-                    + "'{ environment: NAME }' or '{ credential: NAME }' (systemd). Change the \(what), since it "
-                    + "has been written here.")
+                name, at: value.line, "a \(what) must not appear in the configuration",
+                "Store it in a file that only the node can read and set '\(name): \(example)', or "
+                    + "use '{ environment: NAME }' or '{ credential: NAME }' (systemd). Change the "
+                    + "\(what), because it has been exposed.")
         }
         let key = members.key.isEmpty ? name : "\(members.key).\(name)"
         var source = try MappingReader(
@@ -41,21 +41,21 @@ struct SecretSourceRules {
         case (nil, let variable?, nil):
             guard EndpointDefinition.isVariableName(variable) else {
                 throw source.failure(
-                    "environment", at: value.line, "this is not the name of an environment variable",
-                    "Write a name such as \(self.variable), not the \(what) itself.")
+                    "environment", at: value.line, "invalid environment variable name",
+                    "Use a name such as \(self.variable), not the \(what) itself.")
             }
             return .environment(variable)
         case (nil, nil, let credential?):
             guard credential.utf8.allSatisfy(NameAlphabet.contains), !credential.hasPrefix(".") else {
                 throw source.failure(
-                    "credential", at: value.line, "this is not the name of a systemd credential",
-                    "Write the name that LoadCredential= gives, such as \(stem)-\(name).")
+                    "credential", at: value.line, "invalid systemd credential name",
+                    "Use the credential's name, such as \(stem).\(name).")
             }
             return .credential(credential)
         default:
             throw members.failure(
-                name, at: value.line, "there is not exactly one source of the \(what)",
-                "Write one of file, environment and credential.")
+                name, at: value.line, "exactly one \(what) source is required",
+                "Set one of file, environment and credential.")
         }
     }
 

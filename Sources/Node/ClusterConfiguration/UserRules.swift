@@ -22,7 +22,7 @@ enum UserRules {
             guard !users.contains(where: { $0.name == user.name }) else {
                 throw members.failure(
                     "name", at: element.line, "two users have this name",
-                    "Give every user a name of their own.")
+                    "Give each user a unique name.")
             }
             users.append(user)
         }
@@ -78,14 +78,14 @@ enum UserRules {
         guard !name.isEmpty, name.utf8.count <= ConfigurationLimits.userNameBytes, !name.utf8.contains(0x3A)
         else {
             throw members.failure(
-                "name", at: line, "this is no user's name",
-                "Write 1 to \(ConfigurationLimits.userNameBytes) bytes without a colon.")
+                "name", at: line, "invalid user name",
+                "Use 1 to \(ConfigurationLimits.userNameBytes) bytes without a colon.")
         }
         let text = try members.optionalText("role", example: "user") ?? "user"
         guard let role = NodeConfiguration.User.Role(rawValue: text) else {
             throw members.failure(
-                "role", at: line, "this is not a role",
-                "Write one of \(NodeConfiguration.User.Role.allCases.map(\.rawValue).joined(separator: ", "))."
+                "role", at: line, "unknown role",
+                "Use one of \(NodeConfiguration.User.Role.allCases.map(\.rawValue).joined(separator: ", "))."
             )
         }
         let hash = try members.text("passwordHash", example: "'$y$j9T$…'")
@@ -94,8 +94,8 @@ enum UserRules {
             hash.utf8.count <= ConfigurationLimits.passwordHashBytes
         else {
             throw members.failure(
-                "passwordHash", at: line, "this is no hash of a password",
-                "Make one with 'hsmcluster users hash', and never write a password here."
+                "passwordHash", at: line, "invalid password hash",
+                "Create one with 'hsmcluster users hash'. Never enter the password itself."
             )
         }
         try members.finish()

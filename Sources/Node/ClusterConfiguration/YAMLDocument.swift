@@ -44,7 +44,7 @@ struct YAMLDocument {
 
     func parse(_ text: String) throws(ConfigurationError) -> YAMLValue {
         guard text.utf8.count <= ConfigurationLimits.fileBytes else {
-            throw failure(nil, "the file is larger than 1 MiB", "Name the right file.")
+            throw failure(nil, "the file is larger than 1 MiB", "Check the path.")
         }
         try refuseReferencesAndNesting(text)
         let root: Node?
@@ -55,24 +55,25 @@ struct YAMLDocument {
         } catch {
             throw failure(nil, "the file is not YAML", "Correct it; see the example in the documentation.")
         }
-        guard let root else { throw failure(nil, "the file is empty", "Write a configuration into it.") }
+        guard let root else { throw failure(nil, "the file is empty", "Add the required settings.") }
         return try value(root, depth: 0)
     }
 
     private func value(_ node: Node, depth: Int) throws(ConfigurationError) -> YAMLValue {
         let line = node.mark?.line ?? 1
         guard depth <= ConfigurationLimits.depth else {
-            throw failure(line, "values are nested too deeply", "Nothing here needs that; see the example.")
+            throw failure(
+                line, "values are nested too deeply", "Reduce the nesting; see the example configuration.")
         }
         guard node.anchor == nil else {
-            throw failure(line, "anchors (&name) are not allowed", "Write the value out where it is used.")
+            throw failure(line, "anchors (&name) are not allowed", "Repeat the value where it is used.")
         }
         switch node {
         case .alias:
-            throw failure(line, "aliases (*name) are not allowed", "Write the value out where it is used.")
+            throw failure(line, "aliases (*name) are not allowed", "Repeat the value where it is used.")
         case .scalar(let scalar):
             guard scalar.string.utf8.count <= ConfigurationLimits.textBytes else {
-                throw failure(line, "a text is longer than 4 KiB", "Shorten it.")
+                throw failure(line, "a string is longer than 4 KiB", "Shorten it.")
             }
             return YAMLValue(content: .scalar(scalar.string, isQuoted: scalar.style != .plain), line: line)
         case .sequence(let sequence):
@@ -85,7 +86,7 @@ struct YAMLDocument {
             var members: [(key: String, line: Int, value: YAMLValue)] = []
             for (key, member) in mapping {
                 guard case .scalar(let name) = key, key.anchor == nil else {
-                    throw failure(line, "a key is not plain text", "Write 'name: value'.")
+                    throw failure(line, "a key is not a string", "Write 'name: value'.")
                 }
                 let keyLine = key.mark?.line ?? line
                 members.append((name.string, keyLine, try value(member, depth: depth + 1)))
@@ -111,11 +112,11 @@ struct YAMLDocument {
             if scan.hasReference {
                 throw failure(
                     number, "anchors and aliases (&name, *name) are not allowed",
-                    "Write the value out where it is used, or put a text with & or * between quotes.")
+                    "Repeat the value where it is used, or quote strings that contain & or *.")
             }
             flowDepth = max(0, flowDepth + scan.opened - scan.closed)
             guard flowDepth + scan.opened <= LineScan.nesting, scan.indentation <= LineScan.indentation else {
-                throw failure(number, "values are nested too deeply", "Nothing here needs that.")
+                throw failure(number, "values are nested too deeply", "Reduce the nesting.")
             }
         }
     }
@@ -126,7 +127,7 @@ struct YAMLDocument {
             .composer(_, let problem, let mark, _):
             return failure(mark.line, "not YAML: \(problem)", "Correct the line, or the ones before it.")
         case .duplicatedKeysInMapping(_, let context):
-            return failure(context.mark.line, "a key is there twice", "Remove one of them.")
+            return failure(context.mark.line, "duplicate key", "Remove one of them.")
         case .reader(let problem, _, _, _):
             return failure(nil, "not YAML: \(problem)", "Save the file as UTF-8 text.")
         default:

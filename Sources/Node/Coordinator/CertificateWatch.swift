@@ -64,10 +64,10 @@ final class CertificateWatch: Sendable {
             do {
                 try duties.reload()
                 let end = Timestamp.text(secondsSince1970: duties.validity().endsAt)
-                logger.notice("the renewed certificate is in use, until \(end)")
+                logger.notice("loaded the renewed certificate, valid until \(end)")
             } catch {
                 logger.error(
-                    "the files of the certificate were changed and cannot be used; the earlier ones stay: \(error)"
+                    "cannot load the changed certificate files; keeping the previous certificate: \(error)"
                 )
             }
         }
@@ -119,9 +119,11 @@ extension CertificateValidity {
         }
         // No certificate is good for longer than its authority, so renewing it would not help.
         if authorityEndsAt < now + Self.notice {
-            return [sentence("the authority", authorityEndsAt, "change the authority of the cluster")]
+            return [sentence("the CA certificate", authorityEndsAt, "rotate the cluster's CA")]
         }
         guard endsAt < now + Self.notice else { return [] }
-        return [sentence("the certificate", endsAt, "renew it, as with 'hsmcluster certificates renew'")]
+        return [
+            sentence("the certificate", endsAt, "renew it, for example with 'hsmcluster certificates renew'")
+        ]
     }
 }

@@ -77,8 +77,8 @@ final class FirstAdministrator: Sendable {
         guard isOpen else { return false }
         logger.notice(
             """
-            the cluster has no administrator yet: run 'hsmcluster access enrol NAME --enrolment-file \(file)' within an hour; \
-            then a new token will lie there
+            the cluster has no administrator yet: run 'hsmcluster access enrol NAME --enrolment-file \
+            \(file)'; the token in that file is replaced every hour
             """)
         return true
     }

@@ -25,7 +25,7 @@ struct LinkLog {
         let host = remote.lastIndex(of: ":").map { String(remote[..<$0]) } ?? remote
         guard let leftOut = leftOut("\(reason.name) \(host)", now) else { return }
         logger.warning(
-            "the link from \(remote) is refused: \(reason)",
+            "rejected the connection from \(remote): \(reason)",
             metadata: ["remote": "\(remote)", "reason": "\(reason.name)", "left-out": "\(leftOut)"])
     }
 
@@ -35,7 +35,7 @@ struct LinkLog {
     ) {
         guard let leftOut = leftOut("\(reason.name) of node \(peer)", now) else { return }
         logger.warning(
-            "there is no link to node \(peer) at \(remote): \(reason)",
+            "cannot connect to node \(peer) at \(remote): \(reason)",
             metadata: ["peer": "\(peer)", "reason": "\(reason.name)", "left-out": "\(leftOut)"])
     }
 

@@ -20,8 +20,8 @@ enum StateDirectory {
             let mode: mode_t = position == parts.count - 1 ? 0o700 : 0o755
             guard mkdir(made, mode) != 0, errno != EEXIST else { continue }
             throw CoordinatorError(
-                "the directory \(made) cannot be made: \(String(cString: strerror(errno))). "
-                    + "Check stateDirectory and its permissions.")
+                "the directory \(made) cannot be created: \(String(cString: strerror(errno))). Check "
+                    + "stateDirectory and its permissions.")
         }
         if isShared { chmod(path, 0o710) }
         guard access(path, R_OK | W_OK | X_OK) == 0 else {

@@ -72,7 +72,7 @@ final class KnownOrigins: Sendable {
             return present.origins.contains(Self.plain(origin))
         }
         let service = service
-        let expired = ManagementError(.timeout, detail: "The node did not say which nodes there are.")
+        let expired = ManagementError(.timeout, detail: "The list of nodes is unavailable.")
         // When the node does not answer, the list from before is still better than none.
         guard
             let nodes = try? await gate.run(

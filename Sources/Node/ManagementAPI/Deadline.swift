@@ -22,7 +22,7 @@ final class CallGate: Sendable {
     ) async throws(ManagementError) -> Value {
         guard enter() else {
             throw ManagementError(
-                .busy, detail: "\(limit) calls are under way.", requestID: expired.requestID)
+                .busy, detail: "\(limit) calls are in progress.", requestID: expired.requestID)
         }
         let race = Race<Value>()
         let work = Task(executorPreference: ReadingThreads.shared) {
@@ -51,7 +51,7 @@ final class CallGate: Sendable {
 
     /// Counts a call that keeps its own time. Throws `busy` when there are too many; else `leave` has to follow.
     func begin() throws(ManagementError) {
-        guard enter() else { throw ManagementError(.busy, detail: "\(limit) calls are under way.") }
+        guard enter() else { throw ManagementError(.busy, detail: "\(limit) calls are in progress.") }
     }
 
     private func enter() -> Bool {

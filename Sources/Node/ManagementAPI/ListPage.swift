@@ -22,7 +22,7 @@ struct ListPage {
             return
         }
         guard let number = Int(text), (1...Self.most).contains(number) else {
-            throw .invalid("the limit is no number of items", "Ask for 1 to \(Self.most) at a time.")
+            throw .invalid("the limit is invalid", "Request 1 to \(Self.most) items at a time.")
         }
         limit = number
     }
@@ -37,7 +37,8 @@ struct ListPage {
         var rest = list[...]
         if let after {
             guard let position = list.firstIndex(where: { name($0) == after }) else {
-                throw .invalid("'\(after.quotable)' is not in the list", "Take the link of the page before.")
+                throw .invalid(
+                    "'\(after.quotable)' is not in the list", "Use the link from the previous page.")
             }
             rest = list[(position + 1)...]
         }

@@ -37,7 +37,7 @@ final class OperationDesk: Sendable {
             return true
         }
         guard let result else {
-            throw ManagementError(.busy, detail: "\(Self.kept) operations are under way.", requestID: id)
+            throw ManagementError(.busy, detail: "\(Self.kept) operations are in progress.", requestID: id)
         }
         return result
     }

@@ -28,8 +28,8 @@ enum RequestReading {
         if text.hasPrefix("\""), text.hasSuffix("\""), text.count >= 2 { text = text.dropFirst().dropLast() }
         guard values.count == 1, let id = ClusterModel.RequestID(String(text)) else {
             throw .invalid(
-                "the header Idempotency-Key is not one UUID",
-                "Send a UUID such as 8e03978e-40d5-43e8-bc93-6894a57f9324, or leave the header out.")
+                "the Idempotency-Key header is not a single UUID",
+                "Send a UUID such as 8e03978e-40d5-43e8-bc93-6894a57f9324, or omit the header.")
         }
         return id
     }
@@ -58,7 +58,7 @@ enum RequestReading {
             let body = try JSONDecoder().decode(type, from: Data(bytes))
             guard let name = DuplicateMembers.first(in: bytes) else { return body }
             throw ManagementError.invalid(
-                "the member '\(name.quotable)' stands there twice", "Write it once.")
+                "duplicate field '\(name.quotable)'", "Remove the duplicate.")
         } catch let error as ManagementError {
             throw error
         } catch let error as DecodingError {
@@ -83,24 +83,24 @@ enum RequestReading {
         }
         let channel = context.channel
         let announced = request.headers[.contentLength].flatMap { Int($0) }
-        if let announced, announced > most { throw tooLarge("The request announces \(announced) bytes.") }
+        if let announced, announced > most { throw tooLarge("The request declares \(announced) bytes.") }
         let closing = channel.eventLoop.scheduleTask(in: TimeAmount(limit)) { channel.close(promise: nil) }
         defer { closing.cancel() }
         var bytes: [UInt8] = []
         do {
             for try await part in request.body {
                 guard bytes.count + part.readableBytes <= most else {
-                    throw tooLarge("The body does not end in time.")
+                    throw tooLarge("Reading the request body timed out.")
                 }
                 bytes += part.readableBytesView
             }
         } catch let error as ManagementError {
             throw error
         } catch {
-            throw .invalid("the body broke off", "Send the whole body.")
+            throw .invalid("the body is incomplete", "Send the whole body.")
         }
         guard announced == nil || announced == bytes.count else {
-            throw .invalid("the body is shorter than announced", "Send the whole body.")
+            throw .invalid("the body is shorter than its Content-Length", "Send the whole body.")
         }
         return bytes
     }
@@ -113,15 +113,15 @@ enum RequestReading {
         }
         switch error {
         case .keyNotFound(let key, _):
-            return .invalid("the member '\(key.stringValue.quotable)' is missing", "Add it.")
+            return .invalid("the field '\(key.stringValue.quotable)' is missing", "Add it.")
         case .typeMismatch(let type, let context), .valueNotFound(let type, let context):
             guard !context.codingPath.isEmpty else {
                 return .invalid("the body is not a JSON object", "Send a JSON object.")
             }
             return .invalid(
-                "the member '\(path(context))' has the wrong type", "Send \(name(of: type)) there.")
+                "the field '\(path(context))' has the wrong type", "Send \(name(of: type)).")
         case .dataCorrupted(let context) where !context.codingPath.isEmpty:
-            return .invalid("the member '\(path(context))' is out of bounds", "Correct its value.")
+            return .invalid("the field '\(path(context))' is out of range", "Correct its value.")
         default:
             return .invalid("the body is not JSON", "Send a JSON object.")
         }
@@ -130,7 +130,7 @@ enum RequestReading {
     private static func name(of type: Any.Type) -> String {
         switch type {
         case is String.Type: "a string"
-        case is Int.Type: "a whole number"
+        case is Int.Type: "an integer"
         case is Bool.Type: "true or false"
         default: "the documented type"
         }

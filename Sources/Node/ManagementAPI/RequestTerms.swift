@@ -47,8 +47,8 @@ struct RequestTerms: RouterMiddleware {
         guard let text = request.headers[.requestTimeout] else { return nil }
         guard let seconds = Double(text), seconds > 0, seconds <= longest else {
             throw .invalid(
-                "the header Request-Timeout is no number of seconds",
-                "Write seconds, such as 2.5; at most 600.")
+                "the Request-Timeout header is not a number of seconds",
+                "Use a value such as 2.5, up to 600.")
         }
         return .seconds(seconds)
     }

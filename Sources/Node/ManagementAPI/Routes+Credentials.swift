@@ -64,7 +64,8 @@ extension Routes {
     func setReaderSerials(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await change(request, status: .ok) { [service] id in
             let type = context.parameters.get("type") ?? ""
-            let body = try await RequestReading.body(SetReaderSerials.self, of: request, context: context, within: longest)
+            let body = try await RequestReading.body(
+                SetReaderSerials.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
                 try await service.cards.setReaderSerials(type: type, body, requestID: id)
             }
@@ -135,12 +136,15 @@ extension Routes {
             holder: parameters["holder"].map { String($0) }, serial: parameters["serial"].map { String($0) },
             after: parameters["after"].map { String($0) })
         if let text = parameters["includeRetired"] {
-            guard let value = Bool(String(text)) else { throw .invalid("includeRetired is not a boolean", "Use true or false.") }
+            guard let value = Bool(String(text)) else {
+                throw .invalid("includeRetired is not a boolean", "Use true or false.")
+            }
             query.includesRetired = value
         }
         if let limit = parameters["limit"] {
             guard let limit = Int(limit) else {
-                throw .invalid("the limit is not a number", "Ask for 1 to \(CredentialLimits.page) at a time.")
+                throw .invalid(
+                    "the limit is not a number", "Request 1 to \(CredentialLimits.page) items at a time.")
             }
             query.limit = limit
         }

@@ -57,7 +57,7 @@ extension Routes {
     private static func node(in context: ManagementContext) throws(ManagementError) -> NodeID {
         let text = context.parameters.get("id") ?? ""
         guard let number = UInt64(text), number > 0 else {
-            throw ManagementError(.nodeUnknown, detail: "No node has the number '\(text.quotable)'.")
+            throw ManagementError(.nodeUnknown, detail: "Node '\(text.quotable)' does not exist.")
         }
         return NodeID(number)
     }

@@ -69,7 +69,8 @@ enum CatalogTable {
         }
         guard hash == position.stateHash, count == position.rowCount else {
             throw StorageError.corruptDatabase(
-                path: path, detail: "it holds \(count) rows that are not the \(position.rowCount) written")
+                path: path,
+                detail: "its \(count) rows do not match the \(position.rowCount) that were written")
         }
     }
 

@@ -183,7 +183,7 @@ final class DurableDatabase: Sendable {
 
     /// SQLite's own structural check, which reads every page.
     func verifyStructure() throws(StorageError) {
-        let complaint = try read { db in try String.fetchOne(db, sql: "PRAGMA quick_check(1)") ?? "no answer"
+        let complaint = try read { db in try String.fetchOne(db, sql: "PRAGMA quick_check(1)") ?? "no result"
         }
         guard complaint == "ok" else { throw .corruptDatabase(path: path, detail: complaint) }
     }

@@ -93,7 +93,7 @@ enum LogTable {
                 let payload = Data.fromDatabaseValue(row[2]), let checksum = Int64.fromDatabaseValue(row[3])
             else { throw StorageError.corruptRecord(index, path: path, detail: "not a record") }
             guard UInt64(bitPattern: found) == index.rawValue else {
-                throw StorageError.corruptRecord(index, path: path, detail: "\(found) stands in its place")
+                throw StorageError.corruptRecord(index, path: path, detail: "found \(found) instead")
             }
             let bytes = Array(payload)
             last = last.extended(by: index, Term(UInt64(bitPattern: term)), bytes)
@@ -113,7 +113,7 @@ enum LogTable {
             let (bad, detail) =
                 last.index < end.index
                 ? (last.index.next, "missing")
-                : (min(last.index, end.index.next), "not the end that was written")
+                : (min(last.index, end.index.next), "the end of the log does not match what was written")
             throw StorageError.corruptRecord(bad, path: path, detail: detail)
         }
         return (entries, base)

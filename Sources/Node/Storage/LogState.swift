@@ -60,7 +60,7 @@ struct LogState: Codable, Sendable {
             throw StorageError.invalidRequest("term \(new.term) follows term \(hardState.term)")
         }
         if new.term == hardState.term, let vote = hardState.votedFor, new.votedFor != vote {
-            throw StorageError.invalidRequest("the vote for \(vote) in term \(new.term) can't be taken back")
+            throw StorageError.invalidRequest("the vote for \(vote) in term \(new.term) cannot be withdrawn")
         }
         guard new.commitIndex >= hardState.commitIndex else {
             throw StorageError.invalidRequest(

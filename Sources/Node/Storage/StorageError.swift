@@ -80,11 +80,11 @@ extension StorageError: CustomStringConvertible {
         case .wrongNode(let path, let expected, let found):
             "\(path) belongs to node \(found), not \(expected): check node and stateDirectory"
         case .unsupportedFormat(let path, let found, let supported):
-            "\(path) has format \(found), this version knows \(supported): run the version that wrote it"
+            "\(path) has format \(found), but this version supports \(supported): run the version that wrote it"
         case .notEmpty(let path):
-            "\(path) is there: this directory holds the state of a node. Name an empty stateDirectory"
+            "\(path) already exists: this directory contains a node's state. Specify an empty stateDirectory"
         case .diskFull(let path):
-            "no space left for \(path): free space on its file system (a node that does not run must then be started again)"
+            "no space left for \(path): free space on its file system, then start the node if it has stopped"
         case .readOnly(let path):
             "\(path) cannot be written (read-only file system or missing permission): "
                 + "make it writable for this user, then start the node again"
@@ -100,11 +100,11 @@ extension StorageError: CustomStringConvertible {
             "\(path) holds write \(found) but write \(acknowledged) was acknowledged; "
                 + "it was damaged or replaced by an older copy: " + Self.replaceNode
         case .durabilityUnavailable(let path, let setting, let value):
-            "SQLite answers \(setting)=\(value) for \(path), so writes would not be durable: "
-                + "use a local file system"
-        case .invalidRequest(let reason): "refused, nothing was written: \(reason)"
+            "SQLite reports \(setting)=\(value) for \(path), so writes would not be durable: use a "
+                + "local file system"
+        case .invalidRequest(let reason): "rejected, nothing was written: \(reason)"
         case .failedBefore(let path, let first):
-            "\(path) takes no more requests since an earlier failure; stop this process. First: \(first)"
+            "\(path) is unusable after an earlier failure; stop this process. Original error: \(first)"
         case .closed(let path): "\(path) has been closed"
         }
     }

@@ -39,8 +39,8 @@ struct ApplicationOptions: ParsableArguments {
             if FileManager.default.fileExists(atPath: path) { return path }
         }
         throw .usage(
-            "There is no \(Self.library) beside this program or in the usual folders.",
-            whatToDo: "Name it with --module or $HSMCLUSTER_MODULE.")
+            "\(Self.library) was not found next to this program or in the standard directories.",
+            whatToDo: "Specify it with --module or $HSMCLUSTER_MODULE.")
     }
 
     /// 'user:password'.
@@ -58,7 +58,8 @@ struct ApplicationOptions: ParsableArguments {
         }
         guard isatty(STDIN_FILENO) == 1 else {
             throw .usage(
-                "There is nobody to ask for the password.", whatToDo: "Give --pin-file or $HSMCLUSTER_PIN.")
+                "Cannot prompt for the password without a terminal.",
+                whatToDo: "Use --pin-file or $HSMCLUSTER_PIN.")
         }
         return try Secret.asked("user:password: ")
     }
@@ -108,8 +109,8 @@ struct KeyOptions: ParsableArguments {
     func mechanismType() throws(CommandFailure) -> MechanismType {
         guard let type = MechanismType(name: mechanism) else {
             throw .usage(
-                "'\(mechanism.printable)' is not a mechanism's name.",
-                whatToDo: "Write it as PKCS#11 does, with or without CKM_.")
+                "Unknown mechanism '\(mechanism.printable)'.",
+                whatToDo: "Use the PKCS#11 name, with or without CKM_.")
         }
         return type
     }
@@ -127,7 +128,7 @@ struct KeyOptions: ParsableArguments {
         }
         guard let data else { throw .usage("\(path.printable) cannot be read.") }
         guard data.count <= inputBytes else {
-            throw .usage("There are more than \(inputBytes) bytes of data.")
+            throw .usage("The data exceeds \(inputBytes) bytes.")
         }
         return [UInt8](data)
     }
@@ -151,7 +152,7 @@ struct KeyOptions: ParsableArguments {
             let found = try session.findObjects(matching: template, limit: 2)
             guard found.count < 2 else {
                 throw CommandFailure.refusedHere(
-                    "Several keys are called '\(label.printable)'.", "Give the keys labels of their own.")
+                    "Several keys are labelled '\(label.printable)'.", "Give each key a unique label.")
             }
             if let key = found.first { return key }
         }
@@ -163,7 +164,7 @@ struct KeyOptions: ParsableArguments {
 
 extension CommandFailure {
     static let noToken = refusedHere(
-        "The provider shows no token",
+        "The provider reports no token",
         "Check run-directory in its configuration, and start hsmclusterd once.",
         exitStatus: ExitStatus.unavailable)
 
@@ -185,7 +186,7 @@ extension CommandFailure {
             case .pinIncorrect, .pinLocked, .userNotLoggedIn:
                 (
                     ExitStatus.notAuthorized,
-                    "Check the user and the password; after some wrong ones wait a minute."
+                    "Check the user name and password. After repeated failures, wait one minute."
                 )
             case .deviceError, .deviceMemory, .deviceRemoved, .tokenNotPresent:
                 (ExitStatus.unavailable, "'hsmcluster status' shows which endpoints can be used.")

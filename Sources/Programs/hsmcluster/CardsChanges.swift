@@ -111,7 +111,7 @@ extension Cards {
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
- @OptionGroup var keyChange: CardKeyChange
+        @OptionGroup var keyChange: CardKeyChange
 
         @OptionGroup var place: ReaderOption
         @OptionGroup var options: GlobalOptions
@@ -125,10 +125,11 @@ extension Cards {
                     return try options.fail(
                         .usage(
                             "Restoring the factory key lets anyone modify the card and requires confirmation.",
-                            whatToDo: "Repeat the command with --yes."))
+                            whatToDo: "Run the command again with --yes."))
                 }
                 guard
-                    Terminal.confirms("Restore the factory key of card \(card.printedSerial ?? "")?".printable)
+                    Terminal.confirms(
+                        "Restore the factory key of card \(card.printedSerial ?? "")?".printable)
                 else {
                     return try options.fail(.declined)
                 }
@@ -157,7 +158,7 @@ extension GlobalOptions {
         var outcome: Result<CredentialInfo, any Error>?
         try await perform { client throws(ManagementClientError) in
             do {
- guard let known = try await CardRegistry(client).find(card) else { return }
+                guard let known = try await CardRegistry(client).find(card) else { return }
                 let name = CredentialName(type: known.type, serial: known.serial)
                 outcome = .success(try await body(client, name))
             } catch let error as ManagementClientError {

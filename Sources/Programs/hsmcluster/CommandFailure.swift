@@ -39,18 +39,19 @@ struct CommandFailure: Error, Encodable {
 
     static let noConfiguration = CommandFailure(
         code: "configuration", title: "There is no client configuration",
-        detail: "Neither --config nor $HSMCLUSTER_CONFIG names one, and none is in the usual places.",
-        whatToDo: "Write ~/.config/hsmcluster/client.yaml, or give --node, --ca, --cert and --key.",
+        detail:
+            "Neither --config nor $HSMCLUSTER_CONFIG is set, and no file exists in the default locations.",
+        whatToDo: "Create ~/.config/hsmcluster/client.yaml, or use --node, --ca, --cert and --key.",
         retryable: false, exitStatus: ExitStatus.usage)
 
     /// Answered 'no' at the question.
     static let declined = CommandFailure(
-        code: "declined", title: "Nothing was done", detail: "The question was not answered with yes.",
+        code: "declined", title: "Nothing was done", detail: "The operation was not confirmed.",
         whatToDo: "", retryable: false, exitStatus: ExitStatus.failed)
 
     static func lostOutput(_ problem: String, whatToDo: String) -> CommandFailure {
         CommandFailure(
-            code: "output-lost", title: "The answer could not be written",
+            code: "output-lost", title: "The output could not be written",
             detail: "Standard output: \(problem).", whatToDo: whatToDo, retryable: false,
             exitStatus: ExitStatus.failed)
     }
@@ -60,7 +61,7 @@ struct CommandFailure: Error, Encodable {
         if let line = error.line { place += ":\(line)" }
         if !error.key.isEmpty { place += ": \(error.key)" }
         self.init(
-            code: "configuration", title: "The client configuration is wrong",
+            code: "configuration", title: "The client configuration is invalid",
             detail: "\(place): \(error.problem).", whatToDo: error.whatToDo, retryable: false,
             exitStatus: ExitStatus.usage)
     }

@@ -38,7 +38,9 @@ struct Credentials: AsyncParsableCommand {
         var serial: String
 
         /// No serial number format contains spaces or colons, but people use them to group digits.
- var name: CredentialName { CredentialName(type: type, serial: serial.filter { !$0.isWhitespace && $0 != ":" }) }
+        var name: CredentialName {
+            CredentialName(type: type, serial: serial.filter { !$0.isWhitespace && $0 != ":" })
+        }
     }
 
     struct Register: AsyncParsableCommand {
@@ -233,7 +235,7 @@ struct Credentials: AsyncParsableCommand {
                     return try options.fail(
                         .usage(
                             "Retiring a card cannot be undone and requires confirmation.",
-                            whatToDo: "Repeat the command with --yes."))
+                            whatToDo: "Run the command again with --yes."))
                 }
                 guard Terminal.confirms("Retire \(card.name) permanently?".printable) else {
                     return try options.fail(.declined)
@@ -278,7 +280,8 @@ struct CredentialStates: ParsableArguments {
         Terminal.note(
             "warning: neither --card-key nor a column 'key' specifies the key of \(cardCount(count)), so the active "
                 + "master key is assumed. A card with another key will fail authentication and lose a try. For new cards, "
-                + "use --card-key factory. To fix existing records, use 'credentials correct' or 'import --correct'.")
+                + "use --card-key factory. To fix existing records, use 'credentials correct' or 'import --correct'."
+        )
     }
 }
 

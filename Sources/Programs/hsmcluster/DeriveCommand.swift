@@ -50,7 +50,7 @@ struct Derive: ParsableCommand {
             }
             let type = MechanismType(name: mechanism)
             guard type == .aesECBEncryptData || type == .des3ECBEncryptData else {
-                throw CommandFailure.usage("--mechanism is not one of those that can be used here.")
+                throw CommandFailure.usage("--mechanism is not supported by this command.")
             }
             let how: Mechanism =
                 type == .aesECBEncryptData ? .aesECBEncryptData(data) : .des3ECBEncryptData(data)

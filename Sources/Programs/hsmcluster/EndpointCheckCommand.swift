@@ -8,10 +8,10 @@ import ManagementModel
 extension Endpoints {
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Checks an endpoint from every node: module, token, login, mechanisms, master keys.",
+            abstract: "Check an endpoint's module, token, login, mechanisms and master keys from every node.",
             discussion: """
-                A PIN is never tried by the check itself: a new one is tried once, by one node, with the cluster's \
-                permission, and the check waits for that. Exit status 1 when something failed on some node.
+                The check itself attempts no login. If the PIN is new, it waits until one node has tested \
+                it. Exits with status 1 if a check fails on any node.
 
                 Examples:
                   hsmcluster endpoints check hsm-a
@@ -68,7 +68,7 @@ struct CheckAnswer: Encodable {
         _ name: EndpointName, of node: NodeStatus, _ access: ManagementClientConfiguration
     ) async -> CheckAnswer {
         guard let api = node.api else {
-            return CheckAnswer(node: node.id, passed: false, error: "the address of its API is not known")
+            return CheckAnswer(node: node.id, passed: false, error: "its API address is unknown")
         }
         var access = access
         access.nodes = [api]

@@ -50,7 +50,7 @@ struct FailureOptions: ParsableArguments {
         var (vendor, overrides) = (vendor ?? "standard", "")
         if let nodeConfig {
             guard let endpoint else {
-                throw CommandFailure.usage("--node-config needs --endpoint: the overrides are an endpoint's.")
+                throw CommandFailure.usage("--node-config requires --endpoint.")
             }
             let configuration: NodeConfiguration
             do throws(ConfigurationError) {
@@ -91,10 +91,11 @@ struct FailuresExplain: ParsableCommand {
     private func explain() throws {
         guard let value = FailureTable.value(code) else {
             throw CommandFailure.usage(
-                "'\(code.printable)' is no return value. Write 0x31, 49 or CKR_DEVICE_MEMORY.")
+                "'\(code.printable)' is not a return value. Use a form such as 0x31, 49 or CKR_DEVICE_MEMORY."
+            )
         }
         guard let row = try options.table().row(of: value) else {
-            throw CommandFailure.usage("CKR_OK is no failure.")
+            throw CommandFailure.usage("CKR_OK is not a failure.")
         }
         let explanation = FailureExplanation(row)
         switch options.output {
@@ -126,7 +127,7 @@ struct FailuresList: ParsableCommand {
     private func list() throws {
         let wanted = try failureClass.map { text in
             guard let known = FailureClass(rawValue: text) else {
-                throw CommandFailure.usage("there is no class '\(text.printable)'. See --help.")
+                throw CommandFailure.usage("unknown class '\(text.printable)'. See --help.")
             }
             return known
         }

@@ -90,7 +90,7 @@ extension MasterKey {
             let body: ImportWrappedKey
             do throws(CommandFailure) {
                 guard component.isEmpty else {
-                    throw .usage("Components and a wrapped key do not go together.")
+                    throw .usage("Components and a wrapped key are mutually exclusive.")
                 }
                 body = try wrappedKey.body(try algorithmNamed(), comment, use, supplier)
             } catch {
@@ -114,8 +114,8 @@ extension MasterKey {
                 let algorithm = try algorithmNamed()
                 guard !component.isEmpty else {
                     throw .usage(
-                        "There is neither a component nor a wrapped key.",
-                        whatToDo: "Give --component FILE, once for each custodian, or --wrapped FILE.")
+                        "A component or a wrapped key is required.",
+                        whatToDo: "Use --component FILE once for each custodian, or --wrapped FILE.")
                 }
                 guard component.count <= CeremonyLimits.components else {
                     throw .usage("There are more than \(CeremonyLimits.components) components.")

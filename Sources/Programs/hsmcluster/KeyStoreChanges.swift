@@ -29,10 +29,10 @@ struct KeyStoreMaking {
 
     private static func text(_ store: KeyStoreStatus) -> String {
         guard store.active else {
-            return "The key store '\(store.name)' has been made; it is not the active one."
+            return "The key store '\(store.name)' has been created but is not active."
         }
         let former = store.replaced.map { " The key store '\($0)' has been deactivated." } ?? ""
-        return "The key store '\(store.name)' has been made and activated.\(former)"
+        return "The key store '\(store.name)' has been created and activated.\(former)"
     }
 }
 
@@ -59,7 +59,7 @@ extension KeyStore {
 
         func run() async throws {
             try options.confirm(
-                yes, "The key store '\(name.printable)' will be used from now on.", "Activate it?")
+                yes, "The key store '\(name.printable)' will become the active key store.", "Activate it?")
             let body = NamedKeyStore(name: name)
             try await KeyStoreMaking(request: request, options: options).run("Activating the key store") {
                 client, id throws(ManagementClientError) in
@@ -90,7 +90,7 @@ extension KeyStore {
 
         func run() async throws {
             try options.confirm(
-                yes, "The key store '\(name.printable)' and what only it holds will be forgotten.",
+                yes, "The key store '\(name.printable)' and any data stored only in it will be removed.",
                 "Remove it?")
             let (body, id) = (NamedKeyStore(name: name), request.idOrNew)
             try await options.perform { client throws(ManagementClientError) in
@@ -131,7 +131,7 @@ extension MasterKey {
                 let key = try await client.activateMasterKey(body, requestID: RequestOptions.fresh)
                 switch options.output {
                 case .json: Output.json(key)
-                case .text: print("\(key.label) * is the master key in use.".printable)
+                case .text: print("\(key.label) * is the active master key.".printable)
                 }
             }
         }
@@ -145,8 +145,8 @@ extension GlobalOptions {
         guard Terminal.isInteractive else {
             return try fail(
                 .usage(
-                    "This has to be confirmed, and there is no terminal to ask on.",
-                    whatToDo: "Repeat the command with --yes."))
+                    "Confirmation is required, but no terminal is available.",
+                    whatToDo: "Run the command again with --yes."))
         }
         Terminal.note(announcement)
         guard Terminal.confirms(question) else { return try fail(.declined) }

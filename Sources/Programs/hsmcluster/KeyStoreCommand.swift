@@ -57,7 +57,9 @@ struct KeyStore: AsyncParsableCommand {
             } catch {
                 return try options.fail(.usage(error.detail, whatToDo: error.whatToDo))
             }
-            try await KeyStoreMaking(request: request, options: options).run("Filling the key store") {
+            try await KeyStoreMaking(request: request, options: options).run(
+                "Replicating keys to the key store"
+            ) {
                 client, id throws(ManagementClientError) in
                 try await client.createKeyStore(body, requestID: id)
             }

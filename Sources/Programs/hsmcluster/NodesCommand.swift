@@ -8,13 +8,13 @@ import ManagementModel
 /// `hsmcluster nodes`.
 struct Nodes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows the nodes, changes which take part, and moves leadership between them.",
+        abstract: "List, add and remove nodes, and transfer leadership.",
         subcommands: [List.self, Add.self, Promote.self, Remove.self, TransferLeadership.self],
         defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the nodes as one of them sees them; works without a quorum.",
+            abstract: "List the nodes as seen by one node; works without a quorum.",
             discussion: """
                 Example:
                   hsmcluster nodes list --output json | jq '.[] | select(.role == "leader").id'
@@ -32,17 +32,17 @@ struct Nodes: AsyncParsableCommand {
     struct TransferLeadership: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "transfer-leadership",
-            abstract: "Lets another node lead, without an interruption that anyone would notice.",
+            abstract: "Transfer leadership to another node.",
             discussion: """
-                Do it before the leader's machine is stopped. A node that is told to stop (SIGTERM) hands \
-                leadership over by itself.
+                Run this command before shutting down the leader's machine. A node also transfers \
+                leadership automatically on SIGTERM.
 
                 Examples:
                   hsmcluster nodes transfer-leadership
                   hsmcluster nodes transfer-leadership 2
                 """)
 
-        @Argument(help: "The number of the node that shall lead; without it, the cluster chooses one.")
+        @Argument(help: "The number of the new leader (default: chosen by the cluster).")
         var node: UInt64?
 
         @OptionGroup var request: RequestOptions
@@ -59,7 +59,7 @@ struct Nodes: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets a new node take part as a learner: it receives everything and does not vote yet.",
+            abstract: "Add a node as a learner, which replicates the log but does not vote.",
             discussion: """
                 Start the node first, with 'join: true' in its configuration and an empty state directory. Run \
                 'nodes promote' once it has caught up.
@@ -68,13 +68,13 @@ struct Nodes: AsyncParsableCommand {
                   hsmcluster nodes add 4 --address 10.0.0.4:7100 --api https://10.0.0.4:7200
                 """)
 
-        @Argument(help: "The new node's number, as in its configuration; one that was never used before.")
+        @Argument(help: "The new node's number, as in its configuration. Numbers cannot be reused.")
         var node: UInt64
 
-        @Option(help: ArgumentHelp("Where the other nodes reach it.", valueName: "host:port"))
+        @Option(help: ArgumentHelp("The node's peer address.", valueName: "host:port"))
         var address: String
 
-        @Option(help: ArgumentHelp("Where clients reach its management API.", valueName: "https://host:port"))
+        @Option(help: ArgumentHelp("The URL of the node's management API.", valueName: "https://host:port"))
         var api: String
 
         @OptionGroup var request: RequestOptions
@@ -91,7 +91,7 @@ struct Nodes: AsyncParsableCommand {
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets a learner vote, once it has caught up.",
+            abstract: "Promote a learner to a voter after it has caught up.",
             discussion: """
                 Example:
                   hsmcluster nodes promote 4
@@ -113,9 +113,9 @@ struct Nodes: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets a node take part no more; refused when the others would have no majority.",
+            abstract: "Remove a node, unless the remaining nodes would have no quorum.",
             discussion: """
-                A node that leads hands leadership over. Stop the removed node afterwards.
+                A leader transfers leadership first. Stop the node after removing it.
 
                 Example:
                   hsmcluster nodes remove 2

@@ -13,7 +13,7 @@ enum Output {
     /// Writes to standard output, and ends the program when anything gets lost.
     /// - Parameter whenLost: what to do then.
     static func write(
-        _ text: String, whenLost: String = "What was asked for has been done; only the answer is missing."
+        _ text: String, whenLost: String = "The operation succeeded; only its output was lost."
     ) {
         guard let problem = StandardStream.output.write(text) else { return }
         CommandFailure.lostOutput(problem, whatToDo: whenLost).report(.text)

@@ -45,7 +45,7 @@ extension KeyStore {
 
         func run() async throws {
             guard !force || !abandon else {
-                return try options.fail(.usage("--force and --abandon do not go together."))
+                return try options.fail(.usage("--force and --abandon are mutually exclusive."))
             }
             guard (0...86_400).contains(patience) else {
                 return try options.fail(.usage("--patience must be 0 to 86400."))
@@ -79,10 +79,11 @@ extension KeyStore {
             if let change = store.passphraseChange {
                 let nodes = change.waitingFor.map(\.description).joined(separator: ", ")
                 return
-                    "The old passphrase of '\(store.name)' is still in use: node \(nodes) has not got the new one. Write it "
-                    + "there, on the line before the old one; the change goes on by itself. See the nodes' logs."
+                    "The old passphrase of '\(store.name)' is still in use: node \(nodes) does not "
+                    + "have the new one. Add it on the line before the old one, and the change resumes "
+                    + "automatically. See the nodes' logs."
             }
-            if abandon { return "The passphrase of '\(store.name)' stays as it is." }
+            if abandon { return "The passphrase of '\(store.name)' is unchanged." }
             return
                 "The keys of '\(store.name)' are sealed under the new passphrase. Remove the old one from every node."
         }

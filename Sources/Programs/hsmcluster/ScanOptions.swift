@@ -17,12 +17,12 @@ struct ScanOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "How long each module may take: seconds, or a number with ms, s or m.", valueName: "time"))
+            "The timeout for each module: seconds, or a number with ms, s or m.", valueName: "time"))
     var moduleTimeout = TimeoutArgument(duration: .seconds(15))
 
     @Option(
         help: ArgumentHelp(
-            "The program that loads modules; by default hsmtokend beside this program.", valueName: "path"),
+            "The program that loads modules (default: hsmtokend next to this program).", valueName: "path"),
         completion: .file())
     var tokenHostProgram: String?
 
@@ -31,7 +31,7 @@ struct ScanOptions: ParsableArguments {
         var variables: [String: String] = [:]
         for variable in environment {
             guard variables.updateValue(variable.value, forKey: variable.name) == nil else {
-                throw CommandFailure.usage("--environment names the same variable twice.")
+                throw CommandFailure.usage("--environment sets the same variable twice.")
             }
         }
         return variables
@@ -86,7 +86,7 @@ enum ScanTable {
                     slot.profile ?? "-", remark(slot))
             }
         }
-        return table.text(otherwise: "no modules were found; name one with --module")
+        return table.text(otherwise: "no modules were found; specify one with --module")
     }
 
     private static func remark(_ slot: ModuleScan.Slot) -> String {

@@ -76,8 +76,9 @@ struct Sessions: ParsableCommand {
             let directory = try? OperationWire.Directory(decoding: [UInt8](data))
         else {
             CommandFailure.usage(
-                "There is no directory in \(runDirectory.printable).",
-                whatToDo: "Name the node's run directory with --run-directory; it needs the node's own user."
+                "No node has published a directory file in \(runDirectory.printable).",
+                whatToDo:
+                    "Specify the node's run directory with --run-directory, and run the command as the service user."
             ).report(output)
             throw ExitCode(ExitStatus.usage)
         }

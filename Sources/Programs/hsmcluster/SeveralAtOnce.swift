@@ -57,7 +57,7 @@ struct Progress {
         shownAt = now
         let seconds = max((now - start).components.seconds, 1)
         let percent = total > 0 ? done * 100 / total : 100
-        Terminal.progress("\(done) of \(total) (\(percent) %), \(done / Int(seconds)) a second")
+        Terminal.progress("\(done) of \(total) (\(percent) %), \(done / Int(seconds)) per second")
     }
 
     func end() { Terminal.endProgress() }

@@ -85,7 +85,7 @@ struct Verify: ParsableCommand {
         }
         switch options.output {
         case .json: Output.json(Answer(valid: isValid))
-        case .text: print(isValid ? "The signature is right." : "The signature is wrong.")
+        case .text: print(isValid ? "The signature is valid." : "The signature is invalid.")
         }
         guard isValid else { throw ExitCode(ExitStatus.failed) }
     }

@@ -36,8 +36,8 @@ struct StaleOptions: ParsableArguments {
 
     private static func age<Value>(_ answer: StaleAnswer<Value>) -> String {
         let age =
-            answer.ageMilliseconds.map { "it last heard of a leader \($0) ms ago" }
-            ?? "it has not heard of a leader since it was started"
-        return "stale: what node \(answer.node) knows, up to log entry \(answer.asOf); \(age)."
+            answer.ageMilliseconds.map { "last leader contact \($0) ms ago" }
+            ?? "no leader contact since startup"
+        return "stale: local state of node \(answer.node), up to log entry \(answer.asOf); \(age)."
     }
 }

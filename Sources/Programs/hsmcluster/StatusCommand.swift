@@ -7,10 +7,10 @@ import ManagementModel
 /// `hsmcluster status`.
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows nodes, endpoints, key stores and master keys as one node sees them.",
+        abstract: "Show the status of nodes, endpoints, key stores and master keys.",
         discussion: """
-            The first node that answers tells what it knows; it needs no quorum for that. The active key \
-            store and the active master key are marked with *.
+            The status comes from the first node that responds and does not require a quorum. The active \
+            key store and the active master key are marked with *.
 
             Examples:
               hsmcluster status
@@ -48,7 +48,7 @@ struct Status: AsyncParsableCommand {
         ]
         if let sites = status.sites { parts.insert(Tables.sites(sites), at: 2) }
         if status.orphans > 0 {
-            parts.append("\(status.orphans) objects of abandoned attempts lie on endpoints.")
+            parts.append("\(status.orphans) orphaned objects remain on endpoints.")
         }
         if !status.warnings.isEmpty {
             parts.append(status.warnings.map { "warning: \($0.printable)" }.joined(separator: "\n"))

@@ -42,7 +42,7 @@ struct UsersHash: ParsableCommand {
         let isTerminal = isatty(STDIN_FILENO) == 1
         let password = try Self.password(isTerminal: isTerminal)
         if isTerminal {
-            let again = try Secret.asked("Once more: ")
+            let again = try Secret.asked("Repeat password: ")
             guard password.matches(again) else { throw .usage("The passwords differ.") }
         }
         guard let hash = PasswordHash.make(password) else {

@@ -11,11 +11,11 @@ enum WholeFile {
         let isThere = stat(place, &target) == 0
         guard !isThere || target.st_mode & S_IFMT == S_IFREG else {
             throw .usage(
-                "\(path.printable) is no file.", whatToDo: "Name a file, which may be there already.")
+                "\(path.printable) is not a regular file.", whatToDo: "Specify a new or existing file.")
         }
         if isThere, stat(source, &other) == 0, (target.st_dev, target.st_ino) == (other.st_dev, other.st_ino)
         {
-            throw .usage("\(path.printable) is the file that is read.", whatToDo: "Name another one.")
+            throw .usage("\(path.printable) is also the input file.", whatToDo: "Specify a different file.")
         }
         let folder = URL(fileURLWithPath: place).deletingLastPathComponent().path
         guard access(folder, W_OK | X_OK) == 0 else { throw failure(path, errno) }
@@ -67,10 +67,10 @@ enum WholeFile {
     private static func failure(_ path: String, _ code: Int32) -> CommandFailure {
         guard code != EEXIST else {
             return .usage(
-                "\(path.printable) is there already.", whatToDo: "Move it away, or name another place.")
+                "\(path.printable) already exists.", whatToDo: "Move it, or specify another path.")
         }
         return .usage(
             "\(path.printable) cannot be written: \(String(cString: strerror(code))).",
-            whatToDo: "Name a file in a folder that you may write to.")
+            whatToDo: "Specify a file in a writable directory.")
     }
 }

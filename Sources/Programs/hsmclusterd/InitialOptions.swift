@@ -8,7 +8,7 @@ import Glibc
 struct InitialOptions: ParsableArguments {
     @Flag(
         name: .customLong("init"),
-        help: "Write a configuration with comments, then exit. No file is written over.")
+        help: "Create a commented configuration file and exit. Never overwrites a file.")
     var initialize = false
 
     @Option(help: "The cluster's name: letters, digits, '.', '_' and '-'.")
@@ -20,17 +20,17 @@ struct InitialOptions: ParsableArguments {
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp(
-            "The addresses or names of all nodes, that of node 1 first; others as NUMBER=HOST.",
+            "The addresses or host names of all nodes, in order from node 1 or as NUMBER=HOST.",
             valueName: "host"))
     var hosts: [String] = []
 
-    @Flag(help: "The cluster runs already: name this node and at least one member.")
+    @Flag(help: "Join a running cluster. List this node and at least one member in --hosts.")
     var join = false
 
     func validate() throws {
         guard initialize else {
             guard cluster == nil, node == nil, hosts.isEmpty, !join else {
-                throw ValidationError("--cluster, --node, --hosts and --join go with --init.")
+                throw ValidationError("--cluster, --node, --hosts and --join require --init.")
             }
             return
         }
@@ -50,10 +50,10 @@ struct InitialOptions: ParsableArguments {
             let number = parts.count == 2 ? UInt64(parts[0]) : UInt64(position + 1)
             guard let number, let host = parts.last, !host.isEmpty,
                 all.updateValue(String(host), forKey: number) == nil
-            else { throw ValidationError("--hosts: write 10.0.0.1 or 4=10.0.0.4, each number once.") }
+            else { throw ValidationError("--hosts: use 10.0.0.1 or 4=10.0.0.4, with unique node numbers.") }
         }
         guard let node, all[node] != nil else {
-            throw ValidationError("--hosts does not say where this node is.")
+            throw ValidationError("--hosts does not include this node.")
         }
         return all
     }
@@ -70,7 +70,7 @@ struct InitialOptions: ParsableArguments {
         let descriptor = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else {
             throw NodeProgram.fail(
-                "\(file) cannot be made: \(String(cString: strerror(errno)))", code: EX_CANTCREAT)
+                "\(file) cannot be created: \(String(cString: strerror(errno)))", code: EX_CANTCREAT)
         }
         defer { close(descriptor) }
         let bytes = Array(text.utf8)
@@ -79,7 +79,10 @@ struct InitialOptions: ParsableArguments {
             throw NodeProgram.fail("\(file) cannot be written", code: EX_IOERR)
         }
         print(
-            "\(file): written. It names the files of 'hsmcluster certificates'; HSMs can be added at run time."
+            """
+            \(file): written. It refers to the files created by 'hsmcluster certificates'. Add HSMs after \
+            starting the cluster.
+            """
         )
     }
 }

@@ -8,10 +8,10 @@ import ManagementModel
 struct NodeDaemon: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hsmclusterd",
-        abstract: "One coordinator node of an HSM cluster.",
+        abstract: "Run or repair a node of an HSM cluster.",
         discussion: """
-            'hsmclusterd --config FILE' runs the node ('hsmclusterd run --help' shows its options). The other commands are \
-            for a node that is stopped, when the cluster cannot help itself.
+            'hsmclusterd --config FILE' runs the node; see 'hsmclusterd run --help' for its options. The \
+            other commands are for disaster recovery and require a stopped node.
             """,
         version: SoftwareVersion.current,
         subcommands: [NodeProgram.self, Restore.self, Recover.self, Rejoin.self],

@@ -20,13 +20,13 @@ enum Hsmtokend {
             listSlots(CommandLine.arguments[2])
         }
         if CommandLine.arguments.dropFirst() == [HostRequest.argument] {
-            leave(ExitStatus.system, "no token host can be started: \(HostRequest.follow())")
+            leave(ExitStatus.system, "cannot start a token host: \(HostRequest.follow())")
         }
         guard CommandLine.arguments.count == 3, CommandLine.arguments[1] == "--configuration" else {
             leave(ExitStatus.usage, "usage: hsmtokend --configuration FILE (written by hsmclusterd)")
         }
         guard ProcessGuard.harden() else {
-            leave(ExitStatus.system, "the kernel doesn't let this process forbid core dumps")
+            leave(ExitStatus.system, "cannot disable core dumps")
         }
         let server: TokenHostServer
         do {
@@ -51,7 +51,7 @@ enum Hsmtokend {
     /// For `hsmcluster connections scan`: no PIN comes near this process.
     private static func listSlots(_ module: String) -> Never {
         guard ProcessGuard.harden() else {
-            leave(ExitStatus.system, "the kernel doesn't let this process forbid core dumps")
+            leave(ExitStatus.system, "cannot disable core dumps")
         }
         _exit(SlotLister.run(module))
     }

@@ -24,7 +24,7 @@ package final class Module: Sendable {
         // p11-kit also prints what it reports; the error carries it, and stderr is the log's.
         p11_kit_be_quiet()
         guard path.hasPrefix("/"), !path.utf8.contains(0) else {
-            throw ModuleLoadError(path: path, reason: .pathNotAbsolute, detail: "give an absolute path")
+            throw ModuleLoadError(path: path, reason: .pathNotAbsolute, detail: "use an absolute path")
         }
         guard access(path, R_OK) == 0 else {
             let problem = String(cString: strerror(errno))

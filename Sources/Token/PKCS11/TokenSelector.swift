@@ -39,10 +39,10 @@ package final class TokenSelector: Sendable, CustomStringConvertible {
             throw TokenSelectorError(.malformed, String(cString: p11_kit_uri_message(parsed)))
         }
         guard p11_kit_uri_get_pin_value(uri) == nil, p11_kit_uri_get_pin_source(uri) == nil else {
-            throw TokenSelectorError(.holdsPIN, "name the PIN's source in the endpoint's own settings")
+            throw TokenSelectorError(.holdsPIN, "specify the PIN source in the endpoint's settings")
         }
         guard p11_kit_uri_get_module_path(uri) == nil, p11_kit_uri_get_module_name(uri) == nil else {
-            throw TokenSelectorError(.notATokenAttribute, "the module's path has a setting of its own")
+            throw TokenSelectorError(.notATokenAttribute, "specify the module path separately")
         }
         var objectAttributes: CK_ULONG = 0
         _ = p11_kit_uri_get_attributes(uri, &objectAttributes)
@@ -50,7 +50,7 @@ package final class TokenSelector: Sendable, CustomStringConvertible {
             throw TokenSelectorError(.notATokenAttribute, "object, id and type name an object, not a token")
         }
         guard p11_kit_uri_any_unrecognized(uri) == 0 else {
-            throw TokenSelectorError(.notATokenAttribute, "it has an attribute that RFC 7512 doesn't know")
+            throw TokenSelectorError(.notATokenAttribute, "it has an attribute that RFC 7512 does not define")
         }
         var formatted: UnsafeMutablePointer<CChar>?
         guard p11_kit_uri_format(uri, P11_KIT_URI_FOR_ANY, &formatted) == Int32(P11_KIT_URI_OK.rawValue),
@@ -98,8 +98,8 @@ package struct TokenSelectorError: Error, Hashable, Sendable, CustomStringConver
     /// One sentence for people.
     package var description: String {
         switch reason {
-        case .malformed: "the token selector is no PKCS#11 URI (RFC 7512): \(detail)"
-        case .holdsPIN: "the token selector must not hold a PIN: \(detail)"
+        case .malformed: "the token selector is not a PKCS#11 URI (RFC 7512): \(detail)"
+        case .holdsPIN: "the token selector must not contain a PIN: \(detail)"
         case .notATokenAttribute: "the token selector must describe a token only: \(detail)"
         }
     }

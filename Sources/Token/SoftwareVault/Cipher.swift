@@ -18,7 +18,7 @@ enum Cipher {
 
     static func random(_ count: Int) throws(EndpointFailure) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
-        guard RAND_priv_bytes(&bytes, Int32(count)) == 1 else { throw failure("drawing random bytes") }
+        guard RAND_priv_bytes(&bytes, Int32(count)) == 1 else { throw failure("generating random bytes") }
         return bytes
     }
 

@@ -18,7 +18,7 @@ package final class EllipticCurve {
         guard let read else { throw Self.failure("reading the parameters of an elliptic curve") }
         guard let context = BN_CTX_new() else {
             EC_GROUP_free(read)
-            throw Self.failure("making room for numbers")
+            throw Self.failure("allocating memory")
         }
         group = read
         self.context = context
@@ -26,7 +26,7 @@ package final class EllipticCurve {
 
     private static func failure(_ what: String) -> EndpointFailure {
         ERR_clear_error()
-        return EndpointFailure(.invalidRequest, detail: "the public half of a key: \(what) failed")
+        return EndpointFailure(.invalidRequest, detail: "the public key: \(what) failed")
     }
 
     deinit {

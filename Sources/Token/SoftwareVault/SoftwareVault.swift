@@ -115,8 +115,8 @@ package final class SoftwareVault: Sendable {
                 throw EndpointFailure(
                     .pinUnavailable,
                     detail:
-                        "the first line of the passphrase's source is the passphrase that the store has already; write "
-                        + "the new one on a line before it, on every node")
+                        "the first line of the passphrase source is the current passphrase; add the "
+                        + "new one on a line before it, on every node")
             }
         }
         var parameters = VaultParameters(
@@ -208,7 +208,7 @@ package final class SoftwareVault: Sendable {
     private func compute(_ computation: CardComputation, with key: VaultCardKey) throws -> [UInt8] {
         guard computation.fits(key.kind) else {
             throw EndpointFailure(
-                .invalidRequest, detail: "a card's challenge has whole blocks of \(key.kind.blockBytes) bytes"
+                .invalidRequest, detail: "a card challenge must be a multiple of \(key.kind.blockBytes) bytes"
             )
         }
         switch key {
@@ -216,14 +216,14 @@ package final class SoftwareVault: Sendable {
             return try Cipher.compute(computation, with: factory.bytes(kind), kind)
         case .kept(let parameters, let sealed, let kind):
             guard sealed.algorithm.rawValue == kind.rawValue else {
-                throw EndpointFailure(.invalidRequest, detail: "the key is no \(kind.rawValue) key")
+                throw EndpointFailure(.invalidRequest, detail: "the key is not of type \(kind.rawValue)")
             }
             return try withKey(sealed, parameters) { try Cipher.compute(computation, with: $0, kind) }
         case .derived(let parameters, let sealed, let request, let kind):
             let plan = try Self.plan(request, sealed.algorithm)
             guard plan.kind == kind.cipher, plan.keyBytes == kind.keyBytes else {
                 throw EndpointFailure(
-                    .invalidRequest, detail: "the derivation gives no \(kind.rawValue) key")
+                    .invalidRequest, detail: "the derivation does not produce a key of type \(kind.rawValue)")
             }
             return try withKey(sealed, parameters) { master in
                 var value = try Self.carryOut(plan, with: master, sealed.algorithm)
@@ -265,7 +265,7 @@ package final class SoftwareVault: Sendable {
         let context = Self.context(sealed.operation, sealed.algorithm)
         guard var key = Cipher.open(sealed.value, try sealingKey(parameters), bound: context) else {
             throw EndpointFailure(
-                .vaultLocked, detail: "a key of the software key store is damaged: it cannot be opened")
+                .vaultLocked, detail: "a key of the software key store is damaged: it cannot be decrypted")
         }
         defer { key.zero() }
         guard key.count == sealed.algorithm.keyBytes else {
@@ -308,7 +308,7 @@ package final class SoftwareVault: Sendable {
 
     private static func demandBounds(_ parameters: VaultParameters) throws(EndpointFailure) {
         guard parameters.isWithinBounds else {
-            throw EndpointFailure(.invalidRequest, detail: "the software key store has odd parameters")
+            throw EndpointFailure(.invalidRequest, detail: "the software key store has invalid parameters")
         }
     }
 
@@ -328,8 +328,8 @@ package final class SoftwareVault: Sendable {
                 ?? EndpointFailure(
                     .vaultLocked,
                     detail:
-                        "the passphrase of this node is not the one that the software key store was made with; "
-                        + "give every node the same one")
+                        "this node's passphrase does not match the software key store; use the same "
+                        + "passphrase on every node")
         }
         cache.withLock { cache in
             if cache.fingerprint != fingerprint || cache.keys.count >= Self.cachedKeys { cache.keys = [:] }

@@ -164,7 +164,7 @@ final class Custodian: Sendable {
 
     private static func absence(_ state: TokenHostState) -> EndpointFailure {
         if case .failed(let failure) = state { return failure }
-        return EndpointFailure(.tokenNotFound, detail: "the token is being looked for")
+        return EndpointFailure(.tokenNotFound, detail: "searching for the token")
     }
 
     // MARK: - The thread
@@ -337,7 +337,7 @@ final class Custodian: Sendable {
 
     private func restoreIfLost(_ watch: inout TokenWatch) throws(EndpointFailure) {
         guard watch.wantsLogin else {
-            throw EndpointFailure(.notLoggedIn, detail: "nobody has logged in to the token: log in first")
+            throw EndpointFailure(.notLoggedIn, detail: "not logged in to the token: log in first")
         }
         guard watch.keeper.state() != .rejected else {
             throw EndpointFailure(
@@ -439,7 +439,7 @@ final class Custodian: Sendable {
 
     private func failed(_ failure: EndpointFailure, _ watch: inout TokenWatch) {
         let now = HostInstant.now
-        if watch.failuresInARow == 0 { log.line("no service: \(failure.detail)") }
+        if watch.failuresInARow == 0 { log.line("out of service: \(failure.detail)") }
         watch.failuresInARow += 1
         watch.description = nil
         let doublings = min(watch.failuresInARow - 1, 16)
@@ -456,7 +456,8 @@ final class Custodian: Sendable {
             // No session thread holds anything of the module: it can be unloaded and loaded anew.
             backend.close()
         } else if now.milliseconds(since: since) >= timing.goneMilliseconds {
-            inbox.post(.restartWanted(reason: "the token has been gone too long: \(failure.detail)"))
+            inbox.post(
+                .restartWanted(reason: "the token has been unavailable for too long: \(failure.detail)"))
         }
     }
 
@@ -483,5 +484,5 @@ final class Custodian: Sendable {
 extension EndpointFailure {
     /// For a request whose deadline passed before anything was done.
     static let waitedTooLong = EndpointFailure(
-        .deadlineExceeded, detail: "the request waited for a session until its deadline; nothing was done")
+        .deadlineExceeded, detail: "the request timed out waiting for a session; nothing was done")
 }

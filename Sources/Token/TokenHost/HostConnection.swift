@@ -8,7 +8,7 @@ import TokenHostLink
 /// A non-blocking link. Confined to the serving thread.
 final class HostConnection {
     /// The fault of a link that the other side ended.
-    static let farewell = "closed by the other side"
+    static let farewell = "closed by the peer"
     private static let readBytes = 64 << 10
     /// Reads per turn, so that one talkative link leaves room for others.
     private static let readsPerTurn = 16

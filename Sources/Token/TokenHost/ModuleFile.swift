@@ -17,7 +17,7 @@ enum ModuleFile {
     static func objection(to path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
-        guard status.st_mode & S_IFMT == S_IFREG else { return "the PKCS#11 module '\(path)' is no file" }
+        guard status.st_mode & S_IFMT == S_IFREG else { return "the PKCS#11 module '\(path)' is not a file" }
         guard status.st_uid < firstRegularUser || status.st_uid == geteuid() || isVendorAccount(status.st_uid)
         else {
             return
@@ -25,7 +25,7 @@ enum ModuleFile {
                 + "account or the node's own user"
         }
         guard status.st_mode & S_IWOTH == 0 else {
-            return "the PKCS#11 module '\(path)' may be written by everybody: run 'chmod o-w' on it"
+            return "the PKCS#11 module '\(path)' is world-writable: run 'chmod o-w' on it"
         }
         return nil
     }

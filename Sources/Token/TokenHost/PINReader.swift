@@ -38,7 +38,7 @@ struct PINReader {
             }
         } catch { throw unavailable("\(name) cannot be read, \(error): save it as UTF-8 text") }
         if hasLines { pin.removeTrailingNewlines() } else { pin.keepFirstLine() }
-        guard pin.count > 0 else { throw unavailable("\(name) is empty: put the \(what) into it") }
+        guard pin.count > 0 else { throw unavailable("\(name) is empty: store the \(what) in it") }
         return pin
     }
 
@@ -69,11 +69,11 @@ struct PINReader {
         case .environment: return nil
         case .credential(let name):
             guard !name.isEmpty, !name.utf8.contains(UInt8(ascii: "/")) else {
-                throw unavailable("'\(name)' is no name of a systemd credential")
+                throw unavailable("'\(name)' is not a valid systemd credential name")
             }
             guard let directory = getenv("CREDENTIALS_DIRECTORY") else {
                 throw unavailable(
-                    "CREDENTIALS_DIRECTORY isn't set: name the credential in LoadCredential= of the unit")
+                    "CREDENTIALS_DIRECTORY isn't set: add the credential to LoadCredential= in the unit")
             }
             return String(cString: directory) + "/" + name
         }
@@ -91,9 +91,9 @@ struct PINReader {
         guard fstat(descriptor, &status) == 0 else {
             throw unavailable("\(name) can't be read: \(SystemCallError("fstat"))")
         }
-        guard status.st_mode & S_IFMT == S_IFREG else { throw unavailable("\(name) is no plain file") }
+        guard status.st_mode & S_IFMT == S_IFREG else { throw unavailable("\(name) is not a regular file") }
         guard status.st_mode & 0o007 == 0 else {
-            throw unavailable("\(name) is open to every user: chmod 600 it")
+            throw unavailable("\(name) is accessible to every user: chmod 600 it")
         }
         let capacity = PasswordHash.longest + 2
         return try SecretBytes(capacity: capacity) { buffer throws(EndpointFailure) in
@@ -109,7 +109,7 @@ struct PINReader {
                 if count == 0 { return filled }
                 filled += count
             }
-            throw unavailable("\(name) is longer than a \(what) may be (\(PasswordHash.longest) bytes)")
+            throw unavailable("\(name) exceeds the maximum \(what) length (\(PasswordHash.longest) bytes)")
         }
     }
 
@@ -119,7 +119,7 @@ struct PINReader {
         }
         let length = strlen(value)
         guard length <= PasswordHash.longest else {
-            throw unavailable("\(name) is longer than a \(what) may be")
+            throw unavailable("\(name) exceeds the maximum \(what) length")
         }
         return SecretBytes(capacity: length) { buffer in
             if let base = buffer.baseAddress {

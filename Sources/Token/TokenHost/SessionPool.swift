@@ -78,7 +78,7 @@ final class SessionPool: Sendable {
             return state.mustStop ? 0 : min(threads - able, 2 * threads - state.workers.count)
         }
         for _ in 0..<max(0, missing) {
-            log.line("a thread is stuck in the module; another takes its place")
+            log.line("a thread is stuck in the module; starting a replacement")
             do {
                 try startWorker()
             } catch {

@@ -145,7 +145,7 @@ package final class TokenHostServer {
                 let connection = HostConnection(number: takeNumber(), descriptor: descriptor)
                 guard let peer = UnixSocket.peer(of: descriptor), peer.user == geteuid() || peer.user == 0
                 else {
-                    log.line("a process of another user was turned away")
+                    log.line("rejected a connection from another user's process")
                     continue
                 }
                 connection.process = peer.process
@@ -182,7 +182,7 @@ package final class TokenHostServer {
         switch message {
         case .hello(let hello) where !connection.isGreeted:
             guard hello.version == TokenHostHello.currentVersion else {
-                return connection.give(up: "version \(hello.version) isn't spoken here")
+                return connection.give(up: "unsupported protocol version \(hello.version)")
             }
             connection.isGreeted = true
             dataPath.nodes.change { $0[connection.number] = connection.process }
@@ -195,7 +195,7 @@ package final class TokenHostServer {
         case .objectsDone(let id, let outcome) where connection.isGreeted:
             desk.settle(id, outcome)
         default:
-            connection.give(up: "a message that isn't expected here")
+            connection.give(up: "unexpected message")
         }
     }
 
@@ -225,7 +225,7 @@ package final class TokenHostServer {
         _ connection: HostConnection, _ id: UInt64, _ result: Result<EndpointReply, EndpointFailure>
     ) {
         if connection.send(.reply(id: id, outcome: EndpointOutcome(result))) { return }
-        let detail = "the answer is larger than \(TokenHostLimits.replyBytes) bytes: ask for less"
+        let detail = "the response is larger than \(TokenHostLimits.replyBytes) bytes: request less data"
         let failure = EndpointFailure(.invalidRequest, detail: detail)
         _ = connection.send(.reply(id: id, outcome: .failure(failure)))
     }
@@ -234,7 +234,7 @@ package final class TokenHostServer {
     private func ask(_ id: RequestID, _ request: ObjectRequest, user: String?) {
         let greeted = connections.values.filter { $0.isGreeted && $0.fault == nil }
         guard let node = greeted.min(by: { $0.number < $1.number }) else {
-            log.line("an application asks for a token object, but no node is linked: start hsmclusterd")
+            log.line("an application requested a token object, but no node is connected: start hsmclusterd")
             return desk.settle(id, .refused(returnValue: ObjectDesk.deviceError, reason: "no node"))
         }
         desk.sent(id, over: node.number)
@@ -279,7 +279,7 @@ package final class TokenHostServer {
             }
         case .objects(let id, let request, let user): ask(id, request, user: user)
         case .restartWanted(let reason):
-            log.line("ends to be started afresh: \(reason)")
+            log.line("exiting for a restart: \(reason)")
             beginDraining(status: ExitStatus.restartWanted)
         case .stop:
             beginDraining(status: 0)
@@ -290,7 +290,7 @@ package final class TokenHostServer {
         for (number, entry) in pending where entry.deadline <= now {
             pending[number] = nil
             guard let connection = connections[entry.connection] else { continue }
-            let detail = "\(configuration.endpoint) gave no answer within the deadline"
+            let detail = "\(configuration.endpoint) did not respond within the deadline"
             answer(connection, entry.id, .failure(EndpointFailure(.deadlineExceeded, detail: detail)))
         }
     }
@@ -317,7 +317,7 @@ package final class TokenHostServer {
         let end = HostInstant.now.adding(milliseconds: timing.finalizeMilliseconds)
         if !dataPath.waitUntilStopped(end) || !pool.waitUntilStopped(end) || !custodian.waitUntilStopped(end)
         {
-            log.line("the module doesn't come to an end; it is left as it is")
+            log.line("the module did not shut down in time; exiting without finalizing it")
         }
         close(listener)
         try? SystemFile.remove(configuration.socketPath, durably: false)

@@ -50,7 +50,7 @@ package final class VaultBackend: EndpointBackend {
 
         func perform(_ request: EndpointRequest) throws(EndpointFailure) -> EndpointReply {
             guard case .vault(let request) = request else {
-                throw EndpointFailure(.invalidRequest, detail: "the software key store is no token")
+                throw EndpointFailure(.invalidRequest, detail: "the software key store is not a token")
             }
             return try vault.perform(request)
         }

@@ -18,7 +18,7 @@ extension TokenOperator {
             let proofs = try keys.map { try secretProof($0, kind, specification.key, challenge) }
             guard let proof = proofs.first, proofs.allSatisfy({ $0 == proof }) else {
                 throw EndpointFailure(
-                    .keyMismatch, detail: "different keys bear the identity of \(specification.label)")
+                    .keyMismatch, detail: "different keys have the CKA_ID of \(specification.label)")
             }
             return (proof, [])
         }
@@ -31,7 +31,7 @@ extension TokenOperator {
     private func absent(_ specification: ObjectSpecification) throws -> KeyProof {
         throw EndpointFailure(
             .keyNotFound,
-            detail: "no key on the token bears the identity \(Hex.encode(specification.identity))")
+            detail: "no key on the token has the CKA_ID \(Hex.encode(specification.identity))")
     }
 
     static func proof(_ digest: [UInt8]) -> KeyProof {
@@ -96,7 +96,7 @@ extension TokenOperator {
         }
         guard let key = try session.findObjects(matching: template, limit: 1).first else {
             throw EndpointFailure(
-                .keyNotFound, detail: "the token has lost the public half of \(specification.label)")
+                .keyNotFound, detail: "the public key of \(specification.label) is missing from the token")
         }
         let types: [AttributeKey<[UInt8]>] =
             kind == .rsa ? [.modulus, .publicExponent] : [.ecParameters, .ecPoint]
@@ -104,7 +104,7 @@ extension TokenOperator {
         return try types.map { type in
             guard let value = found[type], !value.isEmpty else {
                 throw EndpointFailure(
-                    .keyMismatch, detail: "the public half of \(specification.label) is not complete")
+                    .keyMismatch, detail: "the public key of \(specification.label) is incomplete")
             }
             return ObjectAttribute(UInt64(type.type.rawValue), value)
         }
@@ -132,7 +132,7 @@ extension TokenOperator {
         }
         guard fit else {
             throw EndpointFailure(
-                .keyMismatch, detail: "the private key on the token does not fit the public half")
+                .keyMismatch, detail: "the private key on the token does not match the public key")
         }
     }
 

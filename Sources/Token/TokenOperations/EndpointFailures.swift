@@ -13,16 +13,16 @@ extension EndpointFailure {
         // Not CKR_USER_PIN_NOT_INITIALIZED: it says nothing about this PIN.
         case .pinIncorrect, .pinInvalid, .pinLengthRange, .pinExpired, .pinLocked:
             kind = .credentialRejected
-            advice = "correct the PIN at its source, then allow one more try"
+            advice = "correct the PIN at its source, then allow another attempt"
         case .userNotLoggedIn:
             kind = .notLoggedIn
             advice = "log in first"
         case .mechanismInvalid, .functionNotSupported:
             kind = .mechanismMissing
-            advice = "the token lacks what this needs"
+            advice = "the token does not support this operation"
         case .keyUnextractable, .keyNotWrappable:
             kind = .keyNotExtractable
-            advice = "this key may not leave the token; replicate it from another endpoint"
+            advice = "this key is not extractable; replicate it from another endpoint"
         case .tokenNotPresent, .tokenNotRecognized,
             .slotIDInvalid where error.function == .openSession:
             kind = .tokenNotFound
@@ -48,7 +48,7 @@ extension EndpointFailure {
 
     package init(_ error: TokenLookupError) {
         switch error {
-        case .failed(let error): self.init(error, during: "look for the token")
+        case .failed(let error): self.init(error, during: "find the token")
         case .notFound, .ambiguous: self.init(.tokenNotFound, detail: error.description)
         }
     }

@@ -16,8 +16,8 @@ extension TokenOperator {
             throw EndpointFailure(
                 .keyNotExtractable,
                 detail:
-                    "export: the key \(Hex.encode(identity)) may not leave this token; replicate it from an "
-                    + "endpoint where it is extractable")
+                    "export: the key \(Hex.encode(identity)) is not extractable on this token; "
+                    + "replicate it from an endpoint where it is extractable")
         }
         return try wrap(key, for: destination)
     }

@@ -61,7 +61,7 @@ extension TokenOperator {
         guard found.count == 1 else {
             throw EndpointFailure(
                 .keyMismatch,
-                detail: "\(found.count) keys bear the label '\(foreign.label)' and the same CKA_ID")
+                detail: "\(found.count) keys have the label '\(foreign.label)' and the same CKA_ID")
         }
         return object
     }
@@ -99,7 +99,7 @@ extension TokenOperator {
         guard Array(computed.prefix(request.checkValue.count)) == request.checkValue else {
             throw EndpointFailure(
                 .componentRefused,
-                detail: "the wrapped key has another check value than the one that was given")
+                detail: "the wrapped key does not match the specified check value")
         }
         guard
             let combined = try unlessPolicyRefuses({
@@ -146,13 +146,13 @@ extension TokenOperator {
         // Nobody can mend the parity of a key that never leaves the HSM in clear; a ceremony can.
         let parity =
             request.algorithm.isTripleDES
-            ? ", or its parity is not odd, on which some HSMs insist: wrap it again with odd parity, or import "
-                + "its components"
+            ? ", or it lacks the odd parity that some HSMs require: wrap it again with odd parity, or "
+                + "import its components"
             : ""
         return EndpointFailure(
             .componentRefused,
-            detail: "the wrapped key does not open with '\(request.wrappingKey)' (\(error)): it is damaged, "
-                + "or was wrapped with another key or in another way\(parity)")
+            detail: "the key cannot be unwrapped with '\(request.wrappingKey)' (\(error)): it is damaged, or "
+                + "was wrapped with another key or mechanism\(parity)")
     }
 
     private func demandLength(_ object: ObjectHandle, _ algorithm: KeyAlgorithm) throws {

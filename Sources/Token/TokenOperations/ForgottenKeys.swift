@@ -48,7 +48,7 @@ extension TokenOperator {
             if length == 0 {
                 let packages = try destinations.lazy.map { try export(object, key, for: $0) }
                 guard let package = packages.first(where: \.showsLength) else {
-                    throw EndpointFailure(.keyMismatch, detail: "the token does not tell how long the key is")
+                    throw EndpointFailure(.keyMismatch, detail: "the token does not report the key length")
                 }
                 length = UInt(package.encryptedKey.count) - 8
             }

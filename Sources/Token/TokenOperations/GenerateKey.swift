@@ -28,7 +28,7 @@ extension TokenOperator {
         let attributes = try session.attributes(of: key, ObjectLimits.described)
         guard attributes[.sensitive] == true else {
             throw EndpointFailure(
-                .keyMismatch, detail: "the key with the identity \(Hex.encode(identity)) is not sensitive")
+                .keyMismatch, detail: "the key with the CKA_ID \(Hex.encode(identity)) is not sensitive")
         }
         if !specification.isExtractable, attributes[.extractable] != false { try restrict(key) }
         return key
@@ -43,7 +43,7 @@ extension TokenOperator {
             try session.destroyObject(key)
             throw EndpointFailure(
                 .keyMismatch,
-                detail: "the token made a key that differs from what was asked for (identity, algorithm, "
+                detail: "the token created a key that does not match the template (CKA_ID, algorithm, "
                     + "CKA_SENSITIVE or CKA_EXTRACTABLE); it was destroyed")
         }
     }

@@ -45,7 +45,7 @@ extension TokenOperator {
         try session.destroyObject(key)
         guard try adopt(specification) != nil else {
             throw EndpointFailure(
-                .keyNotFound, detail: "import: another import of the same key gave way too; repeat it")
+                .keyNotFound, detail: "import: conflict with a concurrent import of the same key; retry")
         }
         return true
     }
@@ -60,7 +60,7 @@ extension TokenOperator {
                 == proof(of: incoming, algorithm, challenge: challenge).probe
         else {
             let identity = Hex.encode(specification.identity)
-            throw EndpointFailure(.keyMismatch, detail: "another key already bears the identity \(identity)")
+            throw EndpointFailure(.keyMismatch, detail: "another key already has the CKA_ID \(identity)")
         }
     }
 
@@ -154,7 +154,7 @@ extension TokenOperator {
         guard let refused else {
             throw EndpointFailure(
                 .keyNotFound,
-                detail: "import: the token has no transport key; ask for it before exporting to it")
+                detail: "import: the token has no transport key; request one before exporting to it")
         }
         throw try refusal(of: what, refused)
     }

@@ -36,7 +36,7 @@ extension TokenOperator {
         }
         guard proofs.allSatisfy({ $0.probe == proofs[0].probe }) else {
             throw EndpointFailure(
-                .keyMismatch, detail: "different keys bear the identity \(Hex.encode(identity))")
+                .keyMismatch, detail: "different keys have the CKA_ID \(Hex.encode(identity))")
         }
         return try keys.first { try session.attribute(.extractable, of: $0) == true } ?? key
     }
@@ -47,7 +47,7 @@ extension TokenOperator {
     func existingKey(identity: [UInt8], algorithm: KeyAlgorithm? = nil) throws -> ObjectHandle {
         guard let key = try secretKey(identity: identity, algorithm: algorithm) else {
             throw EndpointFailure(
-                .keyNotFound, detail: "no key on the token bears the identity \(Hex.encode(identity))")
+                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
         }
         return key
     }
@@ -58,7 +58,7 @@ extension TokenOperator {
         guard attributes.fits(algorithm) else {
             throw EndpointFailure(
                 .keyMismatch,
-                detail: "the key with the identity \(Hex.encode(identity)) is not \(algorithm.displayName)")
+                detail: "the key with the CKA_ID \(Hex.encode(identity)) is not \(algorithm.displayName)")
         }
     }
 

@@ -17,14 +17,14 @@ extension TokenOperator {
         let keys = try keys(identity: identity)
         guard let first = keys.first else {
             throw EndpointFailure(
-                .keyNotFound, detail: "no key on the token bears the identity \(Hex.encode(identity))")
+                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
         }
         for key in keys { try demand(key, is: algorithm, identity: identity) }
         let proof = try proof(of: first, algorithm, challenge: challenge)
         for key in keys.dropFirst() {
             guard try self.proof(of: key, algorithm, challenge: challenge).probe == proof.probe else {
                 throw EndpointFailure(
-                    .keyMismatch, detail: "different keys bear the identity \(Hex.encode(identity))")
+                    .keyMismatch, detail: "different keys have the CKA_ID \(Hex.encode(identity))")
             }
         }
         return proof

@@ -109,7 +109,7 @@ extension TokenOperator {
 
     func rsaPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
         guard let modulus = try session.attribute(.modulus, of: key), !modulus.isEmpty else {
-            throw EndpointFailure(.keyMismatch, detail: "the token does not tell the modulus of an RSA key")
+            throw EndpointFailure(.keyMismatch, detail: "the token does not report the modulus of an RSA key")
         }
         // Applications need not give the exponent, which then is nearly always this one; the proof shows it.
         let exponent = try session.attribute(.publicExponent, of: key) ?? []
@@ -121,7 +121,7 @@ extension TokenOperator {
 
     func ecPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
         guard let parameters = try session.attribute(.ecParameters, of: key) else {
-            throw EndpointFailure(.keyMismatch, detail: "the token does not tell the curve of a key")
+            throw EndpointFailure(.keyMismatch, detail: "the token does not report the curve of a key")
         }
         var possible: Set<[UInt8]>?
         for _ in 0..<Self.signaturesForPoint {
@@ -132,7 +132,7 @@ extension TokenOperator {
         }
         guard let point = possible?.first, possible?.count == 1 else {
             throw EndpointFailure(
-                .keyMismatch, detail: "no public key fits the signatures of the private one")
+                .keyMismatch, detail: "no public key matches the signatures of the private key")
         }
         return [
             ObjectAttribute(ObjectNumbers.ecParameters, parameters),

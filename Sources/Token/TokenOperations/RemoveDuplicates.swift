@@ -28,8 +28,9 @@ extension TokenOperator {
             throw EndpointFailure(
                 .keyMismatch,
                 detail:
-                    "none of the \(keys.count) objects with the identity \(Hex.encode(specification.identity)) "
-                    + "is the key that the cluster knows; all were left alone")
+                    "none of the \(keys.count) objects with the CKA_ID "
+                    + "\(Hex.encode(specification.identity)) matches the key in the catalog; none were "
+                    + "removed")
         }
         var count = 0
         for key in keys where key != kept {

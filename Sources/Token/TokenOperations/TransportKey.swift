@@ -17,7 +17,7 @@ extension TokenOperator {
         if try publicHalves().isEmpty { try generateTransportKey() }
         guard var key = try publicHalves().first else {
             throw EndpointFailure(
-                .keyNotFound, detail: "the token doesn't show the transport key that it just made")
+                .keyNotFound, detail: "the token cannot find the transport key that it just generated")
         }
         key.wraps = try wrapsOpened()
         return key
@@ -79,7 +79,7 @@ extension TokenOperator {
         let largest = try token.info(of: .rsaKeyPairGeneration).maximumKeySize
         guard largest >= TransportKeyLimits.minimumBits else {
             throw EndpointFailure(
-                .mechanismMissing, detail: "the token makes RSA keys of \(largest) bits at most")
+                .mechanismMissing, detail: "the token generates RSA keys of at most \(largest) bits")
         }
         let bits = min(largest, transportKeyBits)
         var (publicHalf, privateHalf) = (

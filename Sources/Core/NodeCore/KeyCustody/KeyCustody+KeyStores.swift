@@ -93,7 +93,7 @@ extension KeyCustody {
         let places = first.map { "\($0.label)\($0.endpoint.map { " on \($0)" } ?? "")" }
         notice(
             .warning,
-            "key store \(name) was not activated: \(missing.count) copies are missing, among them "
+            "key store \(name) was not activated: \(missing.count) replicas are missing, including "
                 + places.joined(separator: ", "), ["keyStore": name])
         for ticket in fillings.removeValue(forKey: name)?.waiters ?? [] {
             answer(ticket, .refused(refusal))

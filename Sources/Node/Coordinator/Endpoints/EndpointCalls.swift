@@ -149,7 +149,7 @@ final class EndpointCalls: Sendable {
     private func log(_ name: RouteName, _ reasons: [String]) {
         logger.log(
             level: reasons.isEmpty ? .debug : .info,
-            reasons.isEmpty ? "carried out" : "carried out after others had failed",
+            reasons.isEmpty ? "completed" : "completed after failover",
             metadata: [
                 "endpoint": "\(name.endpoint)", "route": "\(name)",
                 "failed": "\(reasons.joined(separator: "; "))",
@@ -233,7 +233,7 @@ extension RingError {
     fileprivate var sentence: String {
         switch self {
         case .busy: "its token host is busy"
-        case .deadlineExceeded, .expired: "it did not answer in time"
+        case .deadlineExceeded, .expired: "the call timed out"
         case .tooLarge: "the request is too large"
         default: "its token host cannot be reached"
         }
@@ -266,7 +266,7 @@ private struct RingLine: EndpointLine {
         }
         defer { answer.zero() }
         guard let reply = try? OperationReply(decoding: answer) else {
-            return .failure("the token host gave an answer that cannot be read", .unsuitable)
+            return .failure("the token host returned an invalid response", .unsuitable)
         }
         guard reply.returnValue != 0, !answers.contains(reply.returnValue) else { return .answer(reply) }
         let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"

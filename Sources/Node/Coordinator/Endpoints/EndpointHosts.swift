@@ -88,7 +88,7 @@ final class EndpointHosts: @unchecked Sendable {
             except: served.map(\.name), in: configuration.stateDirectory)
         for name in strays {
             logger.info(
-                "the token host of an endpoint that is served no more was told to end",
+                "stopping the token host of an endpoint that is no longer served",
                 metadata: ["endpoint": "\(name)"])
         }
         beginVault()
@@ -138,8 +138,8 @@ final class EndpointHosts: @unchecked Sendable {
                 let failure = EndpointFailure(
                     .pinUnavailable,
                     detail:
-                        "node \(configuration.node) does not have the passphrase of the software key store: "
-                        + "write softwareStore into its configuration")
+                        "node \(configuration.node) does not have the passphrase of the software key "
+                        + "store: set softwareStore in its configuration")
                 return queue.async { completion(.failure(failure)) }
             }
             return vault.call(request, deadline: deadline, completion: completion)
@@ -155,7 +155,7 @@ final class EndpointHosts: @unchecked Sendable {
             retire(endpoint, host)
             let failure = EndpointFailure(
                 .tokenHostLost,
-                detail: "the token host of \(endpoint) starts anew, to read the PIN as it is now")
+                detail: "restarting the token host of \(endpoint) to reload the PIN")
             return queue.async { completion(.failure(failure)) }
         }
         host.supervisor.call(request, deadline: deadline, completion: completion)

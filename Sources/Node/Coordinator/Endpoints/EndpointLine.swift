@@ -90,7 +90,7 @@ struct SocketLine: EndpointLine {
     func read(_ flight: Int, from endpoint: Int) -> Landing<EndpointReply> {
         switch results[endpoint] {
         case .success(let reply) where accepts(reply): .answer(reply)
-        case .success, nil: .failure("the token host gave an unexpected answer", .unsuitable)
+        case .success, nil: .failure("the token host returned an unexpected response", .unsuitable)
         case .failure(let failure):
             .failure(
                 failure.detail, AttemptOutcome(ofOwnCall: view.failureTables[endpoint].classify(failure)))

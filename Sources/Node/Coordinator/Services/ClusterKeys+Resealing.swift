@@ -48,7 +48,7 @@ extension ClusterKeys {
         }
         guard let parameters = store.software else {
             throw ManagementError(
-                .keyStoreUnfit, detail: "\(store.name) is on the HSMs and has no passphrase.",
+                .keyStoreUnfit, detail: "\(store.name) is an HSM key store and has no passphrase.",
                 whatToDo: "Endpoints have PINs: see 'hsmcluster endpoints'.", requestID: requestID)
         }
         let isKnown = store.resealing?.requestID == requestID || store.resealedBy == requestID
@@ -99,7 +99,7 @@ extension ClusterKeys {
             guard
                 case .success(.resealed(let new)) = await call(
                     .vault, .vault(request), within: ResealingLimits.call)
-            else { return logger.warning("the vault does not seal the keys anew; it is asked again") }
+            else { return logger.warning("the vault failed to re-encrypt the keys; retrying") }
             sealed += new
         }
         // Refused when a key was made meanwhile; then the next run takes it along.
@@ -116,7 +116,7 @@ extension ClusterKeys {
             _ = try await ask(.reseal(order, requestID: id), requestID: id)
             return true
         } catch {
-            logger.info("the change of the software key store's passphrase waits: \(error.detail)")
+            logger.info("the passphrase change of the software key store is delayed: \(error.detail)")
             return false
         }
     }

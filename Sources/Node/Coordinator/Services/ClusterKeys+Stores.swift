@@ -69,7 +69,8 @@ extension ClusterKeys {
     private func locked(_ failure: EndpointFailure, _ requestID: RequestID) -> ManagementError {
         if failure.kind == .componentRefused {
             return ManagementError(
-                .componentRefused, detail: "The cluster refused it: \(failure.detail).", requestID: requestID)
+                .componentRefused, detail: "The cluster rejected the request: \(failure.detail).",
+                requestID: requestID)
         }
         return ManagementError(
             .softwareStoreLocked, detail: "Node \(configuration.node): \(failure.detail).",
@@ -86,7 +87,7 @@ extension ClusterKeys {
         let stores = try await catalogView().keyStores
         guard let active = stores.first(where: \.isActive) else {
             guard makesDefault, stores.isEmpty, kind != .hsm, configuration.softwareStore != nil else {
-                throw ManagementError(.noKeyStore, detail: "No key store has been made yet.")
+                throw ManagementError(.noKeyStore, detail: "No key store has been created yet.")
             }
             try await makeDefaultStore()
             return try await vault(for: kind)
@@ -103,7 +104,7 @@ extension ClusterKeys {
                     .keyStoreUnfit,
                     detail: "The active key store \(active.name) is a software key store.",
                     whatToDo:
-                        "Make a key store on the HSMs first ('hsmcluster keystore add NAME'), or leave the place out."
+                        "Create an HSM key store first ('hsmcluster keystore add NAME'), or omit the location."
                 )
             }
             return nil
@@ -169,19 +170,19 @@ extension ClusterKeys {
             throw ManagementError(
                 .masterKeyUnknown,
                 detail: "\(key.label) is not usable: it is \(key.state).",
-                whatToDo: "A key becomes the one in use by itself when it is finished.")
+                whatToDo: "A key is activated automatically when its creation completes.")
         }
         guard key.factoryKey != true else {
             throw ManagementError(
                 .rollbackRefused, detail: "\(key.label) is the factory key of a supplier's cards.",
                 whatToDo:
-                    "Name it where such cards are defined: 'hsmcluster credentials types define --help'.")
+                    "Specify it in the card type: see 'hsmcluster credentials types define --help'.")
         }
         let current = keys.first(where: \.active)?.label ?? "another key"
         throw ManagementError(
             .rollbackRefused,
             detail:
-                "\(key.label) is older than \(current), which is in use. Credentials may already depend on \(current); "
-                + "going back would let front ends issue cards with a key that was given up.")
+                "\(key.label) is older than the active key \(current). Cards may already depend on "
+                + "\(current), and reverting would let front ends issue cards with a superseded key.")
     }
 }

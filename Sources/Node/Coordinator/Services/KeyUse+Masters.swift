@@ -82,7 +82,7 @@ extension KeyUse {
             for name in reachable(node) where holders.contains(name) && !serving.contains(name) {
                 switch await call(name, request, within: patience) {
                 case .success(let reply) where accepts(reply): return reply
-                case .success: reasons.append("\(name): the token host gave an unexpected answer")
+                case .success: reasons.append("\(name): the token host returned an unexpected response")
                 case .failure(let failure): reasons.append("\(name): \(failure.detail)")
                 }
             }
@@ -91,14 +91,14 @@ extension KeyUse {
         if let vault {
             switch await call(.vault, .vault(vault), within: patience) {
             case .success(let reply) where accepts(reply): return reply
-            case .success: reasons.append("the vault gave an unexpected answer")
+            case .success: reasons.append("the vault returned an unexpected response")
             case .failure(let failure): reasons.append(failure.detail)
             }
         }
         throw ManagementError(
             .derivationFailed,
             detail: reasons.isEmpty
-                ? "This node reaches no endpoint that can compute with \(what)."
+                ? "This node cannot reach an endpoint that can use \(what)."
                 : reasons.joined(separator: "; ") + ".")
     }
 
@@ -172,7 +172,7 @@ extension KeyUse {
 
     private func identity(of key: MasterKey) throws(ManagementError) -> [UInt8] {
         guard let identity = key.generated?.identity.bytes else {
-            throw ManagementError(.masterKeyUnknown, detail: "\(key.label) was never made.")
+            throw ManagementError(.masterKeyUnknown, detail: "\(key.label) was never created.")
         }
         return identity
     }

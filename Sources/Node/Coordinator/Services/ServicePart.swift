@@ -49,7 +49,7 @@ extension ServicePart {
 
     func unexpected(_ requestID: RequestID?) -> ManagementError {
         ManagementError(
-            .internalError, detail: "The leader gave an answer of another kind than was asked for.",
+            .internalError, detail: "The leader returned an unexpected response.",
             requestID: requestID)
     }
 

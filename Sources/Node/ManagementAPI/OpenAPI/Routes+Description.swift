@@ -8,7 +8,7 @@ extension Routes {
     /// The description of this API, OpenAPI 3.1.
     func description(_ request: Request, _ context: ManagementContext) async throws -> Response {
         guard let text = OpenAPIDocument.text else {
-            throw ManagementError(.internalError, detail: "The description is missing in this program.")
+            throw ManagementError(.internalError, detail: "This build does not include the OpenAPI document.")
         }
         return Response(
             status: .ok, headers: [.contentType: "application/json", .eTag: OpenAPIDocument.tag],

@@ -38,7 +38,7 @@ final class LocalNetwork: HostNetwork {
     func directory() -> Directory? {
         if !isQuiet, !isMissed.exchange(true, ordering: .relaxed) {
             Notice.failure(
-                "\(HostSystem.configurationPath) names no nodes: write 'nodes', 'ca', 'certificate' and 'key'."
+                "\(HostSystem.configurationPath) lists no nodes: set 'nodes', 'ca', 'certificate' and 'key'."
             )
         }
         return nil

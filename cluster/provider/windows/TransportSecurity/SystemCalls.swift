@@ -21,7 +21,7 @@ package enum SystemCalls {
 
     private static let maxFileBytes = 1 << 20
     static var howToHideFiles: String {
-        "let only SYSTEM, administrators and the application's account read it (icacls)"
+        "restrict read access to SYSTEM, administrators and the application's account (icacls)"
     }
 
     /// Reads a small file.

@@ -151,8 +151,8 @@ import Testing
         let error = try #require(try Samples.nodeError("weight: 2", "wieght: 2"))
         #expect(
             error.description
-                == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Remove it; known "
-                + "are environment, module, name, nodes, pin, priority, site, token, weight.")
+                == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Remove it. Valid "
+                + "names: environment, module, name, nodes, pin, priority, site, token, weight.")
     }
 
     @Test func aVotingNodeWithoutEndpointsIsAllowed() throws {

@@ -58,7 +58,7 @@ enum CatalogRowsTarget: FuzzTarget {
         }
         hold(changes == changesAgain, "two nodes with the same rows change different ones")
         _ = (catalog.pendingKeys, catalog.endpointsInService, catalog.openOrphans, catalog.keysInOrder)
-        _ = catalog.keysNeedingCopies(on: CatalogScenario.endpoints)
+        _ = CatalogScenario.endpoints.map(catalog.keysLacking(on:))
     }
 
     static func seeds() throws -> [Seed] {

@@ -21,6 +21,9 @@ extension ManagementClient {
     package func changeEndpoint(
         _ name: EndpointName, _ change: EndpointChange, requestID: RequestID
     ) async throws(ManagementClientError) -> EndpointStatus {
+        if case .share(let share) = change {
+            return try await self.change(path(name, change.verb), body: share, requestID)
+        }
         var body: RemoveEndpoint?
         if case .remove(let removal) = change { body = removal }
         return try await self.change(path(name, change.verb), body: body, requestID)
@@ -29,6 +32,22 @@ extension ManagementClient {
     /// What the first node that answers finds out about the endpoint.
     package func checkEndpoint(_ name: EndpointName) async throws(ManagementClientError) -> EndpointCheck {
         try await ask(path(name, "check"))
+    }
+
+    package func qualifyEndpoint(_ name: EndpointName, requestID: RequestID)
+        async throws(ManagementClientError) -> EndpointCheck
+    {
+        try await change(path(name, "qualify"), body: String?.none, requestID)
+    }
+
+    package func tokenObjects(_ name: EndpointName) async throws(ManagementClientError) -> [TokenObject] {
+        try await ask(path(name, "objects"))
+    }
+
+    package func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
+        async throws(ManagementClientError) -> TokenObject
+    {
+        try await change(path(name, "adopt"), body: request, requestID)
     }
 
     /// Says what would come of a new endpoint.

@@ -89,12 +89,12 @@ extension Catalog {
 
     /// Applications' keys that bear a master key's label without being one, by number.
     package var mislabelledKeys: [ManagedKey] {
-        keysInOrder.filter { key in
-            guard key.isShown, let application = key.application, application.kind?.isPair == false else {
+        keys.values.filter { key in
+            guard let application = key.application, KeyLabel.names(application.template) else {
                 return false
             }
-            return KeyLabel.names(application.template)
-        }
+            return key.isShown && application.kind?.isPair == false
+        }.sorted { ($0.number, $0.operation) < ($1.number, $1.operation) }
     }
 
     /// The key that a master key was made of is hidden, since the two are one; others of the same label get another

@@ -26,6 +26,12 @@ extension ManagedKey {
 }
 
 extension Catalog {
+    /// The uses of a master key for which none were chosen. An HSM that hides derived keys cannot compute card keys
+    /// from a key that only derives.
+    package var defaultUsage: KeyUsage {
+        presentEndpoints.contains { profile(of: $0).has(.noReadableKeys) } ? [.derive, .encrypt] : .derive
+    }
+
     /// Whether a replica on this endpoint may be extractable. In a shared store it is only if another HSM needs a copy.
     package func canBeSource(_ key: ManagedKey, on name: EndpointName) -> Bool {
         guard profile(of: name).exports(isPair: key.application?.kind?.isPair == true) else { return false }
@@ -75,6 +81,16 @@ extension Catalog {
         return
             "the policies of the available HSMs allow \(best) of the \(minimum) required replicas of \(shape.isImported ? "an imported" : "a generated") "
             + "key. " + causes.joined() + "After a policy change, run 'hsmcluster connections check'"
+    }
+
+    /// The master key with this value, if an endpoint lacks it and no HSM can export it. Importing it again repairs it.
+    package func keyAwaitingImport(_ algorithm: KeyAlgorithm, checkValue: String) -> ManagedKey? {
+        masterKeysInOrder.first { (key: ManagedKey) in
+            guard key.state == .usable, key.master?.algorithm == algorithm,
+                key.generated?.proof.keyCheckValue == checkValue, key.sealed == nil, key.sources.isEmpty
+            else { return false }
+            return presentEndpoints.contains { lacks(key, on: $0) }
+        }
     }
 
     func shareHash(_ source: EndpointName, _ target: EndpointName) -> Bool {

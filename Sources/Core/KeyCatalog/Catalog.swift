@@ -82,18 +82,12 @@ package struct Catalog: Hashable, Sendable {
         }
     }
 
+    /// How many keys are pending or lack a replica.
+    package var unfinishedKeyCount: Int { unfinishedKeys.count }
+
     /// The orphans that are not destroyed yet, by `Orphan.rowKey`, in order.
     package var openOrphans: [String] {
         unsettledOrphans.sorted()
-    }
-
-    /// The keys that have been generated and lack a verified replica on one of `targets`, oldest first.
-    package func keysNeedingCopies(on targets: [EndpointName]) -> [ManagedKey] {
-        let lacking = unfinishedKeys.compactMap { keys[$0] }.filter { key in
-            guard key.generated != nil else { return false }
-            return targets.contains { lacks(key, on: $0) }
-        }
-        return lacking.sorted { $0.number < $1.number }
     }
 
     private func isUnfinished(_ key: ManagedKey) -> Bool {

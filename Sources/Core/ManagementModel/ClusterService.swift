@@ -96,6 +96,13 @@ package protocol EndpointService: Sendable {
     /// Looks at an endpoint from the node that is asked: module, token, login, mechanisms, master keys. Needs neither
     /// leader nor quorum, tries no PIN, and takes a few seconds when the endpoint is not well.
     func checkEndpoint(_ name: EndpointName) async throws(ManagementError) -> EndpointCheck
+    /// Tries each operation that the cluster needs, and updates the endpoint's profile.
+    func qualifyEndpoint(_ name: EndpointName, requestID: RequestID) async throws(ManagementError)
+        -> EndpointCheck
+    /// The keys and certificates of other applications on the endpoint.
+    func tokenObjects(_ name: EndpointName) async throws(ManagementError) -> [TokenObject]
+    func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
+        async throws(ManagementError) -> TokenObject
 
     /// Says what would come of an endpoint that is not there yet, from all nodes. Tries its PIN once, and never one
     /// that its token has rejected, unless the request says that it was corrected. `endpoint-exists` and

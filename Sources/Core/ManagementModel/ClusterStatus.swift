@@ -219,6 +219,13 @@ package struct EndpointStatus: Hashable, Sendable, Codable {
     package var profile: String?
     /// The same in words.
     package var abilities: String?
+    /// What the HSM rejected in the trials.
+    package var restrictions: [String]?
+    /// The vendor-replicated key store that it is a path to.
+    package var sharedStore: String?
+    /// When all master key replicas, and all replicas, were last found on it.
+    package var masterKeysVerifiedAt: String?
+    package var allKeysVerifiedAt: String?
     /// The nodes that are configured to open it.
     package var nodes: [NodeID]?
     /// The nodes through which the answering node can call it now, shortest route first.

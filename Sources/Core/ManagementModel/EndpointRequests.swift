@@ -81,6 +81,8 @@ package struct TryEndpoint: Hashable, Sendable {
     package var endpoint: AddEndpoint
     /// True when a PIN that the token has rejected was corrected since.
     package var pinCorrected: Bool
+    /// Run all trials, including those that store a key, and report each one.
+    package var qualify = false
 
     package init(endpoint: AddEndpoint, pinCorrected: Bool = false) {
         self.endpoint = endpoint
@@ -89,11 +91,14 @@ package struct TryEndpoint: Hashable, Sendable {
 }
 
 extension TryEndpoint: Codable {
-    private enum Keys: String, CodingKey { case pinCorrected }
+    private enum Keys: String, CodingKey { case pinCorrected, qualify }
 
     /// Reads and validates the body.
     package init(from decoder: any Decoder) throws {
-        endpoint = try AddEndpoint(from: decoder, besides: [Keys.pinCorrected.rawValue])
+        endpoint = try AddEndpoint(
+            from: decoder, besides: [Keys.pinCorrected.rawValue, Keys.qualify.rawValue])
+        qualify =
+            try decoder.container(keyedBy: Keys.self).decodeIfPresent(Bool.self, forKey: .qualify) ?? false
         pinCorrected =
             try decoder.container(keyedBy: Keys.self).decodeIfPresent(Bool.self, forKey: .pinCorrected)
             ?? false
@@ -104,6 +109,7 @@ extension TryEndpoint: Codable {
         try endpoint.encode(to: encoder)
         var members = encoder.container(keyedBy: Keys.self)
         try members.encode(pinCorrected, forKey: .pinCorrected)
+        if qualify { try members.encode(qualify, forKey: .qualify) }
     }
 }
 
@@ -153,6 +159,7 @@ package enum EndpointChange: Hashable, Sendable {
     case remove(RemoveEndpoint)
     /// Tries its rejected PIN once more, since it was corrected.
     case retryLogin
+    case share(ShareEndpoint)
 
     /// The last part of the route.
     package var verb: String {
@@ -161,6 +168,7 @@ package enum EndpointChange: Hashable, Sendable {
         case .enable: "enable"
         case .remove: "remove"
         case .retryLogin: "retry-login"
+        case .share: "share"
         }
     }
 }
@@ -203,6 +211,9 @@ package struct EndpointCheck: Hashable, Sendable, Codable {
     package var masterKeys: [Key]?
     /// What the endpoint will do for keys, when it was only tried out: `derives`, `encrypts`, `copies` or `keeps`.
     package var profile: String?
+    /// What the trials found.
+    package var restrictions: [String]?
+    package var latencyMicroseconds: Int64?
 
     /// Puts a check together; it passed when no step and no key failed.
     package init(endpoint: EndpointName, node: NodeID, steps: [Step], masterKeys: [Key]? = nil) {
@@ -244,6 +255,8 @@ package struct EndpointCheck: Hashable, Sendable, Codable {
         package static let passed = StepOutcome(rawValue: "passed")
         /// Not as it should be.
         package static let failed = StepOutcome(rawValue: "failed")
+        /// The HSM rejects something, which limits the cluster but does not fail the check.
+        package static let restricted = StepOutcome(rawValue: "restricted")
         /// Not looked at, because a step before it failed.
         package static let skipped = StepOutcome(rawValue: "not checked")
         package var description: String { rawValue }

@@ -119,6 +119,8 @@ package struct MasterKeyStatus: Hashable, Sendable, Codable {
     package var credentials: Int?
     /// True for the factory key of a supplier's cards, which never becomes the active one.
     package var factoryKey: Bool?
+    /// What the HSMs' policies mean for this key.
+    package var notes: [String]?
     /// The request that made it.
     package var requestID: RequestID?
     /// Why it failed, or what it waits for.
@@ -156,6 +158,8 @@ package struct ReplicaStatus: Hashable, Sendable, Codable {
     package var verified: Bool
     /// When it was last verified, RFC 3339.
     package var verifiedAt: String?
+    /// Uses that the object has on this HSM in addition to those of the key.
+    package var addedUse: [String]?
     /// Why it is missing or not verified.
     package var error: String?
 

@@ -9,6 +9,8 @@ extension ManagementError.Code {
     package static let keyStoreNeeded = Self(rawValue: "key-store-needed")
     /// The key cannot be made in a store of that kind now.
     package static let keyStoreUnfit = Self(rawValue: "key-store-unfit")
+    /// The policy of an HSM does not allow it.
+    package static let hsmPolicy = Self(rawValue: "hsm-policy")
     /// The node cannot open the software key store.
     package static let softwareStoreLocked = Self(rawValue: "software-store-locked")
     /// An older master key is not taken into use again.
@@ -26,7 +28,8 @@ extension ManagementError.Code {
 
     /// All of them.
     static let keyStoreCodes: [Self] = [
-        .keyStoreIncomplete, .keyStoreActive, .keyStoreNeeded, .keyStoreUnfit, .softwareStoreLocked,
+        .keyStoreIncomplete, .keyStoreActive, .keyStoreNeeded, .keyStoreUnfit, .hsmPolicy,
+        .softwareStoreLocked,
         .rollbackRefused, .importNotAllowed, .labelTaken, .numberingDecided, .foreignKeyUnknown,
     ]
 
@@ -46,6 +49,10 @@ extension ManagementError.Code {
             Facts(
                 httpStatus: 409, retryable: false, title: "Keys stand in this key store only",
                 whatToDo: "Wait until 'hsmcluster masterkey list' shows enough verified replicas of them.")
+        case .hsmPolicy:
+            Facts(
+                httpStatus: 409, retryable: false, title: "An HSM's policy does not allow this",
+                whatToDo: "Run 'hsmcluster connections qualify' to see what each HSM allows.")
         case .keyStoreUnfit:
             Facts(
                 httpStatus: 409, retryable: false, title: "The key cannot be made there",

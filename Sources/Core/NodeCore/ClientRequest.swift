@@ -336,6 +336,10 @@ package enum ClientRefusal: Error, Hashable, Sendable, Codable {
     case notEnoughEndpoints(inService: [EndpointName], needed: Int)
     /// A new key needs a replica in one of these sites, and none of their HSMs is usable.
     case sitesUnavailable([String])
+    /// The policies of the HSMs do not allow it.
+    case hsmPolicy(String)
+    /// These endpoints are in service but did not answer the search for a new label.
+    case labelSearchIncomplete([EndpointName])
     /// The key was given up; its label number stays unused.
     case generationFailed(label: String, reason: String)
     /// The catalog's rules forbid it.

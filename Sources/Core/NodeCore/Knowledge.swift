@@ -49,7 +49,7 @@ struct Knowledge: Sendable {
         guard catalog.endpoints[name]?.serialNumber == nil else { return nil }
         return catalog.endpoints.values.lazy.filter { other in
             other.name != name && other.takesPart && other.serialNumber == token.serialNumber
-                && other.tokenLabel == token.label
+                && other.tokenLabel == token.label && !catalog.otherPaths(of: name).contains(other.name)
         }.map(\.name).min()
     }
 

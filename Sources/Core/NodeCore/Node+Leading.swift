@@ -47,6 +47,8 @@ extension Node {
         guard leading?.isDue(at: moment.now, every: settings.tick) == true else { return }
         leading?.continuedAt = moment.now
         careForMembers { $0.advance($1, &$2) }
+        let hasOlderNodes = !members(olderThan: HSMCommand.version).isEmpty
+        leading?.custody.hasOlderNodes = hasOlderNodes
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }
 
@@ -59,7 +61,7 @@ extension Node {
             case .submit(let command, let ticket): propose(command, for: .client(ticket))
             case .call(let endpoint, let request, let errand):
                 let id = route(
-                    request, to: endpoint, scope: .any, within: settings.callDeadline, for: .leader)
+                    request, to: endpoint, scope: .any, within: settings.deadline(of: request), for: .leader)
                 leading?.errands[id] = errand
             case .answer(let ticket, let reply): answer(ticket, reply)
             case .notice(let notice): self.effects.notices.append(notice)

@@ -110,7 +110,22 @@ package struct NodeSettings: Sendable {
     }
 
     /// The time between a failure and the next try: exponential, capped; without jitter, since nodes take turns anyway.
-    func pause(after failures: Int) -> Duration {
-        min(retryPause * (1 << min(failures - 1, 10)), longestRetryPause)
+    /// A persistent failure, which needs an administrator, is tried again only every few minutes.
+    func pause(after failures: Int, isPersistent: Bool = false) -> Duration {
+        min(retryPause * (1 << min(failures - 1, 10)), longestRetryPause * (isPersistent ? 30 : 1))
+    }
+
+    /// The deadline of a request. Finding large primes takes an HSM up to minutes.
+    func deadline(of request: EndpointRequest) -> Duration {
+        switch request {
+        case .generate(.application(let object)): callDeadline + primeSearch(for: object.key)
+        case .transportKey, .hsm(.qualify): callDeadline * 6
+        default: callDeadline
+        }
+    }
+
+    func primeSearch(for key: ApplicationKey?) -> Duration {
+        let bits = key?.publicTemplate?.number(ObjectNumbers.modulusBits) ?? 0
+        return callDeadline * (bits > 3_072 ? 20 : bits > 2_048 ? 5 : 0)
     }
 }

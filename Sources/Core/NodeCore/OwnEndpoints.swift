@@ -8,8 +8,8 @@ import KeyCatalog
 //
 // A wrong PIN locks an HSM's user, for every node at once. So a PIN that has never been tried is tried by one
 // node at a time, with the cluster's permission (a claim in the catalog); a rejection withdraws the
-// permission from all until an operator says that the PIN was corrected. A PIN that was accepted before may
-// be used again without asking: signing must not depend on a quorum.
+// permission from all until an operator says that the PIN was corrected. For a PIN that was accepted before, see
+// `LoginTurn`.
 
 /// What this node knows of one endpoint through its own token host.
 package struct LocalEndpoint: Hashable, Sendable {
@@ -34,6 +34,7 @@ package struct LocalEndpoint: Hashable, Sendable {
     var loginRetryAt: Instant?
     var loginRetries = 0
     var mustForgetRejection = false
+    var turn: LoginTurn?
 
     init(life: UInt64, definition: EndpointDefinition?) {
         self.life = life
@@ -65,6 +66,7 @@ struct LoginCall: Sendable {
     var isForget: Bool
     /// The PIN's state when the call was made.
     var pin: PINState
+    var isClaimed = false
 }
 
 /// The endpoints that a node opens itself, through its own token hosts. It is lent what the node knows, and appends
@@ -82,11 +84,13 @@ struct OwnEndpoints: Sendable {
 
     let settings: NodeSettings
     private var lives = Counter()
+    private let startedAt: Instant
     /// When the other nodes are to be told how the endpoints are.
     private var tellingDue: Instant
 
     init(settings: NodeSettings, at now: Instant) {
         self.settings = settings
+        startedAt = now
         tellingDue = now
     }
 
@@ -129,6 +133,7 @@ struct OwnEndpoints: Sendable {
         guard var endpoint = known.localEndpoints[name], endpoint.state != state else { return }
         let wasReady = known.isReady(name)
         if case .serving(let token, _) = state, token.isLoggedIn { endpoint.loginFailure = nil }
+        endpoint.turn = nil
         endpoint.state = state
         known.localEndpoints[name] = endpoint
         if wasReady != known.isReady(name) { effects.append(.usabilityChanged(name)) }
@@ -146,7 +151,10 @@ struct OwnEndpoints: Sendable {
             )
         case .serving:
             guard let owner = known.ownerOfToken(at: name) else { break }
-            notice(.alarm, "the token found is that of endpoint \(owner); it is not used a second time")
+            notice(
+                .alarm,
+                "the token found is that of endpoint \(owner); it is not used a second time "
+                    + "unless 'hsmcluster endpoints share' declares both as paths to one store")
         default: break
         }
     }
@@ -154,10 +162,21 @@ struct OwnEndpoints: Sendable {
     // MARK: Logging in
 
     mutating func advance(_ known: inout Knowledge, at now: Instant, _ effects: inout [Effect]) {
+        for name in known.endpointNames { releaseUnusedClaim(name, &known) }
         for name in known.endpointNames where known.localEndpoints[name]?.isSettled(at: now) == false {
             report(name, &known, at: now, &effects)
             logIn(name, &known, at: now, &effects)
         }
+    }
+
+    /// A claim can be granted after this node has stopped waiting for it, and would then hold up the others.
+    private func releaseUnusedClaim(_ name: EndpointName, _ known: inout Knowledge) {
+        guard let claim = known.catalog.endpoints[name]?.loginClaim, claim.node == settings.id,
+            let endpoint = known.localEndpoints[name],
+            claim.index > endpoint.usedClaim, endpoint.token?.isLoggedIn == true, endpoint.loginReport == nil
+        else { return }
+        known.localEndpoints[name]?.usedClaim = claim.index
+        known.localEndpoints[name]?.loginReport = .accepted
     }
 
     private func logIn(
@@ -168,13 +187,14 @@ struct OwnEndpoints: Sendable {
         guard case .serving(let token, let pin) = endpoint.state, !token.isLoggedIn,
             !known.isAnotherToken(name), known.ownerOfToken(at: name) == nil
         else { return }
-        func call(isForget: Bool = false) {
+        func call(isForget: Bool = false, isClaimed: Bool = false) {
+            known.localEndpoints[name]?.turn = nil
             known.localEndpoints[name]?.isLoggingIn = true
             if isForget { known.localEndpoints[name]?.mustForgetRejection = false }
             effects.append(
                 .call(
                     isForget ? .forgetRejectedPIN : .logIn,
-                    LoginCall(endpoint: name, isForget: isForget, pin: pin)))
+                    LoginCall(endpoint: name, isForget: isForget, pin: pin, isClaimed: isClaimed)))
         }
         let record = known.catalog.endpoints[name]
         switch pin {
@@ -186,8 +206,20 @@ struct OwnEndpoints: Sendable {
                 known.localEndpoints[name]?.loginReport = .rejected
             }
         case .accepted:
-            if record?.rejectedBy != nil, record?.wasAcceptedBefore == true { return }
-            call()
+            if record?.rejectedBy != nil, record?.wasAcceptedBefore == true {
+                known.localEndpoints[name]?.turn = nil
+                return
+            }
+            // No claim is granted while another node's new PIN stands rejected.
+            if record?.rejectedBy != nil { return call() }
+            let claim = ([name] + known.catalog.otherPaths(of: name)).compactMap {
+                known.catalog.endpoints[$0]?.loginClaim
+            }.first
+            var turn = endpoint.turn ?? LoginTurn(since: now)
+            if turn.isOver(claim: claim, at: now, uptime: now - startedAt, settings) { return call() }
+            known.localEndpoints[name]?.turn = turn
+            if claim != nil, record?.loginClaim == nil { return }
+            fallthrough
         case .untried:
             if settings.planted("login-without-claim") { return call() }
             guard let record, record.rejectedBy == nil, endpoint.loginReport == nil else { return }
@@ -195,7 +227,7 @@ struct OwnEndpoints: Sendable {
                 guard claim.node == settings.id, claim.index > endpoint.usedClaim else { return }
                 known.localEndpoints[name]?.usedClaim = claim.index
                 known.localEndpoints[name]?.claimDue = nil
-                call()
+                call(isClaimed: true)
             } else if !endpoint.isClaiming {
                 if let due = endpoint.claimDue, now < due { return }
                 known.localEndpoints[name]?.isClaiming = true
@@ -217,14 +249,14 @@ struct OwnEndpoints: Sendable {
             endpoint.loginFailure = nil
             endpoint.loginRetryAt = nil
             endpoint.loginRetries = 0
-            if login.pin == .untried { endpoint.loginReport = .accepted }
+            if login.pin == .untried || login.isClaimed { endpoint.loginReport = .accepted }
         case .failure(let failure):
             endpoint.loginFailure = failure
             endpoint.loginRetries += 1
             endpoint.loginRetryAt = now + settings.pause(after: endpoint.loginRetries)
             if failure.kind == .credentialRejected {
                 endpoint.loginReport = login.pin == .accepted ? .revoked : .rejected
-            } else if login.pin == .untried {
+            } else if login.pin == .untried || login.isClaimed {
                 endpoint.loginReport = .abandoned
             }
             effects.append(
@@ -240,8 +272,14 @@ struct OwnEndpoints: Sendable {
     func claimEnded(_ name: EndpointName, _ reply: ClientReply, _ known: inout Knowledge, at now: Instant) {
         known.localEndpoints[name]?.isClaiming = false
         // Granted: the claim stands in the catalog, where `logIn` finds it. Refused: try again later.
-        if case .refused = reply {
-            known.localEndpoints[name]?.loginRetryAt = now + settings.retryPause * 2
+        if case .refused(.catalog(.loginClaimed)) = reply {
+            known.localEndpoints[name]?.loginRetryAt = now + settings.tick * 2
+        } else if case .refused(let refusal) = reply {
+            if case .catalog = refusal {
+            } else {
+                known.localEndpoints[name]?.turn?.isClusterUnavailable = true
+            }
+            known.localEndpoints[name]?.claimDue = now + settings.retryPause * 2
         } else {
             known.localEndpoints[name]?.claimDue = now + .seconds(2)
         }

@@ -78,7 +78,7 @@ package struct InitialConfiguration: Hashable, Sendable {
 
             # The HSMs. 'hsmcluster connections add' adds them to the running cluster. Or name them here, on every node:
             #   - name: hsm-a
-            #     module: /usr/lib/primus/libprimusP11.so
+            #     module: /usr/local/primus/lib/libprimusP11.so
             #     token: "pkcs11:token=PARTITION"  # RFC 7512, without a PIN
             #     pin: { credential: hsmcluster_hsm-a.pin }  # or { file: PATH } or { environment: NAME }
             endpoints: []

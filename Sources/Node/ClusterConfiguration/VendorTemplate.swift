@@ -31,10 +31,9 @@ package struct VendorTemplate: Hashable, Sendable {
             directories: ["/usr/local/primus/lib", "/usr/lib/primus", "/opt/primus/lib"],
             configurationVariable: "SECUROSYS_PKCS11_CONF",
             note:
-                "The same slot id on several HSMs in primus.cfg is one redundant partition: its members have the same "
-                + "label and serial number, the module itself fails over between them, and the cluster counts it as one "
-                + "endpoint. Give every HSM that is to be an endpoint of its own a configuration file and a partition of "
-                + "its own. The partition's policies have to allow session objects, key import, export and extraction.",
+                "The token hosts need the group primus and the secrets file that ppin creates. The partition must allow "
+                + "session objects, and key import for existing keys. Replicating generated keys needs wrapped export, or a "
+                + "Primus cluster that is declared with 'endpoints share'. Independent partitions need different names.",
             source: "github.com/securosys-com/dev-securosys-docs"),
         VendorTemplate(
             name: "luna", title: "Thales Luna",
@@ -42,8 +41,8 @@ package struct VendorTemplate: Hashable, Sendable {
             directories: ["/usr/safenet/lunaclient/lib", "/opt/safenet/lunaclient/lib"],
             configurationVariable: "ChrystokiConfigurationPath",
             note:
-                "Members of an HA group are cloned by the module: use the group's slot as one endpoint, or the members' "
-                + "slots as several, never both. The partition's policies have to allow wrapping and unwrapping.",
+                "Declare the slots of one HA group with 'endpoints share'. Independent partitions must allow wrapping and "
+                + "unwrapping of secret keys. Replicating private keys needs Key Export mode, which disables their cloning.",
             source: "thalesdocs.com/gphsm/luna/7"),
         VendorTemplate(
             name: "aws-cloudhsm", title: "AWS CloudHSM", fileNames: ["libcloudhsm_pkcs11.so"],
@@ -57,9 +56,9 @@ package struct VendorTemplate: Hashable, Sendable {
             directories: ["/opt/nfast/toolkits/pkcs11"], configurationVariable: "NFAST_HOME",
             environment: ["CKNFAST_ASSUME_SINGLE_PROCESS": "0"],
             note:
-                "All HSMs of one Security World share its keys and are one endpoint (CKNFAST_LOADSHARING=1). Without "
-                + "CKNFAST_ASSUME_SINGLE_PROCESS=0 a node does not see the keys that others make, and takes good ones for "
-                + "lost. Its key files (kmdata/local) have to be the same on all nodes at all times: share the folder.",
+                "All HSMs of one Security World share its keys. The token hosts need the group nfast and write access to "
+                + "kmdata/local, which must be the same on all nodes. Replicating generated keys to other HSMs needs "
+                + "CKNFAST_OVERRIDE_SECURITY_ASSURANCES=tokenkeys.",
             source: "nshielddocs.entrust.com/security-world-docs/v13.6.3/api-pkcs11/env-variables.html"),
         VendorTemplate(
             name: "utimaco", title: "Utimaco SecurityServer",

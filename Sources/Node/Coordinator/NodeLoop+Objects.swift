@@ -52,9 +52,37 @@ extension NodeLoop {
         }
     }
 
+    /// Where no HSM can export a generated key, a token host creates the storage key and wraps it for all of them.
+    private func importStorageKey(_ id: RequestID, _ done: @escaping @Sendable (ObjectOutcome) -> Void) {
+        let (targets, operation) = (catalog.importTargets, Identifier128.fresh())
+        guard let endpoint = targets.map(\.name).first(where: snapshot.isReachable) else {
+            return done(
+                .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "no HSM is reachable"))
+        }
+        var key = ApplicationKey.storageKey
+        key.isImported = true
+        let packaging = ObjectPackaging(
+            object: 0, key: key, challenge: operation.challenge,
+            destinations: targets.compactMap(\.transportKey))
+        route(endpoint, .hsm(.packageRandomKey(packaging)), via: nil, deadline: Self.packaging) { result in
+            guard case .success(.packaged(let packaged)) = result,
+                let request = ClientRequest(id, importing: packaging.key, packaged, to: targets)
+            else {
+                return done(
+                    .refused(
+                        returnValue: ObjectOutcome.ReturnValue.deviceError,
+                        reason: "the storage key was not wrapped"))
+            }
+            self.queue.async { _ = self.ask(request, fresh: operation) { done(ObjectOutcome($0)) } }
+        }
+    }
+
     private func generateStorageKey(_ done: @escaping @Sendable (ObjectOutcome) -> Void) {
-        let request = ClientRequest.objects(.generate(.storageKey), requestID: catalog.storageKeyRequest)
-        _ = ask(request, fresh: Identifier128.fresh()) { reply in
+        let id = catalog.storageKeyRequest
+        _ = ask(.objects(.generate(.storageKey), requestID: id), fresh: Identifier128.fresh()) { reply in
+            if case .refused(.hsmPolicy) = reply {
+                return self.queue.async { self.importStorageKey(id, done) }
+            }
             let outcome = ObjectOutcome(reply)
             if case .refused(_, let reason) = outcome {
                 self.logger.warning(
@@ -170,6 +198,7 @@ extension ObjectOutcome {
             switch refusal {
             case .catalog(let refusal): number(refusal)
             case .overloaded: ReturnValue.deviceMemory
+            case .hsmPolicy: ReturnValue.actionProhibited
             default: ReturnValue.deviceError
             }
         return .refused(returnValue: value, reason: ManagementError(refusal, requestID: nil).detail)

@@ -19,7 +19,7 @@ extension Connections {
 
                 Examples:
                   hsmcluster connections add hsm-d --template softhsm --label hsm-d --pin-file /etc/hsmcluster/hsm-d.pin
-                  hsmcluster connections add hsm-e --template primus --label PARTITION --pin-credential hsm-e.pin \\
+                  hsmcluster connections add hsm-e --template primus --label PARTITION --pin-credential hsmcluster_hsm-e.pin \\
                     --environment SECUROSYS_PKCS11_CONF=/etc/hsmcluster/hsm-e.cfg
                 """)
 
@@ -101,8 +101,9 @@ extension Connections {
                         "The module of \(preset.title) is not on this machine.",
                         whatToDo: "Install \(preset.fileNames[0]), or say where it is with --module.")
                 }
-                let token = try chosenToken(
-                    scanning.scan(FoundModule(path: path, template: preset, source: "")))
+                let token = try Self.chosenToken(
+                    scanning.scan(FoundModule(path: path, template: preset, source: "")), label: label,
+                    serialNumber: serialNumber)
                 if let abilities = token.abilities {
                     Terminal.note(
                         "Judging by its mechanisms, \(name) \(abilities). Its login shows whether it does more."
@@ -127,7 +128,9 @@ extension Connections {
             }
         }
 
-        private func chosenToken(_ answer: ModuleScan) throws(CommandFailure) -> ModuleScan.Slot {
+        static func chosenToken(_ answer: ModuleScan, label: String?, serialNumber: String?)
+            throws(CommandFailure) -> ModuleScan.Slot
+        {
             if let error = answer.error {
                 throw CommandFailure.usage(
                     "The module cannot be used: \(error).",

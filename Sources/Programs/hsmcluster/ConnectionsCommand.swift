@@ -13,7 +13,8 @@ import TokenHostLink
 struct Connections: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Finds the HSM modules and tokens of this machine, and connects the cluster to them.",
-        subcommands: [Templates.self, Scan.self, Add.self, Check.self], defaultSubcommand: Check.self)
+        subcommands: [Templates.self, Scan.self, Qualify.self, Add.self, Check.self],
+        defaultSubcommand: Check.self)
 
     struct Templates: ParsableCommand {
         static let configuration = CommandConfiguration(

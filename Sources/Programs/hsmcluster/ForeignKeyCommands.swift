@@ -106,10 +106,11 @@ extension MasterKey {
         static let configuration = CommandConfiguration(
             abstract: "Adopt a master key created by other software. Cannot be undone.",
             discussion: """
-                The key must match the check value, and keeps its label and number. The cluster creates its \
-                own copy on the token, derive-only by default, and replicates it. The original is not \
+                The key must match the check value, and keeps its label, number and uses. The cluster creates \
+                its own copy on the token under another label, and replicates it. The original is not \
                 modified. To adopt a non-extractable key, first use vendor tools to replicate it to enough \
-                endpoints under the same label.
+                endpoints under the same label. Adopting a key again adds the uses of the original, or those \
+                given with --use, to all replicas.
 
                 Example:
                   hsmcluster masterkey adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B

@@ -64,6 +64,7 @@ struct MasterKeyMaking {
             "\(done) \(key.label)\(key.active ? " *" : ""): \(key.algorithm), KCV \(key.kcv ?? "-"), "
             + "\(key.factoryKey == true ? "factory key" : "state \(key.state)"), \(place)."
         if !missing.isEmpty { text += " Not yet on \(missing.joined(separator: ", "))." }
+        for note in key.notes ?? [] { text += " \(note)" }
         return text.printable
     }
 }

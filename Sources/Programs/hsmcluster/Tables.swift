@@ -30,18 +30,20 @@ enum Tables {
     }
 
     static func endpoints(_ endpoints: [EndpointStatus]) -> String {
-        var table = Table("ENDPOINT", "STATE", "PROFILE", "TOKEN", "SERIAL NUMBER", "OBSERVED BY", "ERROR")
+        var table = Table(
+            "ENDPOINT", "STATE", "PROFILE", "TOKEN", "SERIAL NUMBER", "OBSERVED BY", "VERIFIED", "ERROR")
         for endpoint in endpoints {
             let observations = (endpoint.observedBy ?? []).map { observation in
                 let latency = observation.latencyMicroseconds.map { ", \(milliseconds($0)) ms" } ?? ""
                 return "\(observation.node): \(observation.state)\(latency)"
             }
             table.add(
-                endpoint.name.rawValue, endpoint.state.rawValue, endpoint.profile ?? "-",
+                endpoint.name.rawValue, endpoint.state.rawValue,
+                (endpoint.profile ?? "-") + (endpoint.sharedStore.map { ", store \($0)" } ?? ""),
                 endpoint.tokenLabel ?? "-",
                 endpoint.serialNumber ?? "-",
                 observations.isEmpty ? "-" : observations.joined(separator: "; "),
-                endpoint.error ?? "-")
+                endpoint.masterKeysVerifiedAt ?? "-", endpoint.error ?? "-")
         }
         return table.text(otherwise: "no endpoints")
     }

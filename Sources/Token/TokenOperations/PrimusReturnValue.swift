@@ -20,6 +20,8 @@ enum PrimusReturnValue {
         0x8000_003B: "connecting to the HSM timed out",
         0x8000_005F: "the partition's Session objects policy is off",
         0x8000_0069: "the partition is disabled",
+        0x8000_5003: "primus.cfg was not found; set SECUROSYS_PKCS11_CONF",
+        0x8000_5004: "the secrets file was not found; create it with ppin, or set SECUROSYS_SECRETS_CONF",
         0x8000_5015: "the HSM's address is unreachable",
         0x8000_5017: "the provider cannot log in to the HSM; check the secrets file",
         0x8000_5018: "the setup password has expired; fetch the permanent secret with ppin",

@@ -29,6 +29,22 @@ extension ScriptedCluster {
         return EndpointCheck(endpoint: request.endpoint.name, node: node, steps: [login])
     }
 
+    package func qualifyEndpoint(_ name: EndpointName, requestID: RequestID) async throws(ManagementError)
+        -> EndpointCheck
+    {
+        try await checkEndpoint(name)
+    }
+
+    package func tokenObjects(_ name: EndpointName) -> [TokenObject] {
+        [TokenObject(type: .privateKey, label: "TLS server", id: "01", adopted: false)]
+    }
+
+    package func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
+        -> TokenObject
+    {
+        TokenObject(type: request.type, label: request.label, id: request.id, adopted: true)
+    }
+
     /// One slot with one token.
     package func scanModule(_ request: ScanModule) throws(ManagementError) -> ModuleScan {
         var scan = ModuleScan(module: request.module)

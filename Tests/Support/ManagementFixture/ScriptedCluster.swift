@@ -355,7 +355,7 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
                 throw ManagementError(.endpointNeeded, detail: "CMS MK 4099 needs \(name).")
             }
             return try await move(name, to: .removed, requestID)
-        case .retryLogin:
+        case .retryLogin, .share:
             try await act()
             return try known(name)
         }

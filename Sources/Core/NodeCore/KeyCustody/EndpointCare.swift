@@ -9,6 +9,16 @@ struct EndpointCare: Sendable {
     var isBeingScanned = false
     /// When it may be scanned again.
     var scanRetryAt: Instant?
+    var scanFailures = 0
+    /// When a scan was last compared with the catalog.
+    var reconciledAt: Instant?
+    /// CKA_EXTRACTABLE of the cluster's objects in that scan.
+    var extractability: [KeyIdentity: Bool] = [:]
+    /// Objects that the next scans search for, lowest value first.
+    var searches: [KeyIdentity: Int] = [:]
+    var qualification = QualificationState()
+    var backlog = CopyBacklog()
+    var enrolFailures = 0
     /// Keys of which the latest scan found several objects, and when the scan was asked for that found them first.
     var doubled: [KeyIdentity: Instant] = [:]
     /// Since when no live node has been able to use it.
@@ -25,6 +35,9 @@ struct EndpointCare: Sendable {
         scan = nil
         scanRetryAt = nil
         enrolRetryAt = nil
+        reconciledAt = nil
+        extractability = [:]
+        qualification.retryAt = nil
         fillMark = nil
     }
 }
@@ -34,6 +47,12 @@ struct Scan: Sendable {
     /// When it was asked for: what came later may be missing.
     var askedAt: Instant
     var objects: [KeyObject]
+    /// Nil for a full listing.
+    var query: InventoryQuery?
+    var revision: UInt64?
+    /// How many objects on the token may be missing from `objects`.
+    var unread = 0
+    var isComplete: Bool { unread == 0 }
     /// True when something was missing: the next one is asked for as soon as `EndpointCare.scanRetryAt` allows.
     var isRepeatedSoon = false
 }

@@ -5,7 +5,9 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func giveUpIfLate(_ key: ManagedKey, _ work: KeyWork) -> Bool {
-        let isLate = moment.now - work.takenUpAt > settings.generationDeadline
+        let isLate =
+            moment.now - work.takenUpAt > settings.generationDeadline
+            + settings.primeSearch(for: key.application)
         guard isLate || isHopeless(key, work) else { return false }
         let verified = key.verifiedEndpoints
         var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas stand"]
@@ -15,6 +17,9 @@ extension KeyCustody {
             let copy = copies[.init(operation: key.operation, endpoint: name)]
             if let failure = copy?.failure?.failure ?? work.failures[name]?.failure {
                 parts.append("\(name): \(failure.detail)")
+            } else if isBlocked(key, on: name, work) {
+                parts.append(
+                    "\(name): the key cannot be exported to it; see 'hsmcluster connections qualify'")
             } else if !known.isUsable(name) {
                 parts.append("\(name): not usable by node \(settings.id)")
             }
@@ -23,12 +28,55 @@ extension KeyCustody {
         return true
     }
 
-    /// Waiting changes nothing once every endpoint that could make the key has said that it lacks a mechanism for it.
+    /// Waiting changes nothing once the HSMs that are needed have refused.
     private func isHopeless(_ key: ManagedKey, _ work: KeyWork) -> Bool {
-        guard key.generated == nil else { return false }
-        let able = catalog.endpointsInService.filter { known.isUsable($0) && canMake(key, on: $0) }
-        return !able.isEmpty
-            && able.allSatisfy { work.failures[$0]?.failure.kind == .mechanismMissing }
+        guard key.generated == nil else {
+            let lacking = catalog.presentEndpoints.filter { catalog.lacks(key, on: $0) }
+            let open = lacking.count { !isBlocked(key, on: $0, work) }
+            return open < lacking.count && key.verifiedEndpoints.count + open < key.minimumReplicas
+        }
+        let able = origins(of: key)
+        return !able.isEmpty && able.allSatisfy { work.failures[$0]?.failure.isPolicyRefusal == true }
+    }
+
+    /// Whether a policy keeps a pending key from reaching the endpoint.
+    private func isBlocked(_ key: ManagedKey, on name: EndpointName, _ work: KeyWork) -> Bool {
+        let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
+        if copy?.isUnderWay == true || verifiedPath(of: key, besides: name) != nil { return false }
+        if copy?.isRefusedByTarget == true { return true }
+        guard key.adopted != nil, key.sources.isEmpty || copy?.failure?.failure.isPolicyRefusal == true else {
+            return false
+        }
+        return endpoints[name]?.scan.map { $0.askedAt >= work.takenUpAt } == true
+            && standingOriginal(of: key, on: name) == nil
+    }
+
+    /// Whether activation waits for this endpoint beyond the usual grace: for every path to a shared store, and for an
+    /// HSM that could not get the key later.
+    private func isAwaited(_ key: ManagedKey, on name: EndpointName) -> Bool {
+        let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
+        guard known.isUsable(name), catalog.lacks(key, on: name), copy?.isRefusedByTarget != true else {
+            return false
+        }
+        return verifiedPath(of: key, besides: name) != nil
+            || key.sources.isEmpty && package(of: key, for: name) != nil && copy?.wasTried != true
+    }
+
+    private func hasSource(_ key: ManagedKey) -> Bool {
+        key.sealed != nil || key.adopted != nil || key.sources.contains { known.canGiveCopies($0) }
+            || imports[key.requestID] != nil
+            || key.verifiedEndpoints.contains { !catalog.otherPaths(of: $0).isEmpty }
+    }
+
+    /// The origin's refusal, if it has refused every copy that was started.
+    private func exportRefusal(of key: ManagedKey) -> StepFailure? {
+        let started = catalog.presentEndpoints.compactMap {
+            copies[CopyKey(operation: key.operation, endpoint: $0)]
+        }
+        let isRefused = started.allSatisfy {
+            !$0.isUnderWay && $0.failedStage == .exporting && $0.failure?.failure.isPolicyRefusal == true
+        }
+        return isRefused ? started.first?.failure : nil
     }
 
     mutating func advanceActivation(_ key: ManagedKey, _ work: KeyWork) {
@@ -40,8 +88,15 @@ extension KeyCustody {
             let since = work.minimumAt ?? moment.now
             works[key.operation]?.minimumAt = since
             let open = catalog.endpointsInService.filter { name in
-                guard catalog.lacks(key, on: name), known.mayBecomeUsable(name) else { return false }
+                guard catalog.lacks(key, on: name), known.mayBecomeUsable(name), hasSource(key) else {
+                    return false
+                }
                 return copies[.init(operation: key.operation, endpoint: name)]?.wasTried != true
+            }
+            if moment.now - work.takenUpAt <= settings.generationDeadline,
+                catalog.endpointsInService.contains(where: { isAwaited(key, on: $0) })
+            {
+                return
             }
             guard open.isEmpty || moment.now - since > settings.replicaGrace else { return }
             return proposeStep(
@@ -51,9 +106,18 @@ extension KeyCustody {
             )
         }
         if giveUpIfLate(key, work) { return }
-        let hasSource =
-            key.sealed != nil || key.adopted != nil || key.sources.contains { known.canGiveCopies($0) }
-        guard !hasSource else {
+        if key.adopted != nil {
+            for name in unsearchedEndpoints(for: [], since: work.takenUpAt) where known.isReachable(name) {
+                startScan(name)
+            }
+        } else if key.sealed == nil, key.importedCheckValue == nil, verified == [generated.endpoint],
+            let refusal = exportRefusal(of: key)
+        {
+            works[key.operation]?.failures[generated.endpoint] = refusal
+            copies = copies.filter { $0.key.operation != key.operation }
+            return proposeStep(key.operation, .discardGenerated(key.operation, identity: generated.identity))
+        }
+        guard !hasSource(key) else {
             works[key.operation]?.sourcelessSince = nil
             return
         }

@@ -27,5 +27,7 @@ extension KeyCustody {
     }
 
     /// What a new key may do: what was asked for, or else what the key store in use says.
-    func usage(_ asked: KeyUsage?) -> KeyUsage { asked ?? catalog.activeKeyStore?.usage ?? .derive }
+    func usage(_ asked: KeyUsage?) -> KeyUsage {
+        asked ?? catalog.activeKeyStore?.usage ?? catalog.defaultUsage
+    }
 }

@@ -35,17 +35,33 @@ extension KeyCustody {
         lookForEarlierAttempts(key, work)
     }
 
-    private mutating func beginAttempt(_ key: ManagedKey, _ work: KeyWork) {
-        let candidates = catalog.endpointsInService.filter { name in
+    /// The usable endpoints on which the key can be created.
+    func origins(of key: ManagedKey) -> [EndpointName] {
+        catalog.endpointsInService.filter { name in
             guard known.isUsable(name), canMake(key, on: name) else { return false }
+            return key.adopted != nil || catalog.profile(of: name).restrictions?.isEmpty != false
+                || catalog.reach(of: key.shape, from: name, among: catalog.presentEndpoints).count
+                    >= max(1, key.minimumReplicas)
+        }
+    }
+
+    /// Higher is better: first by how many endpoints the key can reach, then independent HSMs before shared stores.
+    private func rank(ofOrigin name: EndpointName, for key: ManagedKey) -> Int {
+        let reach = catalog.reach(of: key.shape, from: name, among: catalog.presentEndpoints).count
+        return reach * 4 + (catalog.canBeSource(key, on: name) ? 2 : 0)
+            + (catalog.endpoints[name]?.sharedStore == nil ? 1 : 0)
+    }
+
+    private mutating func beginAttempt(_ key: ManagedKey, _ work: KeyWork) {
+        let candidates = origins(of: key).filter { name in
             guard let failure = work.failures[name] else { return true }
-            return moment.now >= failure.retryAt
+            return !failure.failure.isPolicyRefusal && moment.now >= failure.retryAt
         }
         // Prefer endpoints that have not failed, and those that can give copies; spread keys over the rest.
         let fresh = candidates.filter { work.failures[$0] == nil }
         let able = fresh.isEmpty ? candidates : fresh
-        let giving = able.filter { catalog.profile(of: $0).level != .keeps }
-        let choice = giving.isEmpty ? able : giving
+        let ranks = able.map { rank(ofOrigin: $0, for: key) }
+        let choice = zip(able, ranks).filter { $0.1 == ranks.max() }.map(\.0)
         guard !choice.isEmpty else { return }
         let endpoint = choice[Int(key.number % UInt64(choice.count))]
         proposeStep(key.operation, .beginAttempt(key.operation, endpoint: endpoint))
@@ -79,6 +95,16 @@ extension KeyCustody {
         _ operation: OperationID, _ attempt: ManagedKey.Attempt,
         _ result: Result<EndpointReply, EndpointFailure>
     ) {
+        var result = result
+        if case .success(.proof(var proof)) = result, proof.keyCheckValue.isEmpty {
+            // The check value of an imported key was computed before it was wrapped.
+            proof.keyCheckValue = catalog.keys[operation]?.importedCheckValue ?? ""
+            let detail =
+                "the HSM cannot tell the check value of a key that only derives; add the use 'encrypt'"
+            result =
+                proof.keyCheckValue.isEmpty
+                ? .failure(EndpointFailure(.mechanismMissing, detail: detail)) : .success(.proof(proof))
+        }
         switch result {
         case .success(.proof(let proof)) where !isAsImported(proof, operation),
             .success(.objectProof(let proof, _)) where !isAsImported(proof, operation):
@@ -115,6 +141,7 @@ extension KeyCustody {
         work.endedAt = moment.now
         work.failures[endpoint] = stepFailure(after: work.failures[endpoint], failure)
         works[operation] = work
+        noteRefusal(failure, by: endpoint)
         notice(
             .warning, "generating on \(endpoint) failed: \(failure.detail)",
             ["endpoint": "\(endpoint)", "kind": failure.kind.rawValue])
@@ -123,12 +150,16 @@ extension KeyCustody {
     /// An attempt ended without an answer, or a former leader made it: look for its object before another is
     /// made. That only keeps orphans few; a late object can do no harm.
     private mutating func lookForEarlierAttempts(_ key: ManagedKey, _ work: KeyWork) {
-        let open = key.attempts.filter { !$0.isDiscarded }
+        var open = key.attempts.filter { !$0.isDiscarded }
         let mark = work.endedAt ?? work.takenUpAt
         let isOwn = open.last.map { work.issued.contains($0.identity) } ?? false
         // A call that this leader made has ended, by its deadline at the latest. One of a former leader may
         // still be on its way for as long as a call can take.
         let patience = isOwn ? mark : mark + settings.callDeadline
+        // An endpoint that refuses, or keeps failing, must not hold up the others.
+        open.removeAll {
+            work.failures[$0.endpoint].map { $0.failure.isPolicyRefusal || $0.count > 3 } == true
+        }
         var isComplete = true
         for name in Set(open.map(\.endpoint)).sorted() where known.isReachable(name) {
             guard let scan = endpoints[name]?.scan, scan.askedAt >= mark else {
@@ -138,6 +169,9 @@ extension KeyCustody {
             }
             let found = scan.objects.compactMap { KeyIdentity(bytes: $0.identity) }.sorted()
             if let attempt = open.first(where: { $0.endpoint == name && found.contains($0.identity) }) {
+                if let failure = work.failures[name], failure.count > 1, moment.now < failure.retryAt {
+                    return
+                }
                 return prove(key, attempt)
             }
             if moment.now >= patience, scan.askedAt < patience { startScan(name) }

@@ -7,14 +7,22 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func advanceCopies() {
-        let targets = known.allEndpointNames.filter { known.isUsable($0) || known.isFilling($0) }
-        for key in catalog.keysNeedingCopies(on: targets) {
+        let targets = known.allEndpointNames.filter {
+            (known.isUsable($0) || known.isFilling($0)) && !isHeldBack($0)
+        }
+        for key in catalog.pendingKeys where key.generated != nil {
             for target in targets where catalog.lacks(key, on: target) {
                 startCopy(key, to: target)
             }
         }
+        for target in targets { advanceBacklog(of: target) }
         // What is verified, or belongs to a key that was given up, needs no further work.
-        for copyKey in copies.keys.filter(isFinished) { copies[copyKey] = nil }
+        for copyKey in copies.keys.filter(isFinished) {
+            copies[copyKey] = nil
+            if let key = catalog.keys[copyKey.operation], key.state != .pending, !needsPackages(key) {
+                imports[key.requestID] = nil
+            }
+        }
     }
 
     private func isFinished(_ copyKey: CopyKey) -> Bool {
@@ -23,35 +31,54 @@ extension KeyCustody {
         return key.replicas[copyKey.endpoint]?.isVerified == true
     }
 
-    private mutating func startCopy(_ key: ManagedKey, to target: EndpointName) {
+    mutating func startCopy(_ key: ManagedKey, to target: EndpointName) {
         guard let generated = key.generated else { return }
         let copyKey = CopyKey(operation: key.operation, endpoint: target)
         var copy = copies[copyKey] ?? Copy()
         guard !copy.isUnderWay else { return }
         if let failure = copy.failure, moment.now < failure.retryAt { return }
-        let busy = copies.filter { $0.key.endpoint == target && $0.value.isUnderWay }
-        guard busy.count < settings.copiesPerEndpoint else { return }
+        guard hasRoomForCopy(on: target), key.state != .pending || !copy.isRefusedByTarget else { return }
+        func begin(_ stage: Copy.Stage, _ request: EndpointRequest, isExtractable: Bool) {
+            (copy.stage, copy.identity, copy.isExtractable) = (stage, generated.identity, isExtractable)
+            copies[copyKey] = copy
+            call(target, request, for: .copy(copyKey))
+        }
+        // The vendor replicates within a shared store: a key enters through one path and is verified on the others.
+        if let path = verifiedPath(of: key, besides: target),
+            known.isReachable(path) || copy.failure?.count ?? 0 < CopyBacklog.toleratedFailures
+        {
+            return begin(
+                .proving, key.proving(generated.identity),
+                isExtractable: key.replicas[path]?.isExtractable == true)
+        }
+        guard
+            !catalog.otherPaths(of: target).contains(where: {
+                copies[CopyKey(operation: key.operation, endpoint: $0)]?.isUnderWay == true
+            })
+        else { return }
+        let canBeSource = catalog.canBeSource(key, on: target)
         let vault = key.sealed == nil ? [] : [EndpointName.vault]
         let sources =
             vault
             + key.sources.filter { known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: target) }
-        let mayNotLeave = sources.isEmpty || copy.failure?.failure.kind == .keyNotExtractable
-        if mayNotLeave, let foreign = standingOriginal(of: key, on: target),
-            let request = key.adopting(generated.identity, foreign)
+        let mayNotLeave = sources.isEmpty || copy.failure?.failure.isPolicyRefusal == true
+        if mayNotLeave, let wrapped = package(of: key, for: target) {
+            guard let isSource = canBeSource ? staysWrappable(key, on: target) : false else { return }
+            return begin(
+                .importing, key.importing(generated.identity, wrapped, isExtractable: isSource),
+                isExtractable: isSource)
+        }
+        if mayNotLeave || catalog.profile(of: target).has(.noImport),
+            let foreign = standingOriginal(of: key, on: target)
         {
-            copy.identity = generated.identity
-            copy.isExtractable = false
-            call(target, request, for: .copy(copyKey))
-            copy.stage = .importing
-            copies[copyKey] = copy
-            return
+            return begin(.importing, key.adopting(generated.identity, foreign), isExtractable: false)
         }
         guard !sources.isEmpty else { return adoptStanding(key, copyKey, copy, generated) }
         // After a failure another source may do better.
         let others = copy.failure == nil ? [] : sources.filter { $0 != copy.source }
         guard let source = others.first ?? sources.first,
             let destination = catalog.endpoints[target]?.transportKey,
-            let isWrappable = staysWrappable(key, on: target)
+            let isWrappable = canBeSource ? staysWrappable(key, on: target) : false
         else { return }
         copy.source = source
         copy.identity = generated.identity
@@ -65,10 +92,18 @@ extension KeyCustody {
         copies[copyKey] = copy
     }
 
+    /// Another path to the target's store on which the key is verified; a reachable one if possible.
+    func verifiedPath(of key: ManagedKey, besides target: EndpointName) -> EndpointName? {
+        let paths = catalog.otherPaths(of: target).filter { key.replicas[$0]?.isVerified == true }
+        return paths.first(where: known.isReachable) ?? paths.first
+    }
+
     /// An adopted key that may not leave its token may have been put on others by their vendor: the object there that
     /// bears the same label. Whether it is the same key is for its proof to say.
-    private func standingOriginal(of key: ManagedKey, on target: EndpointName) -> ForeignKey? {
-        guard key.adopted != nil else { return nil }
+    func standingOriginal(of key: ManagedKey, on target: EndpointName) -> ForeignKey? {
+        guard let adopted = key.adopted else { return nil }
+        // Scans do not list the keys of other applications.
+        if key.application != nil { return adopted.endpoint == target ? adopted.object : nil }
         let found = endpoints[target]?.scan?.objects.first { object in
             DecoratedLabel.plain(object.label) == key.label
                 && KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
@@ -81,12 +116,12 @@ extension KeyCustody {
     private mutating func adoptStanding(
         _ key: ManagedKey, _ copyKey: CopyKey, _ unstarted: Copy, _ generated: ManagedKey.Generated
     ) {
-        let identity = generated.identity.bytes
-        let found = endpoints[copyKey.endpoint]?.scan?.objects.first { $0.identity == identity }
-        guard let found else { return }
+        guard let isExtractable = endpoints[copyKey.endpoint]?.extractability[generated.identity] else {
+            return
+        }
         var copy = unstarted
         copy.identity = generated.identity
-        copy.isExtractable = found.isExtractable
+        copy.isExtractable = isExtractable
         let request = key.proving(generated.identity)
         call(copyKey.endpoint, request, for: .copy(copyKey))
         copy.stage = .proving
@@ -98,7 +133,7 @@ extension KeyCustody {
     mutating func adoptVendorsCopy(_ identity: KeyIdentity, on name: EndpointName) {
         guard let key = catalog.keys[identity.operation], let generated = key.generated,
             generated.identity == identity, key.replicas[name]?.isVerified != true,
-            catalog.profile(of: name).level == .keeps
+            !catalog.isOrphan(identity)
         else { return }
         let copyKey = CopyKey(operation: key.operation, endpoint: name)
         let copy = copies[copyKey] ?? Copy()
@@ -124,11 +159,12 @@ extension KeyCustody {
             let request = key.proving(generated.identity)
             call(copyKey.endpoint, request, for: .copy(copyKey))
             copy.stage = .proving
-        case (.proving, .success(.proof(let proof))) where proof == generated.proof,
-            (.proving, .success(.objectProof(let proof, _))) where proof == generated.proof:
+        case (.proving, .success(.proof(let proof))) where proof.matches(generated.proof),
+            (.proving, .success(.objectProof(let proof, _))) where proof.matches(generated.proof):
             copy.stage = .recording
             copies[copyKey] = copy
-            recordReplica(copyKey, generated, proof, isExtractable: copy.isExtractable)
+            noteCopy(to: copyKey.endpoint, problem: nil)
+            recordReplica(copyKey, generated, generated.proof, isExtractable: copy.isExtractable)
             return
         case (.proving, .success(.proof)), (.proving, .success(.objectProof)):
             fail(
@@ -154,12 +190,27 @@ extension KeyCustody {
     }
 
     private mutating func fail(_ copy: inout Copy, _ copyKey: CopyKey, _ failure: EndpointFailure) {
+        copy.failedStage = copy.stage
         copy.stage = .idle
         copy.failure = stepFailure(after: copy.failure, failure)
+        noteRefusal(
+            failure, by: copy.failedStage == .exporting ? copy.source ?? copyKey.endpoint : copyKey.endpoint)
+        guard let key = catalog.keys[copyKey.operation] else { return }
+        if failure.kind == .keyNotFound, let path = verifiedPath(of: key, besides: copyKey.endpoint) {
+            // The vendor's replication takes time.
+            if key.state != .pending {
+                noteCopy(
+                    to: copyKey.endpoint,
+                    problem:
+                        "\(key.label) is on \(path) but has not appeared on this path to the shared store")
+            }
+            return
+        }
+        noteCopy(to: copyKey.endpoint, problem: "\(key.label): \(failure.detail)")
         guard copy.failure?.count == 1 else { return }
         notice(
             .warning,
-            "copying \(catalog.keys[copyKey.operation]?.label ?? "a key") to \(copyKey.endpoint) failed: "
+            "copying \(key.label) to \(copyKey.endpoint) failed: "
                 + failure.detail, ["endpoint": "\(copyKey.endpoint)", "kind": failure.kind.rawValue])
     }
 
@@ -179,6 +230,12 @@ struct Copy: Sendable {
     var identity: KeyIdentity?
     var isExtractable = false
     var failure: StepFailure?
+    var failedStage = Stage.idle
+    var isRefusedByTarget: Bool { failure?.failure.isPolicyRefusal == true && failedStage != .exporting }
+    /// Whether the target, or one source after another, has refused it.
+    var isRefused: Bool {
+        isRefusedByTarget || failure.map { $0.failure.isPolicyRefusal && $0.count > 2 } == true
+    }
     /// Whether the endpoint has been tried at least once by this leader.
     var wasTried: Bool { failure != nil }
     /// Whether a step of it is under way.

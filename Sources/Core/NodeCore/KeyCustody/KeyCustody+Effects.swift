@@ -58,7 +58,8 @@ extension KeyCustody {
     /// What an outstanding call is for.
     enum Errand: Sendable {
         case enrol(EndpointName, serialNumber: String?)
-        case scan(EndpointName, askedAt: Instant)
+        case scan(EndpointName, askedAt: Instant, InventoryQuery?)
+        case qualify(EndpointName)
         case generate(OperationID, ManagedKey.Attempt)
         case proveGenerated(OperationID, ManagedKey.Attempt)
         case copy(CopyKey)
@@ -115,6 +116,8 @@ extension KeyCustody {
     func stepFailure(after previous: StepFailure?, _ failure: EndpointFailure) -> StepFailure {
         let count = (previous?.count ?? 0) + 1
         return StepFailure(
-            count: count, retryAt: moment.now + settings.pause(after: count), failure: failure)
+            count: count,
+            retryAt: moment.now + settings.pause(after: count, isPersistent: failure.isPolicyRefusal),
+            failure: failure)
     }
 }

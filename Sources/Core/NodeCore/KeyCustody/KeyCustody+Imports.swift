@@ -8,6 +8,10 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func startImport(_ request: ClientRequest.ImportKey, _ asking: Asking) {
+        if let key = catalog.keyAwaitingImport(request.algorithm, checkValue: request.keyCheckValue) {
+            imports[key.requestID] = HeldImport(request: request, arrivedAt: moment.now)
+            return awaitKey(key, for: asking.ticket)
+        }
         guard hold(request, for: asking.ticket) else { return }
         var generate = ClientRequest.GenerateKey(
             requestID: request.requestID, keyStore: request.keyStore, algorithm: request.algorithm,
@@ -52,7 +56,12 @@ extension KeyCustody {
     private mutating func hold(_ request: ClientRequest.ImportKey, for ticket: Ticket) -> Bool {
         let now = moment.now
         for (id, held) in imports where now - held.arrivedAt > settings.requestDeadline {
-            if catalog.key(ofRequest: id)?.state != .pending { imports[id] = nil }
+            guard let key = catalog.key(ofRequest: id),
+                key.state == .pending || needsPackages(key) && imports.count < settings.pendingRequests / 2
+            else {
+                imports[id] = nil
+                continue
+            }
         }
         guard imports.count < settings.pendingRequests else {
             answer(ticket, .refused(.overloaded))
@@ -65,10 +74,16 @@ extension KeyCustody {
         return true
     }
 
+    /// Whether an endpoint lacks a key that it can get only from the import.
+    func needsPackages(_ key: ManagedKey) -> Bool {
+        key.state == .usable && key.sources.isEmpty
+            && catalog.presentEndpoints.contains { catalog.lacks(key, on: $0) }
+    }
+
     /// The key of an import for this endpoint; nil when there is none.
-    private func package(of key: ManagedKey, for endpoint: EndpointName) -> WrappedKey? {
+    func package(of key: ManagedKey, for endpoint: EndpointName) -> WrappedKey? {
         guard let request = imports[key.requestID]?.request,
-            request.keyCheckValue == key.importedCheckValue
+            request.keyCheckValue == key.importedCheckValue ?? key.generated?.proof.keyCheckValue
         else { return nil }
         return request.packages.first { $0.endpoint == endpoint && !$0.key.isUndeliverable }?.key
     }
@@ -86,10 +101,10 @@ extension KeyCustody {
         guard key.importedCheckValue != nil else {
             // Where no key leaves the token, nothing may be said to.
             return key.generation(
-                attempt.identity, isExtractable: catalog.profile(of: attempt.endpoint).level != .keeps)
+                attempt.identity, isExtractable: catalog.canBeSource(key, on: attempt.endpoint))
         }
         return package(of: key, for: attempt.endpoint).map {
-            key.importing(attempt.identity, $0, isExtractable: true)
+            key.importing(attempt.identity, $0, isExtractable: catalog.canBeSource(key, on: attempt.endpoint))
         }
     }
 

@@ -50,6 +50,18 @@ extension KeyCustody {
         if let key = catalog.key(ofRequest: requestID), key.application?.mechanism == application.mechanism {
             return awaitKey(key, for: ticket)
         }
+        if let kind = application.kind,
+            let refusal = policyRefusal(
+                KeyShape(kind, isMasterKey: false, isImported: application.isImported == true),
+                minimum: settings.minimumReplicas)
+        {
+            // The audit key can be replaced, so one replica is better than an unsigned log.
+            guard requestID.isReserved, kind.isPair, case .object(let request, var order) = command else {
+                return answer(ticket, .refused(refusal))
+            }
+            order.minimumReplicas = 1
+            return submit(.object(request, order), for: ticket)
+        }
         // A leader that has just begun may not know its own token hosts yet; then the saga waits for them.
         let able = catalog.endpointsAble(toHold: application, settings.minimumReplicas)
         guard able.count >= settings.minimumReplicas || able.count == catalog.presentEndpoints.count else {

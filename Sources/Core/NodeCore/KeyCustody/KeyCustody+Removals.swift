@@ -46,8 +46,8 @@ extension KeyCustody {
             orphans[rowKey]?.retryAt = moment.now
             proposeUpkeep(
                 "orphan \(rowKey)", .orphanDestroyed(endpoint: orphan.endpoint, identity: orphan.identity))
-        case .failure:
-            orphans[rowKey]?.retryAt = moment.now + settings.longestRetryPause
+        case .failure(let failure):
+            orphans[rowKey]?.postpone(after: failure, at: moment.now, settings)
         }
     }
 
@@ -133,7 +133,7 @@ extension KeyCustody {
                 "duplicate \(rowKey)",
                 .duplicatesRemoved(endpoint: duplicate.endpoint, identity: duplicate.identity))
         case .failure(let failure):
-            duplicates[rowKey]?.retryAt = moment.now + settings.longestRetryPause
+            duplicates[rowKey]?.postpone(after: failure, at: moment.now, settings)
             notice(
                 .warning,
                 "the surplus objects of \(duplicate.label) on \(duplicate.endpoint) stay: \(failure.detail)",
@@ -147,6 +147,14 @@ struct Removal: Sendable {
     var isCalling = false
     /// After a failure when to try again, else when it was done.
     var retryAt: Instant?
+
+    private var refusals = 0
+
+    /// An HSM that forbids destruction is asked less and less often, finally about twice a day.
+    mutating func postpone(after failure: EndpointFailure, at now: Instant, _ settings: NodeSettings) {
+        refusals = failure.isPolicyRefusal ? min(refusals + 1, 12) : 0
+        retryAt = now + settings.longestRetryPause * (1 << refusals)
+    }
 
     /// Whether it may be asked for.
     func isDue(at now: Instant) -> Bool { !isCalling && retryAt.map { now >= $0 } ?? true }

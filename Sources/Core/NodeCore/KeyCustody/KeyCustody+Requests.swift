@@ -35,11 +35,15 @@ extension KeyCustody {
     mutating func advanceWaitingGenerations() {
         let items = waiting
         waiting = []
-        for item in items where !giveNumber(to: item) { waiting.append(item) }
+        unappliedIntents = unappliedIntents.filter { moment.now - $0.value < settings.requestDeadline }
+        var unsearched: Set<EndpointName> = []
+        for item in items where !giveNumber(to: item, &unsearched) { waiting.append(item) }
+        for name in unsearched.sorted() where known.isReachable(name) { startScan(name) }
     }
 
     /// A number is given out only after looking at what stands on the tokens now. Returns false when that takes longer.
-    private mutating func giveNumber(to item: WaitingGeneration) -> Bool {
+    private mutating func giveNumber(to item: WaitingGeneration, _ toSearch: inout Set<EndpointName>) -> Bool
+    {
         let (request, ticket) = (item.request, item.asking.ticket)
         let isEarly = moment.now - item.arrivedAt < settings.leaderPatience
         guard let keyStore = request.keyStore.map({ catalog.keyStores[$0] }) ?? catalog.activeKeyStore else {
@@ -48,6 +52,12 @@ extension KeyCustody {
                 return false
             }
             answer(ticket, .refused(.catalog(.keyStoreUnknown(request.keyStore))))
+            return true
+        }
+        let shape = KeyShape(
+            request.algorithm.kind, isMasterKey: true, isImported: item.importedCheckValue != nil)
+        if let refusal = policyRefusal(shape, minimum: keyStore.minimumReplicas) {
+            answer(ticket, .refused(refusal))
             return true
         }
         if let problem = catalog.problem(holding: request.algorithm, on: keyStore.minimumReplicas) {
@@ -73,15 +83,28 @@ extension KeyCustody {
             answer(ticket, .refused(.sitesUnavailable(unavailable)))
             return true
         }
-        // One that serves others and is not ready here yet may hold labels that nobody has looked at.
-        let isUnseen = inService.contains { !usable.contains($0) && endpoints[$0]?.scan == nil }
-        if isUnseen, isEarly { return false }
-        let stale = usable.filter { name in
-            endpoints[name]?.scan.map { $0.askedAt < item.arrivedAt } ?? true
-        }
-        if !stale.isEmpty, isEarly {
-            for name in stale { startScan(name) }
+        // A new endpoint is about to enter service, and without export it could not get the key later.
+        if isEarly,
+            known.allEndpointNames.contains(where: { isHeldBack($0) && catalog.undeclaredTwin(of: $0) == nil }
+            )
+        {
             return false
+        }
+        let unsearched = unsearchedEndpoints(for: candidateLabels(for: request), since: item.arrivedAt)
+        guard unsearched.isEmpty else {
+            guard moment.now - item.arrivedAt > settings.generationDeadline else {
+                toSearch.formUnion(unsearched)
+                return false
+            }
+            let all = catalog.endpointsInService
+            answer(
+                ticket,
+                .refused(
+                    hasOlderNodes
+                        ? .notEnoughEndpoints(
+                            inService: all.filter { !unsearched.contains($0) }, needed: all.count)
+                        : .labelSearchIncomplete(unsearched)))
+            return true
         }
         if let label = request.label, isLabelSeen(label) {
             answer(ticket, .refused(.catalog(.labelTaken(label))))
@@ -90,13 +113,14 @@ extension KeyCustody {
         let labels = labelsSeen()
         var intent = KeyIntent(
             operation: item.asking.freshIdentifier, requestID: request.requestID, keyStore: request.keyStore,
-            algorithm: request.algorithm, usage: request.usage ?? keyStore.usage ?? .derive,
+            algorithm: request.algorithm, usage: request.usage ?? keyStore.usage ?? catalog.defaultUsage,
             comment: request.comment, createdAt: item.asking.askedAt, highestLabelSeen: labels.highest,
             ambiguousLabel: request.label == nil ? labels.ambiguous : nil,
             numbering: catalog.counters.numbering)
         intent.label = request.label
         intent.template = request.template
         intent.isFactoryKey = request.factoryLabel == nil ? nil : true
+        unappliedIntents[intent.operation] = moment.now
         submit(
             item.importedCheckValue.map { .beginImport(intent, keyCheckValue: $0) } ?? .beginKey(intent),
             for: ticket)
@@ -120,7 +144,7 @@ extension KeyCustody {
     private func isLabelSeen(_ label: String) -> Bool {
         let isForeign = endpoints.values.contains { endpoint in
             (endpoint.scan?.objects ?? []).contains { object in
-                DecoratedLabel.plain(object.label) == label
+                !object.label.hasPrefix(ObjectLabel.prefix) && DecoratedLabel.plain(object.label) == label
                     && KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
             }
         }
@@ -138,7 +162,7 @@ extension KeyCustody {
         }
         var ambiguous: String?
         for (name, endpoint) in endpoints.sorted(by: { $0.key < $1.key }) {
-            for object in endpoint.scan?.objects ?? [] {
+            for object in endpoint.scan?.objects ?? [] where !object.label.hasPrefix(ObjectLabel.prefix) {
                 switch KeyLabel.read(object.label, catalog.counters.numbering) {
                 case .generated(let number): highest = max(highest, number)
                 case .ambiguous: ambiguous = ambiguous ?? "\(object.label) on \(name)"
@@ -164,7 +188,7 @@ extension KeyCustody {
 
     mutating func keyFinished(_ key: ManagedKey) {
         works[key.operation] = nil
-        imports[key.requestID] = nil
+        if !needsPackages(key) { imports[key.requestID] = nil }
         for ticket in waiters.removeValue(forKey: key.operation) ?? [] { awaitKey(key, for: ticket) }
     }
 }

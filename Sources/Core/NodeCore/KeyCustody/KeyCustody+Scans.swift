@@ -11,7 +11,7 @@ extension KeyCustody {
     mutating func advanceScans() {
         for name in known.allEndpointNames where known.isReachable(name) {
             if let scan = endpoints[name]?.scan, !scan.isRepeatedSoon,
-                moment.now - scan.askedAt < settings.reconcilePeriod
+                moment.now - (endpoints[name]?.reconciledAt ?? scan.askedAt) < settings.reconcilePeriod
             {
                 continue
             }
@@ -24,19 +24,66 @@ extension KeyCustody {
         if let retryAt = endpoint.scanRetryAt, moment.now < retryAt { return }
         guard !endpoint.isBeingScanned else { return }
         endpoints[name, default: endpoint].isBeingScanned = true
-        call(name, .scan(labelPrefix: KeyLabel.prefix), for: .scan(name, askedAt: moment.now))
+        guard servesHSMRequests(name) else {
+            return call(name, .scan(labelPrefix: KeyLabel.prefix), for: .scan(name, askedAt: moment.now, nil))
+        }
+        var query = InventoryQuery(revision: endpoint.scan?.revision)
+        query.labels = wantedLabels()
+        let unanswered = catalog.pendingKeys.filter {
+            $0.generated == nil && works[$0.operation]?.isCalling != true
+        }
+        .compactMap { $0.attempts.last { $0.endpoint == name }?.identity }
+        let searches = endpoint.searches.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map(\.key)
+        query.identities = (unanswered + searches).prefix(InventoryQuery.searches - query.labels.count).map(
+            \.bytes)
+        call(name, .hsm(.inventory(query)), for: .scan(name, askedAt: moment.now, query))
     }
 
     mutating func scanAnswered(
-        _ name: EndpointName, _ askedAt: Instant, _ result: Result<EndpointReply, EndpointFailure>
+        _ name: EndpointName, _ askedAt: Instant, _ query: InventoryQuery?,
+        _ result: Result<EndpointReply, EndpointFailure>
     ) {
-        endpoints[name]?.isBeingScanned = false
-        guard case .success(.objects(let objects)) = result else {
-            endpoints[name]?.scanRetryAt = moment.now + settings.retryPause * 4
+        guard var care = endpoints[name] else { return }
+        care.isBeingScanned = false
+        var scan = Scan(askedAt: askedAt, objects: care.scan?.objects ?? [], query: query)
+        var vanished: [KeyObject] = []
+        switch result {
+        case .success(.objects(let objects)): scan.objects = objects
+        case .success(.hsm(.inventory(let update)))
+        where update.removed == nil || care.scan?.revision == query?.revision:
+            update.apply(to: &scan.objects)
+            (scan.revision, scan.unread) = (update.revision, update.unread)
+            // A module that renumbers its handles makes every object vanish and as many unread ones appear.
+            if let removed = update.removed, !scan.isComplete,
+                removed.count <= InventoryQuery.searches
+                    || update.unread - (care.scan?.unread ?? 0) < removed.count / 2
+            {
+                vanished = removed
+            }
+        default:
+            care.scanFailures += 1
+            care.scanRetryAt = moment.now + settings.pause(after: care.scanFailures + 2)
+            endpoints[name] = care
             return
         }
-        endpoints[name]?.scanRetryAt = nil
-        endpoints[name]?.scan = Scan(askedAt: askedAt, objects: objects)
+        // A search for labels alone is not compared with the catalog, so a generation costs the same with many keys.
+        let isDue =
+            query?.labels.isEmpty != false || care.scan?.isRepeatedSoon != false
+            || care.reconciledAt.map { askedAt - $0 >= settings.reconcilePeriod } != false
+        if isDue { care.reconciledAt = askedAt }
+        for identity in query?.identities.compactMap(KeyIdentity.init(bytes:)) ?? Array(care.searches.keys) {
+            care.searches[identity] = nil
+        }
+        if scan.isComplete { care.searches = [:] }
+        (care.scan, care.scanRetryAt, care.scanFailures) = (scan, nil, 0)
+        endpoints[name] = care
+        for identity in vanished.compactMap({ KeyIdentity(bytes: $0.identity) })
+        where catalog.isReplica(identity, on: name) {
+            search(for: identity, on: name, isUrgent: catalog.keys[identity.operation]?.application == nil)
+        }
+        if !care.searches.isEmpty { repeatScanSoon(name) }
+        guard isDue, catalog.undeclaredTwin(of: name) == nil else { return }
+        let objects = scan.objects
         reconcile(name, askedAt, objects)
         if catalog.endpoints[name]?.serialNumber == known.reachableToken(at: name)?.serialNumber {
             noticeDuplicates(name, askedAt, objects)
@@ -46,13 +93,13 @@ extension KeyCustody {
     private mutating func reconcile(_ name: EndpointName, _ askedAt: Instant, _ objects: [KeyObject]) {
         guard let serial = catalog.endpoints[name]?.serialNumber else { return }
         guard serial == known.reachableToken(at: name)?.serialNumber else { return }
-        var present: Set<KeyIdentity> = []
-        var restricted: Set<KeyIdentity> = []
-        for object in objects {
-            guard let identity = KeyIdentity(bytes: object.identity) else { continue }
-            present.insert(identity)
-            if !object.isExtractable { restricted.insert(identity) }
-            adoptVendorsCopy(identity, on: name)
+        let takesNoCopies =
+            catalog.profile(of: name).level == .keeps || catalog.profile(of: name).has(.noImport)
+        let own = objects.compactMap { object in KeyIdentity(bytes: object.identity).map { ($0, object) } }
+        let found = Dictionary(own.map { ($0, $1.isExtractable) }) { $0 && $1 }
+        endpoints[name]?.extractability = found
+        for (identity, object) in own {
+            if takesNoCopies { adoptVendorsCopy(identity, on: name) }
             guard catalog.isOrphan(identity), !settings.planted("orphans-ignored") else { continue }
             let rowKey = Orphan.rowKey(name, identity)
             // A scan that was asked for before the destruction was called shows the past.
@@ -64,14 +111,35 @@ extension KeyCustody {
                 )
             }
         }
-        for key in catalog.keysInOrder where key.replicas[name]?.isVerified == true {
+        // Only keys that need attention are sorted.
+        let notable = catalog.keys.values.filter { key in
+            guard let replica = key.replicas[name], replica.isVerified, let identity = key.generated?.identity
+            else { return false }
+            return found[identity] == nil || replica.isExtractable && found[identity] == false
+                || !missing.isEmpty && missing[CopyKey(operation: key.operation, endpoint: name)] != nil
+        }
+        var unseen: [ManagedKey] = []
+        defer { recordVerification(of: name, unseen: unseen) }
+        let scan = endpoints[name]?.scan
+        let (conclusive, unread) = notable.reduce(into: ([ManagedKey](), [ManagedKey]())) { groups, key in
+            guard let identity = key.generated?.identity else { return }
+            if scan?.isComplete == true || found[identity] != nil
+                || scan?.query?.identities.contains(identity.bytes) == true
+            {
+                groups.0.append(key)
+            } else if key.state == .usable {
+                groups.1.append(key)
+            }
+        }
+        unseen = unread
+        for key in conclusive.sorted(by: { ($0.number, $0.operation) < ($1.number, $1.operation) }) {
             guard let generated = key.generated else { continue }
             let copyKey = CopyKey(operation: key.operation, endpoint: name)
-            guard !present.contains(generated.identity) else {
+            guard found[generated.identity] == nil else {
                 missing[copyKey] = nil
                 // An import that took effect late may have taken the right to copy from an object that a later
                 // one had left it to. It is still the key, but no source any more.
-                if restricted.contains(generated.identity), key.replicas[name]?.isExtractable == true {
+                if found[generated.identity] == false, key.replicas[name]?.isExtractable == true {
                     proposeUpkeep(
                         "restricted \(name) \(key.operation)",
                         .recordReplica(
@@ -81,12 +149,13 @@ extension KeyCustody {
                 }
                 continue
             }
-            guard let missedAt = missing[copyKey] else {
-                missing[copyKey] = askedAt
-                repeatScanSoon(name)
+            unseen.append(key)
+            let missedAt = missing[copyKey] ?? askedAt
+            guard askedAt - missedAt >= .seconds(1) else {
+                missing[copyKey] = missedAt
+                search(for: generated.identity, on: name, isUrgent: key.application == nil)
                 continue
             }
-            guard askedAt - missedAt >= .seconds(1) else { continue }
             missing[copyKey] = nil
             proposeUpkeep(
                 "drop \(name) \(key.operation)",

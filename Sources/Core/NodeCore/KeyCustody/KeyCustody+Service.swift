@@ -44,7 +44,12 @@ extension KeyCustody {
         }
         if isUsable || known.isReachable(name) {
             endpoints[name]?.failingSince = nil
-            if !endpoint.isInService, !awaitsKeys(endpoint) {
+            // Looking for missing keys is costly while many are queued, and the endpoint is not ready then anyway.
+            let isFilling =
+                !endpoint.wasInService
+                && endpoints[name].map { $0.backlog.queue.count > 32 && $0.backlog.failuresInARow == 0 }
+                    == true
+            if !endpoint.isInService, !isHeldBack(name), !isFilling, !awaitsKeys(endpoint) {
                 proposeUpkeep("view \(name)", .setService(name, isInService: true, reason: nil))
             }
             return
@@ -107,7 +112,7 @@ extension KeyCustody {
     private mutating func noteProfile(of endpoint: EndpointRecord) -> Bool {
         let name = endpoint.name
         guard let token = known.reachableToken(at: name), let profile = token.profile,
-            profile != catalog.profile(of: name)
+            profile != catalog.profile(of: name), endpoint.profile?.restrictions == nil
         else { return false }
         endpoints[name, default: EndpointCare()].enrolRetryAt = moment.now + settings.retryPause
         proposeUpkeep(
@@ -142,7 +147,9 @@ extension KeyCustody {
             return
         }
         upkeep.remove("enrol \(name)")
-        endpoints[name, default: EndpointCare()].enrolRetryAt = moment.now + settings.retryPause * 8
+        endpoints[name, default: EndpointCare()].enrolFailures += 1
+        let pause = settings.pause(after: 3 + (endpoints[name]?.enrolFailures ?? 1))
+        endpoints[name]?.enrolRetryAt = moment.now + pause
         if case .failure(let failure) = result {
             notice(
                 .warning, "endpoint \(name) cannot be enrolled: \(failure.detail)", ["endpoint": "\(name)"])
@@ -161,7 +168,7 @@ extension KeyCustody {
         return catalog.keysLacking(on: name).contains { key in
             let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
             // Whatever the profile promised: this one cannot come.
-            guard copy?.failure?.failure.kind != .mechanismMissing else { return false }
+            guard copy?.isRefused != true else { return false }
             return key.number <= mark && key.sources.contains { mayGiveCopies($0) }
         }
     }

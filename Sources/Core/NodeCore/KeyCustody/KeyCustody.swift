@@ -27,6 +27,10 @@ struct KeyCustody: Sendable {
 
     /// True when something changed that may let work go on.
     var isDirty = true
+    /// Whether a member does not know `HSMCommand` and `HSMRequest`.
+    var hasOlderNodes = false
+    /// When each intent was proposed that the catalog has not seen yet, by operation.
+    var unappliedIntents: [OperationID: Instant] = [:]
     /// Upkeep proposals under way, by name.
     var upkeep: Set<String> = []
     /// The work on each pending key.
@@ -83,6 +87,7 @@ struct KeyCustody: Sendable {
         isDirty = false
         advanceView(view)
         advanceEnrolment()
+        advanceQualification()
         advanceScans()
         advanceWaitingGenerations()
         advanceKeys()
@@ -109,6 +114,9 @@ struct KeyCustody: Sendable {
         isDirty = true
         switch (command, outcome) {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
+        case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
+            unappliedIntents[intent.operation] = nil
+        case (.hsm(.recordTrials(let name, _)), _): retryCopies(involving: name)
         case (.switchKeyStore, .keyStore(let keyStore)): endFilling(keyStore.name)
         default: break
         }
@@ -126,7 +134,8 @@ struct KeyCustody: Sendable {
         isDirty = true
         switch errand {
         case .enrol(let name, let serialNumber): enrolAnswered(name, serialNumber, result)
-        case .scan(let name, let askedAt): scanAnswered(name, askedAt, result)
+        case .scan(let name, let askedAt, let query): scanAnswered(name, askedAt, query, result)
+        case .qualify(let name): qualificationAnswered(name, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
         case .copy(let key): copyAnswered(key, result)
@@ -140,10 +149,15 @@ struct KeyCustody: Sendable {
         isDirty = true
         endpoints[name]?.forgetFailures()
         guard known.isReachable(name) else { return }
+        retryCopies(involving: name)
+        for operation in works.keys { works[operation]?.failures[name]?.retryAt = moment.now }
+    }
+
+    private mutating func retryCopies(involving name: EndpointName) {
         for (key, copy) in copies where key.endpoint == name || copy.source == name {
             copies[key]?.failure?.retryAt = moment.now
+            endpoints[key.endpoint]?.backlog.pausedUntil = nil
         }
-        for operation in works.keys { works[operation]?.failures[name]?.retryAt = moment.now }
     }
 
     /// Who waits for an answer, in the order in which they are told when this node leads no more.

@@ -34,10 +34,12 @@ extension ManagedKey {
         return .signObject(object, message: message)
     }
 
-    /// Copies another program's object. Nil unless this is a master key.
-    func adopting(_ identity: KeyIdentity, _ foreign: ForeignKey) -> EndpointRequest? {
-        guard case .master(let key) = specification(identity) else { return nil }
-        return .adoptKey(key, from: foreign)
+    /// Copies another program's object.
+    package func adopting(_ identity: KeyIdentity, _ foreign: ForeignKey) -> EndpointRequest {
+        switch specification(identity) {
+        case .master(let key): .adoptKey(key, from: foreign)
+        case .application(let key): .hsm(.adoptObject(key, from: foreign))
+        }
     }
 
     func export(_ identity: KeyIdentity, to destination: TransportPublicKey) -> EndpointRequest {

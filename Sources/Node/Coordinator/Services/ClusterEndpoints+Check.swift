@@ -47,13 +47,14 @@ extension ClusterEndpoints {
         guard !steps.contains(where: { $0.outcome == .failed }) else {
             return EndpointCheck(endpoint: name, node: own, steps: steps)
         }
+        steps += await runTrials(name, node, isDetailed: false).steps
         let keys = await checkKeys(name, node.catalog)
         steps.append(Self.keyStep(keys, of: node.catalog))
         return EndpointCheck(endpoint: name, node: own, steps: steps, masterKeys: keys)
     }
 
     /// The node once it knows how its token host fares, or after a while.
-    private func settledNode(_ name: EndpointName) async throws(ManagementError) -> Node {
+    func settledNode(_ name: EndpointName) async throws(ManagementError) -> Node {
         let end = ContinuousClock.now + EndpointCheckLimits.patience
         while true {
             let node = await onLoop { $0.snapshot }
@@ -65,7 +66,11 @@ extension ClusterEndpoints {
                         ? "Endpoint \(name) was removed by an operator."
                         : "Node \(node.settings.id) serves no endpoint \(name).")
             }
-            let isSettled = EndpointCheckReport(name: name, node: node).isSettled
+            let record = node.catalog.endpoints[name]
+            let isEnrolling =
+                node.isReachable(name) && node.raft.leader != nil && record?.wasInService != true
+                && record?.profile?.restrictions == nil
+            let isSettled = EndpointCheckReport(name: name, node: node).isSettled && !isEnrolling
             if isSettled || ContinuousClock.now >= end || Task.isCancelled { return node }
             try? await Task.sleep(for: EndpointCheckLimits.pause)
         }
@@ -121,7 +126,7 @@ extension ClusterEndpoints {
         isExpected: Bool
     ) -> EndpointCheck.Key {
         switch answer {
-        case .success(.proof(let shown)) where shown == proof:
+        case .success(.proof(let shown)) where shown.matches(proof):
             return .init(label: key.label, outcome: .verified, detail: "KCV \(proof.keyCheckValue)")
         case .success(.proof(let shown)):
             return .init(
@@ -263,7 +268,9 @@ struct EndpointCheckReport {
         if let owner = node.ownerOfToken(at: name) {
             return .init(
                 "token", .failed, detail: "\(found): it is the token of endpoint \(owner) already",
-                whatToDo: "Remove this endpoint, or give it a token of its own.")
+                whatToDo:
+                    "Remove this endpoint, give it a token of its own, or declare both as paths to one store "
+                    + "with 'hsmcluster endpoints share'.")
         }
         guard !node.isAnotherToken(name) else {
             return .init(

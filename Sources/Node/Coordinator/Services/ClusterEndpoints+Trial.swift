@@ -37,8 +37,14 @@ extension ClusterEndpoints {
                 own: EndpointCheckReport(name: trial, node: node, isTrial: true),
                 isNewsFresh: age > EndpointCheckLimits.newsAge)
             if report.isSettled || age > EndpointCheckLimits.trialPatience || Task.isCancelled {
-                var check = EndpointCheck(endpoint: name, node: node.settings.id, steps: report.steps)
-                check.profile = report.token?.likelyProfile.level.rawValue
+                let isOpen = report.steps.allSatisfy { $0.outcome == .passed }
+                let trials = isOpen ? await runTrials(trial, node, isDetailed: request.qualify) : nil
+                let steps =
+                    report.steps.filter { !request.qualify || $0.outcome == .failed } + (trials?.steps ?? [])
+                var check = EndpointCheck(endpoint: name, node: node.settings.id, steps: steps)
+                check.profile = trials?.profile ?? report.token?.likelyProfile.level.rawValue
+                check.restrictions = trials?.restrictions
+                check.latencyMicroseconds = trials?.latencyMicroseconds
                 return check
             }
             try? await Task.sleep(for: EndpointCheckLimits.pause)

@@ -66,6 +66,9 @@ final class ClusterEndpoints: EndpointService, ServicePart {
     ) async throws(ManagementError) -> EndpointStatus {
         switch change {
         case .drain: try await done(.drainEndpoint(name), to: name, requestID)
+        case .share(let share):
+            try await done(
+                .change(.hsm(.share([name] + share.with, store: share.store))), to: name, requestID)
         case .enable: try await done(.enableEndpoint(name), to: name, requestID)
         case .remove(let removal):
             try await done(.removeEndpoint(name, isForced: removal.force), to: name, requestID)

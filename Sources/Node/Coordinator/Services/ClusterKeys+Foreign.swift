@@ -134,8 +134,14 @@ extension ClusterKeys {
             let known = known.master, let adopted = known.adopted, adopted.endpoint == request.endpoint
         {
             return try await finished(
-                .adoptKey(adoption(request, requestID, adopted.object, known.algorithm)), requestID)
+                .adoptKey(adoption(request, requestID, adopted.object, known.algorithm, known.usage)),
+                requestID)
         }
+        let adopted = try await catalogView().keys.compactMap(\.master).first {
+            $0.adopted != nil && $0.state == .usable && $0.label == DecoratedLabel.plain(request.label)
+                && $0.importedCheckValue == request.checkValue
+        }
+        if let adopted { return try await repairAdoption(of: adopted, request, requestID) }
         let object = try await foreignObject(request, requestID)
         let foreign = ForeignKey(label: object.label, identity: object.identity)
         let answer = await call(request.endpoint, .examine(foreign), within: DiscoveryLimits.call)
@@ -163,16 +169,18 @@ extension ClusterKeys {
                     "The token says \(report.algorithm?.displayName ?? "nothing") about the key's algorithm.",
                 whatToDo: "Name the algorithm that the key has.", requestID: requestID)
         }
-        return try await finished(.adoptKey(adoption(request, requestID, foreign, algorithm)), requestID)
+        return try await finished(
+            .adoptKey(adoption(request, requestID, foreign, algorithm, report.usage)), requestID)
     }
 
     private func adoption(
-        _ request: AdoptMasterKey, _ requestID: RequestID, _ object: ForeignKey, _ algorithm: KeyAlgorithm
+        _ request: AdoptMasterKey, _ requestID: RequestID, _ object: ForeignKey, _ algorithm: KeyAlgorithm,
+        _ originalUses: KeyUsage?
     ) -> ClientRequest.AdoptKey {
         var adoption = ClientRequest.AdoptKey(
             requestID: requestID, algorithm: algorithm, comment: request.comment,
             source: .init(endpoint: request.endpoint, object: object), keyCheckValue: request.checkValue)
-        adoption.usage = request.use
+        adoption.usage = request.use ?? originalUses
         return adoption
     }
 
@@ -194,8 +202,7 @@ extension ClusterKeys {
             .compactMap(Self.standing).filter { $0.0 == request.endpoint }.map(\.1)
         let scan = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
         guard
-            case .success(.objects(let objects)) = await call(
-                request.endpoint, scan, within: DiscoveryLimits.call)
+            case .success(.objects(let objects)) = await list(request.endpoint, scan)
         else {
             throw ManagementError(
                 .notEnoughEndpoints,

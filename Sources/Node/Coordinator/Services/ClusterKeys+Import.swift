@@ -46,6 +46,12 @@ extension ClusterKeys {
         _ node: Node, _ requestID: RequestID
     ) throws(ManagementError) -> [EndpointRecord] {
         let targets = node.catalog.importTargets
+        let shape = KeyShape(.aes, isMasterKey: true, isImported: true)
+        if let obstacle = node.catalog.policyObstacle(
+            to: shape, minimum: 1, among: node.catalog.presentEndpoints)
+        {
+            throw ManagementError(ClientRefusal.hsmPolicy(obstacle), requestID: requestID)
+        }
         guard !targets.isEmpty else {
             throw ManagementError(
                 .notEnoughEndpoints, detail: "No endpoint has been enrolled yet.", requestID: requestID)
@@ -58,7 +64,11 @@ extension ClusterKeys {
         _ combined: CombinedKey, _ targets: [EndpointRecord], _ algorithm: KeyAlgorithm, _ comment: String,
         _ use: KeyUsage?, _ requestID: RequestID, supplier: String?
     ) async throws(ManagementError) -> MasterKeyStatus {
-        try await demandNew(algorithm, combined.keyCheckValue, requestID)
+        if await onLoop({ $0.catalog.keyAwaitingImport(algorithm, checkValue: combined.keyCheckValue) })
+            == nil
+        {
+            try await demandNew(algorithm, combined.keyCheckValue, requestID)
+        }
         let packages = zip(targets, combined.packages).map {
             ClientRequest.ImportKey.Package(endpoint: $0.name, key: $1)
         }
@@ -124,7 +134,9 @@ extension Catalog {
     /// The endpoints that a key from outside is wrapped for, in order.
     var importTargets: [EndpointRecord] {
         Array(
-            endpoints.values.filter { $0.withdrawal == nil && $0.transportKey != nil }
-                .sorted { $0.name < $1.name }.prefix(CeremonyLimits.destinations))
+            endpoints.values.filter {
+                $0.withdrawal == nil && $0.transportKey != nil && $0.profile?.has(.noImport) != true
+            }
+            .sorted { $0.name < $1.name }.prefix(CeremonyLimits.destinations))
     }
 }

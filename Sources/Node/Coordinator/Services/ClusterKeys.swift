@@ -21,7 +21,8 @@ struct ClusterKeys: KeyStoreService, ServicePart {
         return view.keys.compactMap(\.master).map { key in
             MasterKeyStatus(
                 key, in: view.keyStores,
-                credentials: counts.first { $0.masterKey == key.operation }?.credentials ?? 0)
+                credentials: counts.first { $0.masterKey == key.operation }?.credentials ?? 0
+            ).completed(key, view.endpoints)
         }
     }
 
@@ -54,6 +55,7 @@ struct ClusterKeys: KeyStoreService, ServicePart {
         // Whether it is the key in use, the catalog tells, which other nodes may have changed meanwhile.
         let view = try? await catalogView()
         return MasterKeyStatus(
-            view?.keys.first { $0.operation == key.operation }?.master ?? key, in: view?.keyStores ?? [])
+            view?.keys.first { $0.operation == key.operation }?.master ?? key, in: view?.keyStores ?? []
+        ).completed(key, view?.endpoints ?? [])
     }
 }

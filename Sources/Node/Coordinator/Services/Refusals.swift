@@ -28,6 +28,15 @@ extension ManagementError {
                 .notEnoughEndpoints,
                 detail: "\(needed) endpoints are needed to hold a key; usable now: \(names).",
                 requestID: requestID)
+        case .hsmPolicy(let obstacle):
+            self.init(.hsmPolicy, detail: "No key was created: \(obstacle).", requestID: requestID)
+        case .labelSearchIncomplete(let names):
+            self.init(
+                .notEnoughEndpoints,
+                detail: "No label was allocated, because the search for it got no answer from "
+                    + "\(names.map(\.rawValue).joined(separator: ", ")).",
+                whatToDo: "Try again, or take the endpoint out of service with 'hsmcluster endpoints drain'.",
+                requestID: requestID)
         case .sitesUnavailable(let sites):
             self.init(
                 .notEnoughEndpoints,

@@ -62,7 +62,8 @@ struct StatusReport {
         node.catalog.masterKeys.map {
             MasterKeyStatus(
                 $0, in: Array(node.catalog.keyStores.values),
-                credentials: node.catalog.credentials.count(on: $0.operation))
+                credentials: node.catalog.credentials.count(on: $0.operation)
+            ).completed($0, node.catalog.endpoints.values)
         }
     }
 
@@ -165,10 +166,17 @@ struct StatusReport {
         status.nodes = node.nodes(serving: name)
         status.routes = node.routes(to: name)
         status.site = node.site(ofEndpoint: name)
+        status.sharedStore = record?.sharedStore
+        func time(_ seconds: Int64?) -> String? {
+            seconds.flatMap { $0 > 0 ? Timestamp.text(secondsSince1970: $0) : nil }
+        }
+        status.masterKeysVerifiedAt = time(record?.verification?.masterKeysAt)
+        status.allKeysVerifiedAt = time(record?.verification?.allKeysAt)
         if record?.isEnrolled == true {
             let profile = node.catalog.profile(of: name)
             status.profile = profile.level.rawValue
             status.abilities = "\(profile)"
+            status.restrictions = profile.restrictions
         }
         return status
     }
@@ -183,6 +191,7 @@ struct StatusReport {
         }
         let states = observations.map { Self.state($0.health) }
         if record?.isInService == true { return .inService }
+        if let record, node.catalog.undeclaredTwin(of: record.name) != nil { return .outOfService }
         if record?.rejectedBy != nil || states.contains(.credentialError) { return .credentialError }
         if states.contains(.inService), record?.transportKey != nil, record?.wasInService == false,
             missing > 0
@@ -216,7 +225,12 @@ struct StatusReport {
                 + "'hsmcluster endpoints retry-login \(name)'"
         }
         if record.isInService { return nil }
-        if state == .receivingKeys { return "\(missing) master keys are still to be copied to it" }
+        if state == .receivingKeys {
+            let copied = node.catalog.keys.values.count {
+                $0.state == .usable && $0.replicas[name]?.isVerified == true
+            }
+            return "\(copied) of \(copied + missing) keys copied"
+        }
         return observations.compactMap(\.lastError).first ?? record.reason
     }
 
@@ -281,20 +295,7 @@ struct StatusReport {
         }
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
         warnings += accessWarnings + endpointWarnings + topologyWarnings
-        let isOnTokens = node.catalog.activeKeyStore?.isSoftware == false
-        for key in node.catalog.keysInOrder where key.state == .usable && (key.sealed == nil || isOnTokens) {
-            let verified = key.verifiedEndpoints
-            let missing = node.catalog.presentEndpoints.filter { node.catalog.lacks(key, on: $0) }
-            if verified.count < key.minimumReplicas {
-                warnings.append(
-                    "\(key.label) stands on \(verified.count) endpoints only, \(key.minimumReplicas) are the minimum"
-                )
-            } else if !missing.isEmpty {
-                let names = missing.map(\.rawValue).joined(separator: ", ")
-                warnings.append(
-                    "\(key.label) lacks a replica on \(names); it is made once they are in service")
-            }
-        }
+        warnings += replicaWarnings
         return warnings
     }
 }

@@ -1,0 +1,91 @@
+// Requests about shared key stores and about the objects that other applications have on an HSM.
+
+import ClusterModel
+
+/// Declares endpoints as paths to one vendor-replicated key store.
+package struct ShareEndpoint: Hashable, Sendable, Codable {
+    /// Nil withdraws the declaration.
+    package var store: String?
+    /// Further endpoints that the same change applies to.
+    package var with: [EndpointName]
+
+    private enum CodingKeys: String, CodingKey, CaseIterable { case store, with }
+
+    package init(store: String?, with: [EndpointName]) {
+        self.store = store
+        self.with = with
+    }
+
+    package init(from decoder: any Decoder) throws {
+        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
+        let members = try decoder.container(keyedBy: CodingKeys.self)
+        store = try members.decodeIfPresent(String.self, forKey: .store)
+        with = try members.decodeIfPresent([EndpointName].self, forKey: .with) ?? []
+        guard store.map(SiteName.isValid) != false, with.count < 64, with.allSatisfy(\.isAcceptable) else {
+            throw ManagementError.invalid(
+                "the name of the store or the list of endpoints is not valid",
+                "Name at most 64 endpoints. A name has 1 to 32 lower-case letters, digits and '-'.")
+        }
+    }
+}
+
+/// A key or certificate of another application on an HSM.
+package struct TokenObject: Hashable, Sendable, Codable {
+    /// In the order of the CKO_ numbers, from 1.
+    package enum Kind: String, Hashable, Sendable, Codable, CaseIterable {
+        case certificate
+        case publicKey = "public-key"
+        case privateKey = "private-key"
+        case secretKey = "secret-key"
+
+        package var objectClass: UInt64 { UInt64(Self.allCases.prefix { $0 != self }.count + 1) }
+    }
+
+    package var type: Kind
+    package var label: String
+    /// CKA_ID in hexadecimal.
+    package var id: String
+    /// Whether the cluster has an object of this type, label and CKA_ID.
+    package var adopted: Bool
+    /// The endpoints with a verified replica, after a key was adopted.
+    package var replicas: [EndpointName]?
+
+    package init(type: Kind, label: String, id: String, adopted: Bool) {
+        self.type = type
+        self.label = label
+        self.id = id
+        self.adopted = adopted
+    }
+}
+
+/// Makes another application's object an object of the cluster.
+package struct AdoptObject: Hashable, Sendable, Codable {
+    package var type: TokenObject.Kind
+    package var label: String
+    package var id: String
+    /// Accept a key that cannot be replicated.
+    package var allowSingleReplica: Bool
+
+    private enum CodingKeys: String, CodingKey, CaseIterable { case type, label, id, allowSingleReplica }
+
+    package init(_ object: TokenObject, allowSingleReplica: Bool) {
+        (type, label, id) = (object.type, object.label, object.id)
+        self.allowSingleReplica = allowSingleReplica
+    }
+
+    package init(from decoder: any Decoder) throws {
+        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
+        let members = try decoder.container(keyedBy: CodingKeys.self)
+        type = try members.decode(TokenObject.Kind.self, forKey: .type)
+        label = try members.decode(String.self, forKey: .label)
+        id = try members.decode(String.self, forKey: .id)
+        allowSingleReplica = try members.decodeIfPresent(Bool.self, forKey: .allowSingleReplica) ?? false
+        guard max(label.utf8.count, id.utf8.count / 2) <= EndpointLimits.attributeBytes,
+            id.isEmpty || Hex.decode(id) != nil
+        else {
+            throw ManagementError.invalid(
+                "the label or the ID is not valid",
+                "Send them as the list of the endpoint's objects shows them.")
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import ClusterModel
+import KeyCatalog
+
+// The leader has an HSM's restrictions tested when the HSM is enrolled, when its firmware changes, and after it has
+// refused an operation. A new endpoint receives no key before that, because the trials also detect a shared store.
+
+extension KeyCustody {
+    /// Refusals cause at most one run of the trials in this time.
+    private static let requalificationPeriod = Duration.seconds(600)
+
+    /// Whether the endpoint, and every node on the way to it, understands `HSMRequest`.
+    func servesHSMRequests(_ name: EndpointName) -> Bool {
+        !hasOlderNodes && known.reachableToken(at: name)?.servesHSMRequests == true
+    }
+
+    /// Whether the endpoint must stay out of service and receive no key.
+    func isHeldBack(_ name: EndpointName) -> Bool {
+        catalog.undeclaredTwin(of: name) != nil
+            || catalog.endpoints[name]?.wasInService == false && catalog.profile(of: name).restrictions == nil
+                && isQualifiable(name)
+    }
+
+    private func isQualifiable(_ name: EndpointName) -> Bool {
+        servesHSMRequests(name) && known.reachableToken(at: name)?.profile?.level != .keeps
+    }
+
+    mutating func advanceQualification() {
+        for name in known.allEndpointNames
+        where isQualifiable(name) && catalog.endpoints[name]?.isEnrolled == true {
+            let (profile, state) = (
+                catalog.profile(of: name), endpoints[name]?.qualification ?? QualificationState()
+            )
+            let hasChanged =
+                state.sawRefusal
+                || known.reachableToken(at: name)?.profile.map { $0.keyTypes != profile.keyTypes } == true
+            let mayRepeat = state.repeatedAt.map { moment.now - $0 >= Self.requalificationPeriod } ?? true
+            guard profile.restrictions == nil || hasChanged && mayRepeat,
+                state.retryAt.map({ moment.now >= $0 }) != false,
+                upkeep.insert("qualify \(name)").inserted
+            else { continue }
+            if profile.restrictions != nil {
+                endpoints[name, default: EndpointCare()].qualification.repeatedAt = moment.now
+            }
+            // Where deleted keys keep their space, or the token is full or read-only, nothing is stored for a trial.
+            let stores = !profile.has(.invalidation) && !profile.has(.noDestroy) && state.failures < 2
+            call(name, .hsm(.qualify(usesTokenObjects: stores)), for: .qualify(name))
+        }
+    }
+
+    mutating func qualificationAnswered(
+        _ name: EndpointName, _ result: Result<EndpointReply, EndpointFailure>
+    ) {
+        var state = endpoints[name]?.qualification ?? QualificationState()
+        if case .success(.hsm(.qualified(let qualification))) = result {
+            (state.failures, state.sawRefusal) = (0, false)
+            propose(
+                .hsm(.recordTrials(name, TrialResults(qualification, after: catalog.profile(of: name)))),
+                for: .upkeep("qualify \(name)"))
+        } else {
+            upkeep.remove("qualify \(name)")
+            state.failures += 1
+            if case .failure(let failure) = result, state.failures == 1 {
+                notice(
+                    .warning, "endpoint \(name) cannot be qualified: \(failure.detail)",
+                    ["endpoint": "\(name)"])
+            }
+        }
+        state.retryAt = moment.now + settings.pause(after: state.failures + 1, isPersistent: true)
+        endpoints[name, default: EndpointCare()].qualification = state
+    }
+
+    /// The HSM's policy may have changed since the last trials.
+    mutating func noteRefusal(_ failure: EndpointFailure, by name: EndpointName) {
+        if failure.isPolicyRefusal { endpoints[name]?.qualification.sawRefusal = true }
+    }
+
+    /// Why the policies of the usable HSMs rule a new key out.
+    func policyRefusal(_ shape: KeyShape, minimum: Int) -> ClientRefusal? {
+        let names = catalog.presentEndpoints.filter { catalog.endpoints[$0]?.withdrawal == nil }
+        let usable = names.filter(known.isUsable)
+        let needsTwoSites = minimum < 2 && missingSites(covered: [], able: usable).count > 1
+        let minimum = needsTwoSites ? 2 : minimum
+        // An outage is reported as such, unless the HSMs that remain would suffice without their policies.
+        let isSettled = moment.now - since >= settings.leaderPatience && usable.count >= minimum
+        guard names.count >= minimum,
+            let obstacle = catalog.policyObstacle(
+                to: shape, minimum: minimum, among: isSettled ? usable : names)
+        else { return nil }
+        return hasOlderNodes ? .catalog(.outOfBounds(obstacle)) : .hsmPolicy(obstacle)
+    }
+}
+
+/// When the trials of one endpoint run.
+struct QualificationState: Sendable {
+    var sawRefusal = false
+    var repeatedAt: Instant?
+    var failures = 0
+    var retryAt: Instant?
+}

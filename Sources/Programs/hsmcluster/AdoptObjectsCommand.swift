@@ -1,0 +1,96 @@
+// `hsmcluster keys adopt`: takes over the keys and certificates that other applications have on an HSM.
+
+import ArgumentParser
+import ClusterModel
+import ManagementClient
+import ManagementModel
+
+struct AdoptObjects: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "adopt",
+        abstract: "Adopt the keys and certificates of other applications on an HSM.",
+        discussion: """
+            Without a label, --id or --all, the objects are only listed. An adopted object keeps its label, CKA_ID \
+            and uses, and appears in the default partition. The original is not modified. The command is safe to \
+            repeat. For master keys, use 'masterkey adopt'.
+
+            Examples:
+              hsmcluster keys adopt --endpoint hsm-a
+              hsmcluster keys adopt --endpoint hsm-a "TLS server"
+              hsmcluster keys adopt --endpoint hsm-a --all
+            """)
+
+    @Argument(help: "Adopt the objects with this label.")
+    var label: String?
+
+    @Option(help: ArgumentHelp("The endpoint that has the objects.", valueName: "name"))
+    var endpoint: String
+
+    @Option(help: ArgumentHelp("Adopt the objects with this CKA_ID.", valueName: "hex"))
+    var id: String?
+
+    @Flag(help: "Adopt all objects.")
+    var all = false
+
+    @Flag(help: "Also adopt keys that cannot be replicated. They are unavailable while this HSM is.")
+    var allowSingleReplica = false
+
+    @OptionGroup var options: GlobalOptions
+
+    private struct Outcome: Encodable {
+        var object: TokenObject
+        var error: String?
+    }
+
+    func validate() throws {
+        guard !all || label == nil && id == nil else {
+            throw ValidationError("--all excludes a label and --id.")
+        }
+    }
+
+    func run() async throws {
+        let (name, isSelection) = (EndpointName(endpoint), label != nil || id != nil)
+        var outcomes: [Outcome] = []
+        var access = try options.resolved()
+        access.questionPatience = access.deadline
+        try await options.perform(access: access) { client throws(ManagementClientError) in
+            for object in try await client.tokenObjects(name)
+            where label ?? object.label == object.label && id?.lowercased() ?? object.id == object.id {
+                var outcome = Outcome(object: object)
+                if all || isSelection, !object.adopted {
+                    do throws(ManagementClientError) {
+                        let request = AdoptObject(object, allowSingleReplica: allowSingleReplica)
+                        outcome.object = try await client.adoptObject(
+                            name, request, requestID: RequestOptions.fresh)
+                    } catch {
+                        guard case .problem(let problem) = error.kind else { throw error }
+                        outcome.error = "\(problem.detail) \(problem.whatToDo)"
+                    }
+                }
+                outcomes.append(outcome)
+            }
+        }
+        guard !isSelection || !outcomes.isEmpty else {
+            return try options.fail(
+                .usage(
+                    "The endpoint has no such object.",
+                    whatToDo: "Omit the label and --id to list its objects."))
+        }
+        show(outcomes)
+        guard outcomes.allSatisfy({ $0.error == nil }) else { throw ExitCode(ExitStatus.failed) }
+    }
+
+    private func show(_ outcomes: [Outcome]) {
+        guard options.output == .text else { return Output.json(outcomes) }
+        var table = Table("LABEL", "ID", "TYPE", "STATE")
+        for outcome in outcomes {
+            let object = outcome.object
+            let replicas = object.replicas.map { ", on " + $0.map(\.rawValue).joined(separator: ", ") } ?? ""
+            table.add(
+                object.label, object.id.isEmpty ? "-" : object.id, object.type.rawValue,
+                outcome.error.map { "failed: \($0)" }
+                    ?? (object.adopted ? "adopted" + replicas : "not adopted"))
+        }
+        print(table.text(otherwise: "no objects of other applications"))
+    }
+}

@@ -16,7 +16,7 @@ import Testing
             #expect(defined.status == 0)
             let registered = try await line.run(
                 "credentials", "register", "staff", "0A", "--holder", "A. Example", "--state", "assigned")
-            #expect(registered.standardOutput == "Registered 1 new, 0 were there\n")
+            #expect(registered.standardOutput == "Registered 1 new, 0 already registered\n")
             let list = try await line.run("credentials", "list")
             #expect(
                 list.standardOutput == """
@@ -46,7 +46,7 @@ import Testing
             }
             try Data(text.utf8).write(to: file)
             let imported = try await line.run("credentials", "import", file.path, "--type", "staff")
-            #expect(imported.standardOutput == "Registered 1200 new, 0 were there\n")
+            #expect(imported.standardOutput == "Registered 1200 new, 0 already registered\n")
             let again = try await line.run(
                 "credentials", "import", file.path, "--type", "staff", "--output", "json")
             #expect(again.standardOutput.contains("\"present\" : 1200"))
@@ -75,13 +75,14 @@ import Testing
             ]
             for text in texts {
                 #expect(
-                    try await imported(Data(text.utf8)).standardOutput == "Registered 1 new, 0 were there\n")
+                    try await imported(Data(text.utf8)).standardOutput
+                        == "Registered 1 new, 0 already registered\n")
             }
             let utf16 = try #require("serial,holder\r\n04,Müller\r\n".data(using: .utf16))
-            #expect(try await imported(utf16).standardOutput == "Registered 1 new, 0 were there\n")
+            #expect(try await imported(utf16).standardOutput == "Registered 1 new, 0 already registered\n")
             let refused: [(Data, String)] = [
                 (Data("serial,holder\n05,M".utf8) + [0xFC], ":2: character 5 is not UTF-8"),
-                (Data("serial,serial\n06,07\n".utf8), "'serial' stands there twice"),
+                (Data("serial,serial\n06,07\n".utf8), "more than one column matches 'serial'"),
                 (
                     Data("serial\n08\n1.23457E+15\n".utf8),
                     ":3: the serial number '1.23457E+15' has lost digits"
@@ -106,7 +107,8 @@ import Testing
             for text in texts {
                 let answer = try await imported(Data(text.utf8), ["--column", "serial=CSN"])
                 #expect(
-                    answer.standardOutput == "Registered 1 new, 0 were there\n", "\(answer.standardError)")
+                    answer.standardOutput == "Registered 1 new, 0 already registered\n",
+                    "\(answer.standardError)")
             }
             for serial in ["0A1B", "0A1C", "0A1D", "0A1E", "0A1F"] {
                 let card = try await line.run("credentials", "show", "staff", serial, "--output", "json")
@@ -139,20 +141,20 @@ import Testing
             let refused = try await imported(Data(text.utf8), [])
             let reasons = [
                 ":3: the serial number '1234567' has 7 digits", ":4: the serial number '123456' is shorter",
-                ":5: ", ":6: 'CMS MK 1' is neither", ":7: the card 0A1B2C30 stands on line 2, too",
+                ":5: ", ":6: the key must be", ":7: the card '0A1B2C30' is also on line 2",
                 ":8: the serial number '12345678.0' has lost digits",
-                ":9: no type of cards is called 'Guests'",
+                ":9: unknown card type 'Guests'",
             ]
             let lines = refused.standardError.split(separator: "\n").filter { $0.contains("cards.csv:") }
             #expect(refused.status == 64 && lines.count == reasons.count)
             for (line, reason) in zip(lines, reasons) { #expect(line.contains(reason), "\(line)") }
-            #expect(refused.standardError.contains("Lines that cannot be read: 7."))
+            #expect(refused.standardError.contains("Invalid rows: 7."))
             let list = try await line.run("credentials", "list")
-            #expect(list.standardOutput == "no such credentials\n")
+            #expect(list.standardOutput == "No matching cards.\n")
             let short = Data("serial\n0A1B2C30\n123456\n".utf8)
             let checked = try await imported(short, ["--mixed-lengths", "--card-key", "factory", "--check"])
             #expect(checked.standardOutput.contains("staff  2"))
-            #expect(try await line.run("credentials", "list").standardOutput == "no such credentials\n")
+            #expect(try await line.run("credentials", "list").standardOutput == "No matching cards.\n")
         }
     }
 
@@ -161,12 +163,12 @@ import Testing
             let list = Data("serial\n11111111\n".utf8)
             #expect(try await imported(list, []).standardError.contains("warning: neither --card-key"))
             let corrected = try await imported(list, ["--card-key", "factory", "--correct"])
-            #expect(corrected.standardOutput == "Put right 1\n", "\(corrected.standardError)")
+            #expect(corrected.standardOutput == "Corrected 1 card\n", "\(corrected.standardError)")
             #expect(!corrected.standardError.contains("warning"))
             let card = try await line.run("credentials", "show", "staff", "11111111")
             #expect(card.standardOutput.contains("Key: factory key"))
             #expect(try await imported(list, ["--correct"]).status == 64)
-            #expect(try await imported(list, ["--take-back"]).standardOutput == "Put right 1\n")
+            #expect(try await imported(list, ["--take-back"]).standardOutput == "Removed 1 card\n")
             #expect(try await line.run("credentials", "show", "staff", "11111111").status == 2)
         }
     }
@@ -181,11 +183,14 @@ import Testing
                     CommandLine.program, ["credentials", "changes", list, "--type", "staff"] + arguments,
                     environment: line.environment)
             }
+            let unknown = try await changes("serial,holder\n0A1B2C31,Eve\n0A1B2C32,Cid\n")
+            #expect(
+                unknown.status == 2
+                    && unknown.standardError.contains(":3: the card '0A1B2C32' is not registered"))
             let noted = try await changes(
-                "CSN;Holder;States\r\n0A 1B 2C 30;Zoë;\r\n0A1B2C31;;Issued\r\n0A1B2C32;Cid;\r\n", "--column",
+                "CSN;Holder;States\r\n0A 1B 2C 30;Zoë;\r\n0A1B2C31;;Issued\r\n", "--column",
                 "serial=CSN", "--add", "Assigned")
-            #expect(noted.status == 2 && noted.standardOutput == "Noted of 2 cards.\n")
-            #expect(noted.standardError.contains("staff/0A1B2C32: No credential"))
+            #expect(noted.status == 0 && noted.standardOutput == "Changed 2 cards; 0 unchanged.\n")
             let cards = try await line.run("credentials", "list")
             #expect(cards.standardOutput.contains("Zoë") && cards.standardOutput.contains("Bob"))
             #expect(cards.standardOutput.contains("Assigned,Issued"))
@@ -197,9 +202,10 @@ import Testing
             let cleared = try await line.run("credentials", "show", "staff", "0A1B2C30")
             #expect(cleared.standardOutput.contains("Holder: -\n"))
 
+            _ = try await line.run("credentials", "update", "staff", "0A1B2C30")
             let issued = try await line.run(
                 "credentials", "tickets", list, "--type", "staff", "--to", line.folder + "/tickets")
-            #expect(issued.standardOutput.hasPrefix("Issued 1 tickets"))
+            #expect(issued.standardOutput.hasPrefix("Issued tickets for 1 card"))
             let ticket = try String(
                 contentsOfFile: line.folder + "/tickets/staff-0A1B2C30.ticket", encoding: .utf8)
             #expect(ticket.contains("abababab"))
@@ -260,7 +266,7 @@ import Testing
             _ = try await line.run("credentials", "register", "staff", "0A")
             let answer = try await line.run(
                 "credentials", "unblock", "staff", "0A", "--challenge", "A892D75601617C5D")
-            #expect(answer.standardOutput == "Answer 1, with its current key: a892d75601617c5d\n")
+            #expect(answer.standardOutput == "Response for attempt 1 (current key): a892d75601617c5d\n")
             let risky = try await line.run(
                 "credentials", "update", "staff", "0A", "--challenge", "A892D75601617C5D", "--tries-left", "1"
             )

@@ -90,7 +90,7 @@ import Testing
             let lines = refused.standardError.split(separator: "\n").filter { $0.contains("cards.csv:") }
             #expect(lines.count == 4)
             for (line, reason) in zip(
-                lines, [":3: The input", ":4: 'rot13'", ":5: 'many'", ":6: there are 1"])
+                lines, [":3: The input", ":4: 'rot13'", ":5: 'many'", ":6: expected 3 fields, found 1"])
             {
                 #expect(line.contains(reason), "\(line)")
             }

@@ -40,7 +40,7 @@ import Testing
     @Test func withoutStandardErrorEverythingGoesOn() async throws {
         try await CommandLine.with(ScriptedCluster()) { line in
             let list = try await run(line, "credentials list", "2>&-")
-            #expect(list.status == 0 && list.standardOutput == "no such credentials\n")
+            #expect(list.status == 0 && list.standardOutput == "No matching cards.\n")
             #expect(try await run(line, "credentials show staff 0A", "2>&-").status == 2)
             #expect(try await run(line, "credentials show", "2>/dev/full").status == 64)
         }

@@ -57,6 +57,10 @@ import WireFormat
         let text = String(repeating: "ü", count: 79) + "🇨🇭" + "tail"
         let reading = EndpointReading(endpoint: EndpointName("a"), health: .ready, lastError: text)
         #expect(reading.lastError == String(repeating: "ü", count: 79))
+        let words = EndpointReading(
+            endpoint: EndpointName("a"), health: .ready,
+            lastError: String(repeating: "unreachable ", count: 20))
+        #expect(words.lastError == String(repeating: "unreachable ", count: 13) + "…")
     }
 
     @Test func allMessagesOfARunningClusterStaySmall() {

@@ -138,11 +138,12 @@ extension CardLedger {
         try cards.expectSameFromRows()
     }
 
-    @Test func namesHaveSixtyFourCharactersOfAnyScript() throws {
+    @Test func namesHave256CharactersOfAnyScript() throws {
         var cards = try CardLedger()
         let names = ["\u{1F469}\u{200D}\u{1F393}", "𠮷", "ü", "न"].map {
             String(
-                String.UnicodeScalarView(Array(repeating: $0, count: 64).joined().unicodeScalars.prefix(64)))
+                String.UnicodeScalarView(Array(repeating: $0, count: 256).joined().unicodeScalars.prefix(256))
+            )
         }
         for (number, name) in names.enumerated() {
             #expect(cards.register([serial(number)], holder: name) == RegistrationTally(added: 1))

@@ -9,11 +9,14 @@ what was proved ends with the session. Its memory is a file, so that a card that
 
 --pull N takes the card out when command N comes, --pull-behind N when it has done what command N says and before
 anybody hears of it.
+
+The state file of a PIV card can also set "version" (such as [5, 7, 1]), "touch", "missed_touches" and "protected".
 """
-import argparse, json, os, secrets, socket, subprocess, sys
+import argparse, json, os, secrets, socket, subprocess, sys, time
 
 KINDS = {"des-ede3": (0x03, 24, 8), "aes128": (0x08, 16, 16), "aes192": (0x0A, 24, 16), "aes256": (0x0C, 32, 16)}
 CIPHERS = {"des-ede3": "-des-ede3-cbc", "aes128": "-aes-128-cbc", "aes192": "-aes-192-cbc", "aes256": "-aes-256-cbc"}
+TOUCH_SECONDS = 3.2
 OK, DENIED, WRONG_DATA, NOT_FOUND, UNKNOWN = b"\x90\x00", b"\x69\x82", b"\x6A\x80", b"\x6A\x82", b"\x6D\x00"
 
 
@@ -85,20 +88,23 @@ class PIV(Card):
     def perform(self, instruction, p1, p2, data):
         memory = self.memory
         algorithm, length, block = KINDS[memory["kind"]]
+        version = memory.get("version", [5, 4, 3])
         if instruction == 0xA4:
             if p1 != 4 or not data.startswith(self.NAME):
                 return NOT_FOUND
             self.reset()
             return tlv("61", tlv("4F", bytes.fromhex("000010000100")) + tlv("79", tlv("4F", self.NAME))) + OK
         if instruction == 0xFD:
-            return bytes([5, 4, 3]) + OK
+            return bytes(version) + OK
         if instruction == 0xF8:
             return bytes.fromhex(memory["serial"]) + OK
-        if instruction == 0xF7 and p2 == 0x9B:
-            return tlv("01", bytes([algorithm])) + tlv("02", bytes([0, 1])) + OK
+        if instruction == 0xF7 and p2 == 0x9B and version >= [5, 3]:
+            return tlv("01", bytes([algorithm])) + tlv("02", bytes([0, 2 if memory.get("touch") else 1])) + OK
         if instruction == 0x20 and not data:
             return b"\x63\xC3"
         if instruction == 0xCB:
+            if memory.get("protected") and data == bytes.fromhex("5C035FFF00"):
+                return tlv("53", tlv("80", tlv("81", bytes([2])))) + OK
             return NOT_FOUND
         if instruction == 0x87 and p2 == 0x9B:
             if p1 != algorithm:
@@ -108,6 +114,10 @@ class PIV(Card):
                 self.pending = secrets.token_bytes(block)
                 witness = cipher(memory["kind"], memory["key"], self.pending)
                 return tlv("7C", tlv("80", witness)) + OK
+            if memory.get("touch") and memory.get("missed_touches"):
+                memory["missed_touches"] -= 1
+                time.sleep(TOUCH_SECONDS)
+                return DENIED
             if self.pending is None or not self.judge(objects.get("80") == self.pending):
                 return DENIED
             proof = cipher(memory["kind"], memory["key"], objects["81"])
@@ -118,6 +128,9 @@ class PIV(Card):
                 return DENIED
             if kind is None or data[1] != 0x9B or data[2] != KINDS[kind][1] or len(data) != 3 + data[2]:
                 return WRONG_DATA
+            if kind != "des-ede3" and version < [5, 4]:
+                return WRONG_DATA
+            memory["touch"] = p2 == 0xFE
             self.set_key(kind, data[3:])
             return OK
         return UNKNOWN

@@ -47,7 +47,7 @@ def register(page):
     page.click("Close")
     page.click("Register a card")
     # The search behind the dialog has fields of the same names.
-    page.sees("The key that the card has now")
+    page.sees("Current key")
     page.choose("Type", "visitor")
     page.fill("Serial number", "4F00AA01")
     page.fill("Holder", "Dora Example")
@@ -63,18 +63,15 @@ def register(page):
 def unblock(page):
     page.click("Unblock by telephone")
     page.fill("Challenge", "A892 D756 0161 7C5D")
-    page.click("Compute the answer")
+    page.click("Compute the response")
     # The factory key of minidriver cards is zero.
     page.sees("1951 EC3E F81B BABB")
     page.click("Copy")
     page.until("that it was copied, or how to", "return /Copied|by hand/.test(document.querySelector('dialog').innerText)")
-    page.click("It was accepted")
-    page.click("Write it down")
-    page.sees("It is written down.")
-    page.until("both dialogs closed", """
-        [...document.querySelectorAll('dialog button')].findLast((each) => each.innerText === 'Close')?.click()
-        return !document.querySelector('dialog')""")
-    page.sees("answer tried on the card")
+    page.click("The card accepted it")
+    page.sees("The card is unblocked.")
+    page.click("Close")
+    page.sees("Authentication result")
 
 
 def change(page, cluster):
@@ -86,9 +83,9 @@ def change(page, cluster):
     page.sees("left at the gate")
     page.click("Issue an update ticket")
     page.click("Issue", "dialog button")
-    page.sees("This is shown once")
+    page.sees("The ticket is shown only once")
     page.click("Close")
-    page.sees("update ticket issued")
+    page.sees("Update ticket issued")
 
 
 def seen_at_once(page, browser, cluster, token):

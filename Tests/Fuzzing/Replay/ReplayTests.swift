@@ -21,6 +21,7 @@ struct NamedTarget: Sendable, CustomTestStringConvertible {
     static let all: [NamedTarget] = [
         .init(name: "ApplicationFrames", target: ApplicationFramesTarget.self),
         .init(name: "CBORItems", target: CBORItemsTarget.self),
+        .init(name: "CardListFiles", target: CardListFilesTarget.self),
         .init(name: "CatalogCommands", target: CatalogCommandsTarget.self),
         .init(name: "CatalogRows", target: CatalogRowsTarget.self),
         .init(name: "Configurations", target: ConfigurationsTarget.self),

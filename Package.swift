@@ -186,7 +186,8 @@ let package = Package(
             name: "ManagementAPI",
             dependencies: [
                 "CardLists",
-                "ClusterModel", "ManagementModel", .product(name: "Hummingbird", package: "hummingbird"),
+                "ClusterModel", "ManagementModel", "TransportSecurity",
+                .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
                 logging, lifecycle, httpTypes, nioCore, nioPosix, nioSSL,
@@ -196,7 +197,8 @@ let package = Package(
         .target(
             name: "ManagementClient",
             dependencies: [
-                "ClusterModel", "ManagementModel", asyncHTTPClient, nioCore, nioPosix, nioHTTP1, nioSSL,
+                "ClusterModel", "ManagementModel", "TransportSecurity", asyncHTTPClient, nioCore, nioPosix,
+                nioHTTP1, nioSSL,
             ], path: "Sources/Clients/ManagementClient"),
         // Smart cards in this machine's readers.
         .target(

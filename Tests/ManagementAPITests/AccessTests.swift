@@ -154,7 +154,7 @@ import Testing
     @Test func wrongTokensAreSlowedDownAndValidOnesAreNot() async throws {
         let cluster = ScriptedCluster()
         let good = await cluster.giveToken("cms", [.frontEnd], expiresAt: Self.far)
-        try await RunningServer.with(cluster, adjust: { $0.auditPause = .milliseconds(10) }) {
+        try await RunningServer.with(cluster) {
             server, certificates in
             func call(_ token: String) async throws -> CurlAnswer {
                 try await Curl.call(
@@ -175,7 +175,7 @@ import Testing
             }
             let attempts = await cluster.attempts
             #expect(attempts.allSatisfy { $0.actor == "unknown" && $0.action == "GET /v1/status" })
-            #expect(Set(attempts.map(\.reason)) == ["unauthorized", "locked-out"])
+            #expect(Set(attempts.map(\.outcome)) == ["unauthorized", "locked-out"])
         }
     }
 
@@ -186,7 +186,6 @@ import Testing
             cluster,
             adjust: {
                 $0.requestsPerSecond = 1
-                $0.auditPause = .milliseconds(10)
             }
         ) { server, certificates in
             // In one go, since it takes a machine less than a second.

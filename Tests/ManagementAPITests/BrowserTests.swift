@@ -68,7 +68,7 @@ import Testing
 
     @Test func whatPagesOfOtherSitesTryIsInTheAudit() async throws {
         let cluster = ScriptedCluster()
-        try await RunningServer.with(cluster, adjust: { $0.auditPause = .milliseconds(10) }) {
+        try await RunningServer.with(cluster) {
             server, certificates in
             let url = server.url + "/v1/master-keys"
             let origin = ["--header", "Origin: https://evil.example"]
@@ -86,7 +86,7 @@ import Testing
                 try await Task.sleep(for: .milliseconds(20))
             }
             let attempts = await cluster.attempts
-            #expect(attempts.allSatisfy { $0.reason == "origin-refused" })
+            #expect(attempts.allSatisfy { $0.outcome == "origin-refused" })
             // Whose browser it was is known where that has shown a certificate.
             #expect(
                 Set(attempts.map { "\($0.actor) \($0.action)" }) == [

@@ -26,7 +26,8 @@ import Testing
             keyGate: CallGate(limit: 1),
             requests: RequestCount(), refusals: RefusalCount(), rates: nil, longest: .seconds(1),
             revealers: [], importers: nil,
-            attempts: AttemptLog(service: cluster.service, pause: .seconds(1)))
+            callers: CallerFinder(
+                cluster: "", bootstrap: [], service: cluster.service, lockOut: LockOut(), now: { 0 }))
         return routes.resources.flatMap { resource in
             resource.methods.map { method, permission, _ in
                 Row(method: method.rawValue, path: resource.path.description, permission: permission)
@@ -86,8 +87,10 @@ import Testing
                 #expect(row.path == "/v1/enrolments")
                 continue
             }
-            // Everybody renews their own token, and gains nothing by it.
-            #expect(Self.mayUse(row.permission, .auditor) == (row.path == "/v1/me/token"), "\(row.path)")
+            // Everybody renews their own token, and gains nothing by it. Auditors confirm their exports.
+            #expect(
+                Self.mayUse(row.permission, .auditor)
+                    == ["/v1/me/token", "/v1/audit/exported"].contains(row.path), "\(row.path)")
         }
     }
 }

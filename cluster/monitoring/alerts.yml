@@ -99,6 +99,12 @@ groups:
         annotations:
           summary: "The audit has not been signed for half an hour"
           description: "Records since then could be changed by whoever can write into all nodes' databases. The leader's journal says why no endpoint signs."
+      - alert: HSMClusterAuditUnexported
+        expr: max(hsmcluster_audit_unexported_records) >= 40000
+        labels: { severity: ticket }
+        annotations:
+          summary: "Audit records will soon be dropped without an export"
+          description: "The cluster keeps 50,000 records. Run 'hsmcluster audit export --to FILE', and schedule it more often."
       - alert: HSMClusterManyRefused
         expr: sum by (instance) (increase(hsmcluster_refused_attempts_total[10m])) > 100
         labels: { severity: ticket }

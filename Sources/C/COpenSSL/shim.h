@@ -10,6 +10,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
+#include <openssl/pkcs12.h>
 #include <openssl/rand.h>
 #include <openssl/rsa.h>
 #include <openssl/ssl.h>
@@ -42,6 +43,8 @@ static inline void COpenSSL_set_write_modes(SSL_CTX *context) {
 static inline void COpenSSL_require_peer_certificate(SSL_CTX *context, int depth) {
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_verify_depth(context, depth);
+    // An issuing CA can be the trust anchor; its root would also admit the other CAs below it.
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
 }
 
 // Adds an intermediate certificate to the chain we present; takes its own reference.
@@ -49,30 +52,51 @@ static inline int COpenSSL_add_chain_certificate(SSL_CTX *context, X509 *certifi
     return SSL_CTX_add1_chain_cert(context, certificate) == 1;
 }
 
-// Never ask for a passphrase on a terminal: an encrypted key is an error.
-static inline int COpenSSL_refuse_passphrase(char *buffer, int size, int writing, void *context) {
-    (void)buffer; (void)size; (void)writing; (void)context;
-    return -1;
+// Never asks on a terminal. `context` is the passphrase as a C string, or NULL.
+static inline int COpenSSL_give_passphrase(char *buffer, int size, int writing, void *context) {
+    (void)writing;
+    if (context == NULL || strlen((const char *)context) > (size_t)size) return -1;
+    memcpy(buffer, context, strlen((const char *)context));
+    return (int)strlen((const char *)context);
 }
 
-// Reads an unencrypted private key; NULL when there is none, or when it needs a passphrase.
-static inline EVP_PKEY *COpenSSL_read_private_key(BIO *source) {
-    return PEM_read_bio_PrivateKey(source, NULL, COpenSSL_refuse_passphrase, NULL);
+// Reads a private key in PEM; NULL when there is none, or the passphrase does not decrypt it.
+static inline EVP_PKEY *COpenSSL_read_private_key(BIO *source, const char *passphrase) {
+    return PEM_read_bio_PrivateKey(source, NULL, COpenSSL_give_passphrase, (void *)passphrase);
 }
+
+// The same for encrypted PKCS#8 in DER.
+static inline EVP_PKEY *COpenSSL_read_encrypted_key(BIO *source, const char *passphrase) {
+    return d2i_PKCS8PrivateKey_bio(source, NULL, COpenSSL_give_passphrase, (void *)passphrase);
+}
+
+// The certificates of a PKCS#7 bundle; NULL for anything else. Free them with COpenSSL_free_stack.
+static inline STACK_OF(X509) *COpenSSL_read_bundle(BIO *source, int is_pem) {
+    PKCS7 *bundle = is_pem ? PEM_read_bio_PKCS7(source, NULL, COpenSSL_give_passphrase, NULL)
+                           : d2i_PKCS7_bio(source, NULL);
+    STACK_OF(X509) *certificates = NULL;
+    if (bundle != NULL && PKCS7_type_is_signed(bundle) && bundle->d.sign != NULL) {
+        certificates = X509_chain_up_ref(bundle->d.sign->cert);
+    }
+    PKCS7_free(bundle);
+    return certificates;
+}
+
+// Removes the first certificate and returns it; NULL for an empty or missing stack.
+static inline X509 *COpenSSL_shift(STACK_OF(X509) *stack) { return sk_X509_shift(stack); }
+
+// memfd_create(2) with MFD_CLOEXEC, which Swift's Glibc module leaves out.
+extern int memfd_create(const char *name, unsigned int flags);
+static inline int COpenSSL_memory_file(void) { return memfd_create("trust-anchors", 1u); }
 
 // Reads the next certificate; NULL at the end or on an error, which the error queue tells apart.
 static inline X509 *COpenSSL_read_certificate(BIO *source) {
-    return PEM_read_bio_X509(source, NULL, COpenSSL_refuse_passphrase, NULL);
+    return PEM_read_bio_X509(source, NULL, COpenSSL_give_passphrase, NULL);
 }
 
 // Whether the error says only that no further PEM block follows.
 static inline int COpenSSL_is_end_of_pem(unsigned long error) {
     return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
-}
-
-// Whether the error says that a passphrase was wanted.
-static inline int COpenSSL_is_passphrase_wanted(unsigned long error) {
-    return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_BAD_PASSWORD_READ;
 }
 
 static inline int COpenSSL_error_library(unsigned long error) { return ERR_GET_LIB(error); }

@@ -67,13 +67,15 @@ extension ManagementClient {
     }
 
     /// What needs two people.
-    package func policy() async throws(ManagementClientError) -> AccessPolicy { try await ask("/v1/policy") }
+    package func policy() async throws(ManagementClientError) -> AccessPolicy {
+        try await ask("/v1/policy?details=true")
+    }
 
     /// Says what needs two people.
     package func setPolicy(
         _ policy: AccessPolicy, requestID: RequestID
     ) async throws(ManagementClientError) -> AccessPolicy {
-        try await change("/v1/policy", body: policy, requestID)
+        try await change("/v1/policy?details=true", body: policy, requestID)
     }
 
     /// A part of the audit.

@@ -8,6 +8,7 @@ import ManagementModel
 import NIOCore
 import NIOHTTP1
 import NIOSSL
+import TransportSecurity
 
 /// Which nodes to call, with which certificate, and for how long.
 package struct ManagementClientConfiguration: Sendable {
@@ -19,6 +20,7 @@ package struct ManagementClientConfiguration: Sendable {
     package var certificateFile: String
     /// PEM file with the client's private key.
     package var keyFile: String
+    package var passphrase: KeyPassphrase?
     /// A bearer token, with the rights of its account; goes before the certificate.
     package var token: String?
     /// Called with the id of what needs a second person; then the call waits until there was one. Nil: it fails.
@@ -48,6 +50,7 @@ package struct ManagementClientConfiguration: Sendable {
 package struct ManagementClient: Sendable {
     private let configuration: ManagementClientConfiguration
     private let http: HTTPClient
+    private let anchors: TrustAnchors
 
     /// The most bytes of a backup: twice as many as a snapshot between nodes may have.
     private static let backupBytes = 512 << 20
@@ -64,8 +67,10 @@ package struct ManagementClient: Sendable {
                 whatToDo: "Name a node, such as https://127.0.0.1:7201.")
         }
         self.configuration = configuration
+        let (tls, anchors) = try ClientCertificates.tls(configuration)
+        self.anchors = anchors
         var settings = HTTPClient.Configuration(
-            tlsConfiguration: try ClientCertificates.tls(configuration), redirectConfiguration: .disallow)
+            tlsConfiguration: tls, redirectConfiguration: .disallow)
         // Shutting down waits for connections that are being made, so these must not outlive the call.
         settings.timeout.connect = TimeAmount(min(configuration.connectTimeout, configuration.deadline))
         settings.connectionPool.retryConnectionEstablishment = false
@@ -244,6 +249,12 @@ package struct ManagementClient: Sendable {
         guard let approval = try await approvals().first(where: { $0.id == id }) else {
             throw ManagementClientError(
                 ManagementError(.approvalUnknown, detail: "\(id) is not among the approvals."), requestID: id)
+        }
+        if approval.requestedBy == "application" || approval.requestedBy.hasPrefix("application ") {
+            throw ManagementClientError(
+                ManagementError(
+                    .approvalUnknown, detail: "\(id) was requested through PKCS#11.",
+                    whatToDo: "Once it is approved, repeat the operation in the application."), requestID: id)
         }
         guard let request = approval.request else {
             throw ManagementClientError(

@@ -48,7 +48,7 @@ private struct RemoteKeys {
 
     /// True when the key is one of these.
     mutating func take(_ key: String, _ value: String, line: Int) throws(ConfigurationProblem) -> Bool {
-        guard key == "nodes" || Self.fileKeys.contains(key) else { return false }
+        guard key == "nodes" || key == "passphrase-file" || Self.fileKeys.contains(key) else { return false }
         firstLine = firstLine ?? line
         guard key == "nodes" else {
             files[key] = try absolute(value, line: line)
@@ -85,7 +85,8 @@ private struct RemoteKeys {
         return NodeLinkConfiguration(
             nodes: nodes,
             identity: TransportIdentity(
-                certificateChainPath: chain, privateKeyPath: privateKey, authorityPath: authority))
+                certificateChainPath: chain, privateKeyPath: privateKey, authorityPath: authority,
+                passphrase: files["passphrase-file"].map { .file($0) }))
     }
 }
 
@@ -106,7 +107,7 @@ struct ProviderConfiguration: Hashable {
     private static let failurePrefix = "failures."
     private static let logKey = "log-file"
     private static let keys =
-        "run-directory, nodes, ca, certificate, key, site, default-user, deadline-milliseconds, hedge-milliseconds, log-file, failures.VENDOR.VALUE"
+        "run-directory, nodes, ca, certificate, key, passphrase-file, site, default-user, deadline-milliseconds, hedge-milliseconds, log-file, failures.VENDOR.VALUE"
 
     /// Reads settings. `PlainText` has made the line ends one.
     init(text: String) throws(ConfigurationProblem) {

@@ -30,11 +30,14 @@ extension ManagementError.Code {
     /// Records of the audit went before they were exported.
     package static let auditGap = Self(rawValue: "audit-gap")
 
+    /// The request would stop the service, and has to be confirmed.
+    package static let confirmationNeeded = Self(rawValue: "confirmation-needed")
+
     /// All of them.
     static let accessCodes: [Self] = [
         .notAllowed, .lockedOut, .rateLimited, .approvalNeeded, .approvalRefused, .approvalUnknown,
         .accountUnknown, .accountExists, .lastAdministrator, .enrolmentRefused, .secretShown,
-        .auditTampered, .auditGap,
+        .auditTampered, .auditGap, .confirmationNeeded,
     ]
 
     var accessFacts: Facts? {
@@ -55,13 +58,13 @@ extension ManagementError.Code {
             )
         case .approvalNeeded:
             Facts(
-                httpStatus: 409, retryable: false, title: "A second person has to agree",
+                httpStatus: 409, retryable: false, title: "Approval is required",
                 whatToDo:
                     "Have somebody else run 'hsmcluster approvals approve ID', then repeat the request with the same "
                     + "request id.")
         case .approvalRefused:
             Facts(
-                httpStatus: 409, retryable: false, title: "The second person did not agree",
+                httpStatus: 409, retryable: false, title: "The request cannot be approved",
                 whatToDo: "See 'hsmcluster approvals list'.")
         case .approvalUnknown:
             Facts(
@@ -95,11 +98,23 @@ extension ManagementError.Code {
             Facts(
                 httpStatus: 409, retryable: false, title: "The audit has been tampered with",
                 whatToDo: "Compare with an export and with other nodes.")
+        case .confirmationNeeded:
+            Facts(
+                httpStatus: 409, retryable: false, title: "Confirmation is required",
+                whatToDo: "Repeat the command with --yes, or the request with ?confirm=true.")
         case .auditGap:
             Facts(
                 httpStatus: 409, retryable: false, title: "The audit has a gap",
                 whatToDo: "Begin a new file, and export more often.")
         default: nil
         }
+    }
+}
+
+extension ManagementError {
+    package static func suspended(_ name: String) -> ManagementError {
+        ManagementError(
+            .unauthorized, detail: "The account '\(name)' is suspended.",
+            whatToDo: "An administrator can resume it with 'hsmcluster access resume \(name)'.")
     }
 }

@@ -11,6 +11,8 @@ package struct AccountInfo: Codable, Hashable, Sendable {
     package var createdAt: String
     /// Its tokens, oldest first.
     package var tokens: [TokenInfo]
+    /// Who suspended the account; absent while it is active.
+    package var suspendedBy: String?
 
     /// A token, without what opens the door.
     package struct TokenInfo: Codable, Hashable, Sendable {
@@ -78,6 +80,10 @@ package struct ApprovalInfo: Codable, Hashable, Sendable {
     package var state: String
     /// What to send again under the same id, once it is approved; absent for what held a secret.
     package var request: AskedRequest?
+    /// How many approvals it needs.
+    package var requiredApprovals: Int?
+    /// Present if the change would leave too few approvers.
+    package var warnings: [String]?
 
     /// Puts it together; times in seconds since 1970.
     package init(
@@ -99,24 +105,53 @@ package struct ApprovalInfo: Codable, Hashable, Sendable {
 package struct AccessPolicy: Hashable, Sendable {
     /// The actions, in order.
     package var approvals: [ApprovalAction]
-    package init(approvals: [ApprovalAction]) { self.approvals = approvals }
+    /// How many accounts besides the requester must approve. A request without it keeps the current number.
+    package var requiredApprovals: Int?
+    /// How many people can approve, by role. Ignored in requests.
+    package var approvers: [String: Int]?
+
+    package init(approvals: [ApprovalAction], requiredApprovals: Int? = nil) {
+        self.approvals = approvals
+        self.requiredApprovals = requiredApprovals
+    }
+
+    /// One warning for each role that has too few people for a request and its approvals.
+    /// - Parameter lost: If given, only these roles are considered, each with one person less.
+    package func shortages(losing lost: [AccessRole]? = nil) -> [String] {
+        let needed = (requiredApprovals ?? 1) + 1
+        return Set(approvals.map(\.approvers)).sorted().compactMap { role in
+            guard lost?.contains(role) != false, let count = approvers?[role.rawValue] else { return nil }
+            let left = count - (lost == nil ? 0 : 1)
+            guard left < needed else { return nil }
+            return
+                "\(lost == nil ? "there are" : "this leaves") too few approvers: \(left) with the role \(role.rawValue), "
+                + "but a request and its approval need \(needed)"
+        }
+    }
 }
 
 extension AccessPolicy: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case approvals }
+    private enum Keys: String, CodingKey, CaseIterable { case approvals, requiredApprovals, approvers }
 
     /// Reads and validates the body.
     package init(from decoder: any Decoder) throws {
         try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let names = try decoder.container(keyedBy: Keys.self).decode([String].self, forKey: .approvals)
+        let members = try decoder.container(keyedBy: Keys.self)
+        let names = try members.decode([String].self, forKey: .approvals)
         approvals = try names.map { try Self.action(named: $0) }
+        requiredApprovals = try members.decodeIfPresent(Int.self, forKey: .requiredApprovals)
+        approvers = try members.decodeIfPresent([String: Int].self, forKey: .approvers)
+        guard AccessLimits.approvals.contains(requiredApprovals ?? 1) else {
+            throw ManagementError.invalid(
+                "requiredApprovals is out of range", "Give 1 to \(AccessLimits.approvals.upperBound).")
+        }
     }
 
     /// The action that people call `name`.
     package static func action(named name: String) throws(ManagementError) -> ApprovalAction {
         guard let action = ApprovalAction(rawValue: name) else {
             let known = ApprovalAction.allCases.map(\.rawValue).joined(separator: ", ")
-            throw .invalid("'\(name.quotable)' is nothing that two people agree on", "Known are \(known).")
+            throw .invalid("'\(name.quotable)' is not a dual control rule", "Known are \(known).")
         }
         return action
     }
@@ -125,6 +160,8 @@ extension AccessPolicy: Codable {
     package func encode(to encoder: any Encoder) throws {
         var members = encoder.container(keyedBy: Keys.self)
         try members.encode(approvals, forKey: .approvals)
+        try members.encodeIfPresent(requiredApprovals, forKey: .requiredApprovals)
+        try members.encodeIfPresent(approvers, forKey: .approvers)
     }
 }
 

@@ -19,6 +19,9 @@ package struct CallerRights: Hashable, Sendable {
     package var roles: [AccessRole]
     /// When the token ends, in seconds since 1970.
     package var expiresAt: Int64?
+    package var isSuspended = false
+    /// The token is that of a sign-in link, and can only be exchanged.
+    package var isSignInLink = false
     package init(name: String, roles: [AccessRole], expiresAt: Int64? = nil) {
         self.name = name
         self.roles = roles
@@ -52,6 +55,7 @@ package final class KeptBody: Sendable {
 package protocol SecretBody {}
 
 extension ImportMasterKey: SecretBody {}
+extension Enrol: SecretBody {}
 
 /// The part of `ClusterService` about access and audit; same rules.
 package protocol AccessService: Sendable {
@@ -112,7 +116,34 @@ package protocol AccessService: Sendable {
     /// A part of the audit.
     func audit(_ question: AuditQuestion) async throws(ManagementError) -> AuditList
 
-    /// Writes into the audit what was refused before it came to the cluster. Never fails; what cannot be written is
-    /// lost.
-    func noteAttempts(_ attempts: [RefusedAttempt]) async
+    /// Adds an event to the audit log. The node stores it until the cluster has a quorum.
+    func record(_ event: AuditEvent) async
+
+    /// Notes that the audit log is archived up to a record.
+    func confirmExport(_ mark: AuditMark, requestID: RequestID) async throws(ManagementError)
+
+    /// Throws `unauthorized` if the certificate is revoked or its account is suspended. Needs no quorum.
+    func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError)
+
+    func setSuspended(_ name: String, _ isSuspended: Bool, requestID: RequestID) async throws(ManagementError)
+        -> AccountInfo
+
+    func revocations() async throws(ManagementError) -> [RevocationInfo]
+
+    func revoke(_ certificate: CertificateID, requestID: RequestID) async throws(ManagementError)
+
+    /// This node's own view. Needs no quorum.
+    func review() async -> SecurityReview
+
+    func ceremonies() async throws(ManagementError) -> [CeremonyInfo]
+
+    /// The request ID becomes the ID of the ceremony.
+    func startCeremony(_ request: StartCeremony, requestID: RequestID) async throws(ManagementError)
+        -> CeremonyInfo
+
+    /// Takes the caller's component, and imports the key if it is the last one.
+    func enter(_ component: KeyComponent, in ceremony: RequestID, requestID: RequestID)
+        async throws(ManagementError) -> CeremonyInfo
+
+    func cancelCeremony(_ id: RequestID, requestID: RequestID) async throws(ManagementError) -> CeremonyInfo
 }

@@ -9,6 +9,13 @@ package enum AccessLimits {
     /// The usual life of a token, in seconds: 90 days.
     package static let usualTokenSeconds: Int64 = 90 * 86_400
 
+    /// The longest session that a sign-in link can start, in seconds.
+    package static let sessionSeconds: Int64 = 12 * 3_600
+    /// The comment that makes a token a sign-in link. Released clients mark their links in this way.
+    package static let signInLinkComment = "sign-in link"
+    /// How many approvals a policy can require.
+    package static let approvals = 1...8
+
     /// Reads roles by their names; throws `invalid-request`.
     package static func roles(named names: [String]) throws(ManagementError) -> [AccessRole] {
         var roles: Set<AccessRole> = []

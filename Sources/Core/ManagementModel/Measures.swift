@@ -121,6 +121,8 @@ package struct AuditMeasures: Hashable, Sendable {
     package var signedAt: Int64?
     /// When the oldest record was written that no signature covers; nil when there is none.
     package var unsignedSince: Int64?
+    /// How many of the retained records no export has confirmed.
+    package var unexported = 0
 
     package init(records: UInt64 = 0, signedAt: Int64? = nil, unsignedSince: Int64? = nil) {
         self.records = records

@@ -60,6 +60,9 @@ package final class SecureStream {
         return try engine.peerName(in: cluster)
     }
 
+    /// Nil on a Unix socket.
+    package var peerCertificate: CertificateID? { engine?.peerCertificate }
+
     /// Says the first word, as a client.
     package func begin() throws(LinkFailure) {
         try engine?.receive(UnsafeRawBufferPointer(start: nil, count: 0))

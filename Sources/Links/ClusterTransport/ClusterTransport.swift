@@ -174,6 +174,12 @@ package final class ClusterTransport: Sendable {
         core.queue.async { core.use(context: context) }
     }
 
+    /// Rejects these certificates from now on, and closes the links that use them.
+    package func update(revoked: Set<CertificateID>) {
+        let core = core
+        core.queue.async { core.use(revoked: revoked) }
+    }
+
     /// When the certificate ends that new links use.
     package var validity: CertificateValidity { lifecycle.withLock { $0.validity } }
 

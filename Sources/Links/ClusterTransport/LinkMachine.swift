@@ -87,6 +87,8 @@ final class LinkMachine {
         tls.close()
     }
 
+    var peerCertificate: CertificateID? { tls.peerCertificate }
+
     /// Ciphertext waiting to be sent, in bytes.
     var pendingCiphertextBytes: Int { tls.pendingCiphertextBytes }
 

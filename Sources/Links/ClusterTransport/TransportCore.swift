@@ -27,6 +27,7 @@ final class TransportCore: @unchecked Sendable {
     private let openDescriptors = DispatchGroup()
 
     private var context: TLSContext
+    private var revoked: Set<CertificateID> = []
     private var peers: [NodeID: Peer] = [:]
     private var unauthenticated: [Connection] = []
     private var generator: SeededGenerator
@@ -115,6 +116,19 @@ final class TransportCore: @unchecked Sendable {
     func use(context: TLSContext) {
         dispatchPrecondition(condition: .onQueue(queue))
         self.context = context
+    }
+
+    /// Rejects these certificates from now on, and closes the links that use them.
+    func use(revoked: Set<CertificateID>) {
+        dispatchPrecondition(condition: .onQueue(queue))
+        self.revoked = revoked
+        for link in peers.values.compactMap(\.link) where isRevoked(link) {
+            close(link, because: .certificateRejected(.revoked))
+        }
+    }
+
+    private func isRevoked(_ connection: Connection) -> Bool {
+        connection.machine.peerCertificate.map(revoked.contains) ?? false
     }
 
     /// Says from now on that this node's state belongs to another line of history. Links that stand stay.
@@ -309,6 +323,7 @@ final class TransportCore: @unchecked Sendable {
         var bytes = 0
         for output in outputs where !connection.isClosed {
             switch output {
+            case .up where isRevoked(connection): close(connection, because: .certificateRejected(.revoked))
             case .up(let node, let version): linkIsUp(connection, node, version: version, events: &events)
             case .frame(let frame):
                 guard let node = connection.linkedNode else { continue }

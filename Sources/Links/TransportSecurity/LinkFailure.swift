@@ -14,6 +14,8 @@ package enum CertificateFault: Hashable, Sendable {
     case notYetValid
     /// It may not be used for TLS by both sides.
     case wrongPurpose
+    /// An administrator has revoked it.
+    case revoked
     /// Another check of OpenSSL failed; the number is an X509_V_ERR value.
     case other(Int)
 }
@@ -26,6 +28,7 @@ extension CertificateFault: CustomStringConvertible {
         case .expired: "expired"
         case .notYetValid: "notYetValid"
         case .wrongPurpose: "wrongPurpose"
+        case .revoked: "revoked"
         case .other(let number): "other(\(number))"
         }
     }
@@ -146,6 +149,7 @@ extension LinkFailure {
         case .certificateRejected(.notYetValid): "check the clocks of both machines"
         case .certificateRejected(.wrongPurpose):
             "issue the peer's certificate with the extended key usages serverAuth and clientAuth"
+        case .certificateRejected(.revoked): "the certificate is revoked; issue a new one with a new key"
         case .certificateRejected(.other): "inspect the peer's certificate with openssl verify"
         case .nodeIdentityMissing:
             "issue the certificate with one subject alternative name URI:hsmcluster://CLUSTER/node/NUMBER"

@@ -150,6 +150,13 @@ package final class TLSEngine {
         return name.holder
     }
 
+    /// The peer's certificate, once the handshake is complete.
+    package var peerCertificate: CertificateID? {
+        guard let certificate = SSL_get1_peer_certificate(ssl) else { return nil }
+        defer { X509_free(certificate) }
+        return PeerCertificate.id(of: certificate)
+    }
+
     /// Sorts the outcome of a call that didn't succeed: waiting for bytes is no failure.
     private func judge(_ result: Int32) throws(LinkFailure) {
         switch SSL_get_error(ssl, result) {

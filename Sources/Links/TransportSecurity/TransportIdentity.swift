@@ -6,19 +6,36 @@
 import COpenSSL
 import ClusterModel
 
-/// Where a node's certificate, private key and cluster authority are kept. All PEM.
+/// Where a node's certificate, private key and cluster authority are kept.
 package struct TransportIdentity: Hashable, Sendable {
     /// The node's certificate, followed by intermediate certificates if there are any.
     package var certificateChainPath: String
-    /// The private key of that certificate, unencrypted; Ed25519 or ECDSA P-256 are advised.
+    /// The private key of that certificate; Ed25519 or ECDSA P-256 are advised.
     package var privateKeyPath: String
     /// The authority that issues node certificates; several during its renewal.
     package var authorityPath: String
 
-    package init(certificateChainPath: String, privateKeyPath: String, authorityPath: String) {
+    package var passphrase: KeyPassphrase?
+    /// Whether a key file that every user can read is rejected.
+    package var requiresPrivateMode = true
+
+    package init(
+        certificateChainPath: String, privateKeyPath: String, authorityPath: String,
+        passphrase: KeyPassphrase? = nil
+    ) {
+        self.passphrase = passphrase
         self.certificateChainPath = certificateChainPath
         self.privateKeyPath = privateKeyPath
         self.authorityPath = authorityPath
+    }
+
+    /// The chain, with the key's certificate first, and the key.
+    func load() throws(TransportSetupError) -> (chain: CertificateList, key: PrivateKey) {
+        let secret = try passphrase?.read()
+        let chain = try CertificateList(path: certificateChainPath, passphrase: secret)
+        let key = try PrivateKey(path: privateKeyPath, isSecret: requiresPrivateMode, passphrase: secret)
+        chain.moveToFront(certificateOf: key)
+        return (chain, key)
     }
 
     /// Reads and checks the files without opening a connection, so that a configuration check can report
@@ -72,10 +89,9 @@ package final class TLSContext: @unchecked Sendable {
         _ identity: TransportIdentity, check: (CertificateList) throws(TransportSetupError) -> Void
     ) throws(TransportSetupError) {
         let authorities = try CertificateList(path: identity.authorityPath)
-        let chain = try CertificateList(path: identity.certificateChainPath)
-        let key = try PrivateKey(path: identity.privateKeyPath)
+        let (chain, key) = try identity.load()
         try check(chain)
-        guard let leaf = chain.certificates.first, X509_check_private_key(leaf, key.pointer) == 1 else {
+        guard let leaf = chain.certificates.first, chain.matches(key) else {
             throw .keyDoesNotMatchCertificate(
                 keyPath: identity.privateKeyPath, certificatePath: identity.certificateChainPath)
         }
@@ -128,6 +144,7 @@ package final class TLSContext: @unchecked Sendable {
             COpenSSL_free_stack(untrusted)
             X509_STORE_free(store)
         }
+        X509_STORE_set_flags(store, .init(X509_V_FLAG_PARTIAL_CHAIN))
         for authority in authorities.certificates { X509_STORE_add_cert(store, authority) }
         for intermediate in chain.certificates.dropFirst() { COpenSSL_push(untrusted, intermediate) }
         guard X509_STORE_CTX_init(verification, store, chain.certificates.first, untrusted) == 1 else {
@@ -169,39 +186,36 @@ package struct CertificateValidity: Hashable, Sendable {
     }
 }
 
-/// The certificates of one PEM file, in order.
-private final class CertificateList {
+/// The certificates of one file, in order.
+final class CertificateList {
     let path: String
     private(set) var certificates: [OpaquePointer] = []
 
     /// More certificates than this in one file is a system bundle, not a cluster authority.
     private static let maxCertificates = 32
 
-    init(path: String) throws(TransportSetupError) {
+    init(path: String, passphrase: SecretValue? = nil) throws(TransportSetupError) {
         self.path = path
-        var bytes = try SystemCalls.contents(of: path, isSecret: false)
-        let wasReadToTheEnd = bytes.withUnsafeMutableBytes { readAll(from: $0) }
+        certificates = try CredentialFile(path, isSecret: false, passphrase: passphrase).certificates()
         guard certificates.count <= CertificateList.maxCertificates else {
             throw .fileTooLarge(path: path)
         }
-        guard wasReadToTheEnd, !certificates.isEmpty else {
+        guard !certificates.isEmpty else {
             throw .notPEM(path: path, expected: "CERTIFICATE")
         }
     }
 
     deinit { for certificate in certificates { X509_free(certificate) } }
 
-    /// Whether the last block was whole.
-    private func readAll(from bytes: UnsafeMutableRawBufferPointer) -> Bool {
-        let source = BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count))
-        defer { BIO_free(source) }
-        OpenSSLErrors.clear()
+    func matches(_ key: PrivateKey) -> Bool { index(of: key) == 0 }
+
+    func moveToFront(certificateOf key: PrivateKey) {
+        if let index = index(of: key) { certificates.insert(certificates.remove(at: index), at: 0) }
+    }
+
+    private func index(of key: PrivateKey) -> Int? {
         defer { OpenSSLErrors.clear() }
-        while let certificate = COpenSSL_read_certificate(source) {
-            certificates.append(certificate)
-            guard certificates.count <= CertificateList.maxCertificates else { return false }
-        }
-        return COpenSSL_is_end_of_pem(.init(OpenSSLErrors.last())) == 1
+        return certificates.firstIndex { X509_check_private_key($0, key.pointer) == 1 }
     }
 
     private func requireValidLeaf() throws(TransportSetupError) -> OpaquePointer {
@@ -238,28 +252,11 @@ private final class CertificateList {
 }
 
 /// A private key that is released with its owner.
-private final class PrivateKey {
+final class PrivateKey {
     let pointer: OpaquePointer
 
-    init(path: String) throws(TransportSetupError) {
-        var bytes = try SystemCalls.contents(of: path, isSecret: true)
-        defer { bytes.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) } }
-        OpenSSLErrors.clear()
-        let key = bytes.withUnsafeMutableBytes { buffer -> OpaquePointer? in
-            let source = BIO_new_mem_buf(buffer.baseAddress, Int32(buffer.count))
-            defer { BIO_free(source) }
-            return COpenSSL_read_private_key(source)
-        }
-        if let key {
-            pointer = key
-            return
-        }
-        let wantedPassphrase =
-            COpenSSL_is_passphrase_wanted(.init(OpenSSLErrors.last())) == 1
-            || COpenSSL_is_passphrase_wanted(.init(OpenSSLErrors.first())) == 1
-        OpenSSLErrors.clear()
-        if wantedPassphrase { throw .privateKeyEncrypted(path: path) }
-        throw .notPEM(path: path, expected: "PRIVATE KEY")
+    init(path: String, isSecret: Bool, passphrase: SecretValue?) throws(TransportSetupError) {
+        pointer = try CredentialFile(path, isSecret: isSecret, passphrase: passphrase).privateKey()
     }
 
     deinit { EVP_PKEY_free(pointer) }
@@ -269,6 +266,15 @@ private final class PrivateKey {
 enum PeerCertificate {
     private static let maxURIs = 16
     private static let maxURIBytes = 256
+
+    static func id(of certificate: OpaquePointer) -> CertificateID? {
+        guard let name = name(in: certificate), let serial = X509_get0_serialNumber(certificate) else {
+            return nil
+        }
+        let bytes = UnsafeBufferPointer(
+            start: ASN1_STRING_get0_data(serial), count: Int(ASN1_STRING_length(serial)))
+        return CertificateID(holder: name.holder, serial: Array(bytes))
+    }
 
     /// Whom the certificate names; nil when that is nobody, or more than one.
     static func name(in certificate: OpaquePointer) -> CertificateName? {

@@ -14,8 +14,11 @@ package enum TransportSetupError: Error, Hashable, Sendable {
     case fileTooLarge(path: String)
     /// The file holds no PEM block of the wanted kind, or a damaged one.
     case notPEM(path: String, expected: String)
-    /// The private key needs a passphrase, which a service can't type.
+    /// The private key needs a passphrase, and none is configured.
     case privateKeyEncrypted(path: String)
+    case passphraseWrong(path: String)
+    /// A PKCS#12 file uses a cipher that OpenSSL has withdrawn.
+    case cipherUnsupported(path: String)
     /// Every user of the machine may read the private key.
     case privateKeyExposed(path: String)
     /// The private key belongs to another certificate.
@@ -59,15 +62,18 @@ extension TransportSetupError: CustomStringConvertible {
             "\(path) cannot be read (\(SystemCalls.text(ofErrno: number))): check its owner and mode"
         case .fileTooLarge(let path): "\(path) is too large for a certificate or key: correct the path"
         case .notPEM(let path, let expected):
-            "\(path) holds no readable PEM block of type \(expected): check that it is the right file, "
-                + "in PEM form"
+            "\(path) holds no readable \(expected.lowercased()): name a file in PEM, DER, PKCS#7 or PKCS#12 format"
         case .privateKeyEncrypted(let path):
-            "\(path) is protected by a passphrase: store it unencrypted with mode 0600, "
-                + "or as a systemd credential"
+            "\(path) is protected by a passphrase: name a file that contains it with tls.passphraseFile "
+                + "(passphrase-file in provider.conf, --key-passphrase-file for hsmcluster)"
+        case .passphraseWrong(let path): "the passphrase does not decrypt \(path): correct it"
+        case .cipherUnsupported(let path):
+            "\(path) is encrypted with a withdrawn cipher such as RC2: export it with AES or 3DES, "
+                + "or convert it with 'openssl pkcs12 -legacy'"
         case .privateKeyExposed(let path):
             "\(path) is readable by every user of this machine: \(SystemCalls.howToHideFiles)"
         case .keyDoesNotMatchCertificate(let keyPath, let certificatePath):
-            "\(keyPath) is not the private key of \(certificatePath): correct one of the two paths"
+            "\(keyPath) is not the key of \(certificatePath): correct one of the two paths"
         case .certificateExpired(let path): "\(path) has expired: renew it"
         case .certificateNotYetValid(let path): "\(path) is not valid yet: check the clock of this machine"
         case .notIssuedByAuthority(let certificatePath, let authorityPath, let reason):

@@ -104,6 +104,9 @@ package final class ApplicationGateway: Sendable {
     /// The node has published a new directory.
     package func directoryChanged() { mailbox.post(.directoryChanged) }
 
+    /// Rejects these certificates from now on, and closes the connections that use them.
+    package func update(revoked: Set<CertificateID>) { mailbox.post(.revoked(revoked)) }
+
     package func linkChanged(_ node: NodeID, isUp: Bool) { mailbox.post(.linkChanged(node, isUp: isUp)) }
 
     /// Takes an encoded `RelayMessage` from a member of the cluster.

@@ -19,6 +19,7 @@ final class GatewayConnection {
 
     let stream: SecureStream
     let address: String
+    let certificate: CertificateID?
     let calls: HostCalls
     /// Why the connection is not served. It stays open until the client has read that.
     let rejection: String?
@@ -61,6 +62,7 @@ final class GatewayConnection {
             privilege: accepted.privilege)
         stream = accepted.stream
         address = accepted.address
+        certificate = accepted.stream.peerCertificate
         isLocal = accepted.isLocal
         calls = HostCalls(limits: state.settings.limits)
         self.state = state

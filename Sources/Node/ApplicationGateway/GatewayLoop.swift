@@ -26,6 +26,7 @@ final class GatewayLoop {
     private var rejectionLoggedAt: Int64 = 0
     private var isSynchronizing = false
     private var isStopped = false
+    private var revoked: Set<CertificateID> = []
 
     private static let idleMilliseconds: Int32 = 100
     /// Bounds the delay when no signal comes, as from an older token host.
@@ -125,12 +126,20 @@ final class GatewayLoop {
             state.directory.expire()
             state.advance(at: now)
             for connection in active { connection.endSynchronization(isConfirmed: isConfirmed) }
+        case .revoked(let certificates):
+            revoked = certificates
+            swept.at = 0
         case .stop: isStopped = true
         }
     }
 
     private func serve(_ connection: GatewayConnection, isReadable: Bool, at now: Int64) {
         do throws(LinkFailure) {
+            if !revoked.isEmpty, connection.rejection == nil,
+                connection.certificate.map(revoked.contains) == true
+            {
+                throw .certificateRejected(.revoked)
+            }
             try connection.serve(isReadable: isReadable, at: now)
             let watched = connection.watched
             guard watched == connection.registered || descriptors.watch(watched) else {
@@ -180,6 +189,9 @@ final class GatewayLoop {
 
     private func rejection(of accepted: AcceptedConnection) -> String? {
         let (limits, node) = (state.settings.limits, state.settings.node)
+        if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
+            return "the certificate (\(certificate)) is revoked"
+        }
         if mailbox.connectionCount.load(ordering: .relaxed) >= limits.connections {
             return "node \(node) has reached its limit of \(limits.connections) application connections; "
                 + "raise limits.applicationConnections in node.yaml"

@@ -90,6 +90,8 @@ package struct NodeConfiguration: Hashable, Sendable {
         package var certificate: String
         /// The private key of the own certificate.
         package var key: String
+        /// The file with the passphrase of an encrypted key.
+        package var passphraseFile: String?
 
         package init(authority: String, certificate: String, key: String) {
             self.authority = authority

@@ -89,10 +89,17 @@ enum SharedRules {
             try members.finish()
             return NodeConfiguration.TLSFiles(authority: authority, certificate: "", key: "")
         }
-        let files = NodeConfiguration.TLSFiles(
-            authority: paths.absolute(try members.text("authority", example: "ca.pem")),
-            certificate: paths.absolute(try members.text("certificate", example: "node.pem")),
-            key: paths.absolute(try members.text("key", example: "node.key")))
+        let authority = try members.text("authority", example: "ca.pem")
+        let certificate = try members.text("certificate", example: "node.pem")
+        let holdsKey = [".p12", ".pfx"].contains(where: certificate.lowercased().hasSuffix)
+        let key =
+            holdsKey && members.optional("key") == nil
+            ? certificate : try members.text("key", example: "node.key")
+        var files = NodeConfiguration.TLSFiles(
+            authority: paths.absolute(authority), certificate: paths.absolute(certificate),
+            key: paths.absolute(key))
+        files.passphraseFile = try members.optionalText("passphraseFile", example: "node.passphrase").map(
+            paths.absolute)
         try members.finish()
         return files
     }

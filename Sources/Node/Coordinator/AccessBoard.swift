@@ -12,6 +12,7 @@ final class AccessBoard: Sendable {
     private struct State {
         var registry = AccessRegistry()
         var isOlder = false
+        var revoked: Set<CertificateID> = []
         /// When this node last asked the leader about somebody it does not know, and how often in that second.
         var second: Int64 = 0
         var questions = 0
@@ -26,11 +27,18 @@ final class AccessBoard: Sendable {
 
     init(_ configuration: NodeConfiguration) { trustsCertificates = configuration.bootstrap == nil }
 
-    /// The catalog has changed, or may have.
-    func publish(_ catalog: Catalog) {
+    var revoked: Set<CertificateID> { state.withLock { $0.revoked } }
+
+    /// The catalog has changed, or may have. Returns true if the revoked certificates have changed.
+    @discardableResult
+    func publish(_ catalog: Catalog) -> Bool {
         state.withLock { state in
+            let revocations = catalog.access.rules.revocations
+            let isNew = revocations != state.registry.rules.revocations
+            if isNew { state.revoked = Set((revocations ?? []).map(\.certificate)) }
             state.registry = catalog.access
             state.isOlder = !catalog.access.rules.isClosed && !catalog.keyStores.isEmpty
+            return isNew
         }
     }
 
@@ -44,7 +52,7 @@ final class AccessBoard: Sendable {
                 if trustsCertificates, state.isOlder {
                     return CallerRights(name: name, roles: AccessRole.fullAccess)
                 }
-                return state.registry.accounts[name].map { CallerRights(name: name, roles: $0.roles) }
+                return state.registry.accounts[name].map { CallerRights(account: $0) }
             case .token(let hash): return state.registry.owner(ofToken: hash).map(CallerRights.init)
             }
         }
@@ -69,7 +77,14 @@ final class AccessBoard: Sendable {
 }
 
 extension CallerRights {
+    init(account: Account) {
+        self.init(name: account.name, roles: account.suspendedBy == nil ? account.roles : [])
+        isSuspended = account.suspendedBy != nil
+    }
+
     init(_ owner: (account: Account, token: AccountToken)) {
-        self.init(name: owner.account.name, roles: owner.account.roles, expiresAt: owner.token.expiresAt)
+        self.init(account: owner.account)
+        expiresAt = owner.token.expiresAt
+        isSignInLink = owner.token.comment == AccessLimits.signInLinkComment
     }
 }

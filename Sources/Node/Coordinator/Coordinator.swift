@@ -64,7 +64,9 @@ package final class Coordinator: Sendable {
         firstAdministrator = FirstAdministrator(configuration: configuration, logger: logger)
         let tls = configuration.tls
         certificateWatch = CertificateWatch(
-            node: configuration.node, files: [tls.certificate, tls.key, tls.authority], logger: logger)
+            node: configuration.node,
+            files: [tls.certificate, tls.key, tls.authority, tls.passphraseFile].compactMap(\.self),
+            logger: logger)
         try StateDirectory.make(configuration.stateDirectory)
         try StoppedNode.requireInForce(configuration.stateDirectory)
         // A node that joins learns from the cluster who votes.
@@ -201,9 +203,7 @@ package final class Coordinator: Sendable {
             local: configuration.node, clusterName: configuration.cluster,
             listen: .address(host: listener.host, port: UInt16(listener.port)),
             peers: PeerAddress.of(node.peerRecords),
-            identity: TransportIdentity(
-                certificateChainPath: configuration.tls.certificate, privateKeyPath: configuration.tls.key,
-                authorityPath: configuration.tls.authority), lineage: node.lineage, settings: settings,
+            identity: configuration.identity, lineage: node.lineage, settings: settings,
             delivery: queue,
             onEvent: onEvent)
     }
@@ -218,6 +218,7 @@ package final class Coordinator: Sendable {
             let (campaigns, resealings) = (campaignRunner, resealingRunner)
             let (ownRings, cards, keys, access) = (ownRings, cards, keys, access)
             let (firstAdministrator, signer) = (firstAdministrator, auditSigner)
+            let (auditWriter, auditSender) = (SingleRun(), SingleRun())
             loop.onLook = { node, isTimeForDuties in
                 publisher.consider(node)
                 hosts.note(rejected: node.catalog.endpoints.filter { $0.value.rejectedBy != nil }.keys)
@@ -233,6 +234,10 @@ package final class Coordinator: Sendable {
                 }
                 if node.hasToReseal { resealings.begin { await keys.advanceResealing() } }
                 signer.consider(node) { await access.signAudit() }
+                let (trail, terms) = (node.catalog.audit, ClusterAccess.EventTerms(node))
+                auditWriter.begin { await access.streamAudit(trail) }
+                auditSender.begin { await access.submitEvents(terms) }
+                access.loop.components.prune(node.catalog.access.rules.ceremonies ?? [])
                 firstAdministrator.consider(node) { command in
                     await (try? access.change(command, Identifier128.fresh())) != nil
                 }
@@ -285,6 +290,7 @@ package final class Coordinator: Sendable {
         gateway.stop()
         loop.queue.sync { loop.halt("the node is shutting down", at: .info) }
         writer.flush()
+        loop.audit.close()
         publisher.flush()
         let group = DispatchGroup()
         loop.queue.sync { hosts.stop(killHosts: stopTokenHosts, group) }

@@ -52,9 +52,7 @@ extension GatewaySettings {
         let listener = configuration.applicationListener
         self.init(
             host: listener?.host, port: UInt16(clamping: listener?.port ?? 0),
-            identity: TransportIdentity(
-                certificateChainPath: configuration.tls.certificate, privateKeyPath: configuration.tls.key,
-                authorityPath: configuration.tls.authority),
+            identity: configuration.identity,
             clusterName: configuration.cluster, node: configuration.node,
             runDirectory: configuration.stateDirectory + "/run")
         limits.connections = configuration.applicationConnections ?? limits.connections

@@ -26,6 +26,7 @@ final class NodeLoop: @unchecked Sendable {
     let logger: Logger
     let access: AccessBoard
     let audit: AuditSpool
+    let components = ComponentStore()
     private var outside: Outside?
     private var timer: (any DispatchSourceTimer)?
     private var waiting: [ClientRequestID: Waiting] = [:]
@@ -83,6 +84,7 @@ final class NodeLoop: @unchecked Sendable {
     func start(_ outside: Outside, onRole: @escaping @Sendable (RoleSummary) -> Void) {
         dispatchPrecondition(condition: .onQueue(queue))
         self.outside = outside
+        applyRevocations()
         roleObserver = onRole
         let timer = DispatchSource.makeTimerSource(queue: queue)
         let tick = Int(node.settings.tick.wholeMilliseconds)
@@ -150,6 +152,7 @@ final class NodeLoop: @unchecked Sendable {
             logger.info("link up", metadata: ["peer": "\(peer)"])
             outside?.gateway.linkChanged(peer, isUp: true)
             take(.linkChanged(peer, isUp: true))
+            share(components.all, with: [peer])
         case .linkDown(let peer, let reason):
             logger.warning("link down: \(reason)", metadata: ["peer": "\(peer)", "reason": "\(reason.name)"])
             outside?.gateway.linkChanged(peer, isUp: false)
@@ -157,6 +160,11 @@ final class NodeLoop: @unchecked Sendable {
         case .frame(let frame, let peer) where frame.kind == RelayMessage.kind:
             // A removed node keeps its link, so that it can learn of its removal, but may not use keys.
             if node.raft.configuration.isMember(peer) { outside?.gateway.receive(frame.payload, from: peer) }
+        case .frame(let frame, let peer) where frame.kind == ComponentStore.frameKind:
+            if node.raft.configuration.isMember(peer), let held = ComponentStore.Held(payload: frame.payload)
+            {
+                components.add(held)
+            }
         case .frame(let frame, let peer): take(frame, from: peer)
         case .rejected(_, .overtakenLineage), .dialFailed(_, _, .overtakenLineage): overtaken()
         case .rejected(let remote, let reason):
@@ -237,7 +245,9 @@ final class NodeLoop: @unchecked Sendable {
         for envelope in effects.send { send(traced(envelope), through: outside.transport) }
         outside.writer.record(effects.applied)
         // Before replies are given: whoever hears that an account was made may use it at once.
-        if !effects.applied.isEmpty || effects.installSnapshot != nil { access.publish(node.catalog) }
+        if !effects.applied.isEmpty || effects.installSnapshot != nil, access.publish(node.catalog) {
+            applyRevocations()
+        }
         if let metadata = effects.takeSnapshot { outside.writer.takeSnapshot(metadata) }
         if let snapshot = effects.installSnapshot { outside.writer.install(snapshot) }
         // Before calls are made: an endpoint may just have come.
@@ -248,6 +258,22 @@ final class NodeLoop: @unchecked Sendable {
         for notice in effects.notices { log(notice) }
         if effects.peersChanged { updatePeers(of: outside.transport) }
         if effects.roleChanged { roleObserver?(summary) }
+    }
+
+    private func applyRevocations() {
+        outside?.transport.update(revoked: access.revoked)
+        outside?.gateway.update(revoked: access.revoked)
+    }
+
+    /// Copies key components into the memory of other members; nil means all of them.
+    func share(_ held: [ComponentStore.Held], with peers: [NodeID]? = nil) {
+        for peer in node.raft.configuration.members
+        where peer != node.settings.id && peers?.contains(peer) != false {
+            for one in held {
+                _ = outside?.transport.send(
+                    Frame(kind: ComponentStore.frameKind, payload: one.payload), to: peer)
+            }
+        }
     }
 
     /// A client's request takes its trace along.

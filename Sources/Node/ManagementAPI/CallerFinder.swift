@@ -37,7 +37,14 @@ struct CallerFinder: Sendable {
         if let header = request.headers[.authorization] {
             return try await caller(ofToken: header, from: channel.remoteAddress?.ipAddress ?? "")
         }
-        guard let identity = try await holder(of: channel) else { return nil }
+        guard let certificate = try await certificate(of: channel) else { return nil }
+        // The handshake checked this only when the connection was opened.
+        guard now() <= certificate.expiresAt else {
+            throw ManagementError(
+                .unauthorized, detail: "The certificate has expired.", whatToDo: "Renew it.")
+        }
+        try await service.access.admit(certificate.id, expiresAt: certificate.expiresAt)
+        let identity = certificate.identity
         switch identity {
         case .node: return Caller(identity: identity, kind: .node, roles: [])
         case .client(let name) where bootstrap.contains(name):
@@ -48,8 +55,11 @@ struct CallerFinder: Sendable {
         }
     }
 
-    /// Whom the certificate of the connection names; nil when it has none.
-    private func holder(of channel: any Channel) async throws -> CallerIdentity? {
+    /// The certificate by which an earlier call to `caller` identified this connection.
+    func knownCertificate(of channel: any Channel) -> CertificateID? { holders[channel]?.id }
+
+    /// The client certificate of the connection; nil when it has none.
+    private func certificate(of channel: any Channel) async throws -> ShownCertificate? {
         if let known = holders[channel] { return known }
         guard let certificate = try await channel.nioSSL_peerCertificate().get() else { return nil }
         guard let identity = CallerIdentity(certificate: certificate, cluster: cluster) else {
@@ -57,8 +67,11 @@ struct CallerFinder: Sendable {
                 .unauthorized,
                 detail: "The certificate has no single name hsmcluster://\(cluster)/client/NAME.")
         }
-        holders.note(identity, of: channel)
-        return identity
+        let shown = ShownCertificate(
+            identity: identity, id: CertificateID(holder: identity, serial: certificate.serialNumber),
+            expiresAt: Int64(certificate.notValidAfter))
+        holders.note(shown, of: channel)
+        return shown
     }
 
     private func caller(
@@ -69,9 +82,11 @@ struct CallerFinder: Sendable {
             let rights = try await service.access.rights(of: .token(hash: token.hash)),
             let end = rights.expiresAt, now() < end
         {
+            if rights.isSuspended { throw .suspended(rights.name) }
             // Whoever has a token is let in whatever others did at the same address, such as a load balancer's.
             return Caller(
-                identity: .client(rights.name), kind: .token, roles: Set(rights.roles), expiresAt: end)
+                identity: .client(rights.name), kind: .token, roles: Set(rights.roles), expiresAt: end,
+                isSignInLink: rights.isSignInLink)
         }
         if let wait = lockOut.refused(address) {
             var error = ManagementError(
@@ -84,15 +99,21 @@ struct CallerFinder: Sendable {
     }
 }
 
+private struct ShownCertificate {
+    var identity: CallerIdentity
+    var id: CertificateID
+    var expiresAt: Int64
+}
+
 /// Whom the certificates of open connections name: a certificate is read once, not for each request.
 private final class CertificateHolders: Sendable {
-    private let known = Mutex<[ObjectIdentifier: CallerIdentity]>([:])
+    private let known = Mutex<[ObjectIdentifier: ShownCertificate]>([:])
 
-    subscript(channel: any Channel) -> CallerIdentity? {
+    subscript(channel: any Channel) -> ShownCertificate? {
         known.withLock { $0[ObjectIdentifier(channel)] }
     }
 
-    func note(_ identity: CallerIdentity, of channel: any Channel) {
+    func note(_ identity: ShownCertificate, of channel: any Channel) {
         let connection = ObjectIdentifier(channel)
         known.withLock { $0[connection] = identity }
         channel.closeFuture.whenComplete { _ in _ = self.known.withLock { $0.removeValue(forKey: connection) }
@@ -110,6 +131,7 @@ struct Caller: Hashable, Sendable {
     var roles: Set<AccessRole>
     /// When its token ends, in seconds since 1970.
     var expiresAt: Int64?
+    var isSignInLink = false
 
     /// The name that stands in the audit.
     var actor: String {

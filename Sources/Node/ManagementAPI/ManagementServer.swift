@@ -39,14 +39,13 @@ package struct ManagementServer: Service {
         let callers = CallerFinder(
             cluster: configuration.cluster, bootstrap: configuration.bootstrap, service: service,
             lockOut: LockOut(), now: { Int64(Date.now.timeIntervalSince1970) })
-        let attempts = AttemptLog(service: service, pause: configuration.auditPause)
         let (requests, refusals) = (RequestCount(), RefusalCount())
         router.add(middleware: RequestMeter(count: requests))
         router.add(middleware: CrossOrigin(origins: KnownOrigins(service: service, gate: statusGate)))
         let rates = configuration.requestsPerSecond.map(RateLimit.init)
         router.add(
             middleware: ProblemMiddleware(
-                callers: callers, rates: rates, attempts: attempts, refusals: refusals, logger: logger))
+                callers: callers, rates: rates, refusals: refusals, logger: logger))
         router.add(middleware: RequestTerms())
         resources = Routes(
             service: service, gate: CallGate(limit: configuration.maximumCalls),
@@ -54,7 +53,7 @@ package struct ManagementServer: Service {
             keyGate: CallGate(limit: configuration.maximumConnections), requests: requests,
             refusals: refusals, rates: rates,
             longest: configuration.requestDeadline,
-            revealers: configuration.revealers, importers: configuration.importers, attempts: attempts
+            revealers: configuration.revealers, importers: configuration.importers, callers: callers
         ).add(to: router)
         let http = HTTP1Channel.Configuration(
             additionalChannelHandlers: [HandshakeFailureHandler(log: handshakes), ContinueHandler()],
@@ -72,6 +71,11 @@ package struct ManagementServer: Service {
                     configuration.maximumConnections, logger: logger)),
             onServerRunning: { channel in await onListening(channel.localAddress?.port ?? 0) },
             logger: logger)
+    }
+
+    /// Loads the certificates as a start does.
+    package static func check(_ configuration: ManagementServerConfiguration) throws(ManagementServerError) {
+        _ = try ServerIdentity(configuration)
     }
 
     /// Reads the PEM files anew. Later connections use them; those that stand stay.

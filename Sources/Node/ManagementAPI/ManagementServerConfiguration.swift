@@ -15,6 +15,8 @@ package struct ManagementServerConfiguration: Sendable {
     package var certificateFile: String
     /// PEM file with the node's private key.
     package var keyFile: String
+    /// The file with the passphrase of an encrypted key.
+    package var passphraseFile: String?
     /// Whether clients may speak TLS 1.2 with ciphers that keep later secrets safe (RFC 9325).
     package var allowsTLS12 = false
     /// How long a request may take, reading its body included.
@@ -27,8 +29,6 @@ package struct ManagementServerConfiguration: Sendable {
     package var importers: Set<String>?
     /// The names of the clients whose certificates have every role without an account.
     package var bootstrap: Set<String> = []
-    /// How long refused calls are gathered at least before they are written into the audit again.
-    package var auditPause: Duration = .seconds(30)
     /// How many requests a second each client may send to this node; nil for any number.
     package var requestsPerSecond: Int?
     /// How many connections are open at once; more wait in the listen queue.

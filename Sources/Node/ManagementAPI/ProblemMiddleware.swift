@@ -21,14 +21,14 @@ struct ProblemMiddleware: RouterMiddleware {
 
     /// Refusals that the cluster does not hear of, and so cannot write into its audit.
     private static let unheard: Set<ManagementError.Code> = [
-        .unauthorized, .notAllowed, .revealNotAllowed, .importNotAllowed, .lockedOut, .originRefused,
+        .unauthorized, .notAllowed, .revealNotAllowed, .importNotAllowed, .ticketRefused, .enrolmentRefused,
+        .lockedOut, .originRefused,
         .rateLimited,
     ]
 
     let callers: CallerFinder
     /// Nil when everybody may send as many requests as they like.
     let rates: RateLimit?
-    let attempts: AttemptLog
     let refusals: RefusalCount
     let logger: Logger
 
@@ -38,7 +38,7 @@ struct ProblemMiddleware: RouterMiddleware {
         var context = context
         var response: Response
         do {
-            context.caller = try await callers.caller(of: request, on: context.channel)
+            try await identify(request, &context)
             if let origin = context.refusedOrigin {
                 throw ManagementError(
                     .originRefused, detail: "A page of '\(origin.quotable)' may not change anything here.")
@@ -58,10 +58,12 @@ struct ProblemMiddleware: RouterMiddleware {
                 && request.headers[.authorization] == nil
             if Self.unheard.contains(problem.code), !isFirstLook {
                 // The route, not the path: that may name a card.
-                attempts.note(
-                    actor: context.caller?.actor,
-                    action: "\(request.method.rawValue.quotable) \(context.endpointPath ?? "-")",
-                    reason: problem.code.rawValue)
+                await callers.service.access.record(
+                    context.event(
+                        context.caller == nil ? .anonymous : .rejection,
+                        "\(request.method.rawValue.quotable) \(context.endpointPath ?? "-")",
+                        context.caller == nil ? context.certificate?.holder ?? "" : "",
+                        outcome: problem.code.rawValue))
             }
             if problem.code == .unauthorized { response.headers[.wwwAuthenticate] = "Bearer" }
             if Self.leavingBody.contains(problem.code) {
@@ -75,6 +77,21 @@ struct ProblemMiddleware: RouterMiddleware {
         response.headers[.xContentTypeOptions] = "nosniff"
         log(request, context, response)
         return response
+    }
+
+    private func identify(_ request: Request, _ context: inout Context) async throws {
+        defer {
+            if request.headers[.authorization] == nil {
+                context.certificate = callers.knownCertificate(of: context.channel)
+            }
+        }
+        context.caller = try await callers.caller(of: request, on: context.channel)
+        if context.caller?.isSignInLink == true, request.uri.path != "/v1/me/token" {
+            throw ManagementError(
+                .unauthorized,
+                detail: "The token belongs to a sign-in link, which can only start one session.",
+                whatToDo: "Open the link in a browser, or exchange the token with POST /v1/me/token.")
+        }
     }
 
     /// Throws `rate-limited` for a client that sends more than it may. Nodes and load balancers' checks are never in

@@ -1,6 +1,7 @@
 // The resources about who may do what, and who did what. Tokens are shown once and never logged.
 
 import ClusterModel
+import Foundation
 import Hummingbird
 import ManagementModel
 
@@ -136,7 +137,9 @@ extension Routes {
     func policy(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try JSONResponse.make(
-            try await read { () async throws(ManagementError) in try await service.access.policy() })
+            try await read { () async throws(ManagementError) in
+                try await service.access.policy().shown(to: request)
+            })
     }
 
     func setPolicy(_ request: Request, _ context: ManagementContext) async throws -> Response {
@@ -145,7 +148,7 @@ extension Routes {
             let body = try await RequestReading.body(
                 AccessPolicy.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
-                try await service.access.setPolicy(body, requestID: id)
+                try await service.access.setPolicy(body, requestID: id).shown(to: request)
             }
         }
     }
@@ -186,7 +189,17 @@ extension Routes {
     }
 
     /// Whether there is such an account, the catalog says.
-    private static func account(in context: ManagementContext) -> String {
-        context.parameters.get("name") ?? ""
+    static func account(in context: ManagementContext) -> String {
+        context.parameters.get("name")?.removingPercentEncoding ?? ""
+    }
+}
+
+extension AccessPolicy {
+    /// Released clients reject unknown members, so the additional ones have to be requested.
+    fileprivate func shown(to request: Request) -> AccessPolicy {
+        request.uri.queryParameters["details"] == "true"
+            ? self
+            : AccessPolicy(
+                approvals: approvals, requiredApprovals: requiredApprovals == 1 ? nil : requiredApprovals)
     }
 }

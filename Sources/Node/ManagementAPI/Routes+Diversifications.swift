@@ -19,16 +19,17 @@ extension Routes {
             case .one(let item):
                 if item.reveals { try demandReveal(context.caller) }
                 let key = try await service.keyUse.diversify(item, within: time)
-                noteReveal(of: key, to: context.caller)
+                await record([(item, key)], context)
                 return key
-            case .list(let items): return try await diversify(items, for: context.caller)
+            case .list(let items): return try await diversify(items, context)
             }
         }
     }
 
     private func diversify(
-        _ items: [Result<DiversifyKey, ManagementError>], for caller: Caller?
+        _ items: [Result<DiversifyKey, ManagementError>], _ context: ManagementContext
     ) async throws(ManagementError) -> [DiversifiedItem] {
+        let caller = context.caller
         if items.contains(where: { (try? $0.get().reveals) == true }) { try demandReveal(caller) }
         if case .client(let name)? = caller?.identity { rates?.count(items.count - 1, of: name) }
         let time = RequestTime.limit == nil ? min(deadline, Self.usualForLists) : deadline
@@ -39,7 +40,10 @@ extension Routes {
             if case .problem(let problem) = answer, problem.httpStatus == 503 { problem } else { nil }
         }
         if let problem = unavailable.first, unavailable.count == answers.count { throw problem }
-        for case .result(let key) in answers { noteReveal(of: key, to: caller) }
+        let derived = zip(items, answers).compactMap { pair -> (DiversifyKey, DiversifiedKey)? in
+            if case (.success(let item), .result(let key)) = pair { (item, key) } else { nil }
+        }
+        await record(derived, context)
         return answers
     }
 
@@ -79,10 +83,19 @@ extension Routes {
         }
     }
 
-    /// Deriving changes nothing, so the log does not know of it; but somebody has seen a key.
-    private func noteReveal(of key: DiversifiedKey, to caller: Caller?) {
-        guard key.key != nil else { return }
-        attempts.note(actor: caller?.actor, action: "card-key.reveal", reason: "done")
+    /// Counts the uses of each master key, and names each key that was revealed.
+    private func record(_ derived: [(item: DiversifyKey, key: DiversifiedKey)], _ context: ManagementContext)
+        async
+    {
+        for (master, count) in Dictionary(derived.map { ($0.key.master, 1) }, uniquingKeysWith: +) {
+            await service.access.record(context.event(.keyUse, "key.use", master, count: count))
+        }
+        var event = context.event(.disclosure, "card-key.reveal")
+        for (item, key) in derived where key.key != nil {
+            event.subject =
+                "\(key.master), \(key.method), KCV \(key.kcv ?? "-"), card data \(Hex.encode(item.request.input.prefix(64)))"
+            await service.access.record(event)
+        }
     }
 }
 

@@ -42,12 +42,26 @@ extension Routes {
         }
     }
 
+    func drainEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        try await changeEndpoint(request, context) {
+            guard request.uri.queryParameters["confirm"] != "true" else { return .drain }
+            let name = try Self.endpoint(in: context)
+            let endpoints = try await read { () async throws(ManagementError) in
+                try await service.endpoints.endpoints()
+            }
+            guard endpoints.filter(\.inService).map(\.name) == [name] else { return .drain }
+            throw ManagementError(
+                .confirmationNeeded,
+                detail: "\(name) is the last HSM in service. Draining it stops all cryptographic operations.")
+        }
+    }
+
     /// Answers requests that say all by their path.
     func changeEndpoint(_ change: EndpointChange) -> Handler {
         { request, context in try await changeEndpoint(request, context) { change } }
     }
 
-    private func changeEndpoint(
+    func changeEndpoint(
         _ request: Request, _ context: ManagementContext, _ read: () async throws -> EndpointChange
     ) async throws -> Response {
         let service = service
@@ -69,7 +83,7 @@ extension Routes {
             })
     }
 
-    private static func endpoint(in context: ManagementContext) throws(ManagementError) -> EndpointName {
+    static func endpoint(in context: ManagementContext) throws(ManagementError) -> EndpointName {
         let name = EndpointName(context.parameters.get("name") ?? "")
         guard name.isAcceptable else {
             throw ManagementError(

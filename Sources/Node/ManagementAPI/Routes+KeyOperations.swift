@@ -9,13 +9,17 @@ extension Routes {
         try await operate(request, context) { (body: SignData, time) async throws(ManagementError) in
             var body = body
             body.mayRevealDerivedKeys = mayReveal(context.caller)
-            return try await service.keyUse.sign(body, within: time)
+            let signature = try await service.keyUse.sign(body, within: time)
+            await service.access.record(context.event(.keyUse, "key.use", signature.key))
+            return signature
         }
     }
 
     func verify(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await operate(request, context) { (body: VerifySignature, time) async throws(ManagementError) in
-            try await service.keyUse.verify(body, within: time)
+            let result = try await service.keyUse.verify(body, within: time)
+            await service.access.record(context.event(.keyUse, "key.use", body.signed.key))
+            return result
         }
     }
 

@@ -46,6 +46,11 @@ extension Routes {
         }
     }
 
+    private func isAuthorized(_ request: Request, _ context: ManagementContext) async -> Bool {
+        let caller = try? await callers.caller(of: request, on: context.channel)
+        return (try? Permission.everyRole.demand(of: caller, hasTicket: false)) != nil
+    }
+
     /// What happens, as it happens.
     func watch(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let headers: HTTPFields = [.contentType: "text/event-stream"]
@@ -55,6 +60,12 @@ extension Routes {
         let mailbox = try hub.open(context.channel)
         let body = ResponseBody { writer in
             defer { hub.close(mailbox) }
+            // A stream must not outlive the credential that opened it.
+            let guardian = Task {
+                repeat { try await Task.sleep(for: .seconds(1)) } while await isAuthorized(request, context)
+                context.channel.close(promise: nil)
+            }
+            defer { guardian.cancel() }
             while true {
                 let news = await mailbox.next()
                 guard !news.isEmpty else { break }

@@ -39,6 +39,8 @@ extension Routes {
         let backup = try await read(through: statusGate) { () async throws(ManagementError) in
             try await service.nodes.backup()
         }
+        await service.access.record(
+            context.event(.action, "cluster.backup", "log index \(backup.index), \(backup.file.count) bytes"))
         var response = Response(
             status: .ok, headers: [.contentType: "application/octet-stream"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: backup.file)))

@@ -24,7 +24,7 @@ struct Routes: Sendable {
     let revealers: Set<String>
     /// The names of the clients that may bring master keys in; nil when every client may.
     let importers: Set<String>?
-    let attempts: AttemptLog
+    let callers: CallerFinder
 
     /// How long the present request may take: what its caller says, within the limit.
     var deadline: Duration { RequestTime.limit.map { min($0, longest) } ?? longest }
@@ -56,7 +56,7 @@ struct Routes: Sendable {
             ("/v1/endpoints/:name/share", [(.post, .administrator, shareEndpoint)]),
             ("/v1/endpoints/:name/objects", [(.get, .reading(.custodian), tokenObjects)]),
             ("/v1/endpoints/:name/adopt", [(.post, .custodian, adoptObject)]),
-            ("/v1/endpoints/:name/drain", [(.post, .administrator, changeEndpoint(.drain))]),
+            ("/v1/endpoints/:name/drain", [(.post, .administrator, drainEndpoint)]),
             ("/v1/endpoints/:name/enable", [(.post, .administrator, changeEndpoint(.enable))]),
             ("/v1/endpoints/:name/remove", [(.post, .administrator, removeEndpoint)]),
             ("/v1/endpoints/:name/retry-login", [(.post, .administrator, changeEndpoint(.retryLogin))]),
@@ -128,6 +128,20 @@ struct Routes: Sendable {
             ("/v1/approvals/:id/refuse", [(.post, .roles([.administrator, .custodian]), refuse)]),
             ("/v1/policy", [(.get, .everyRole, policy), (.post, .administrator, setPolicy)]),
             ("/v1/audit", [(.get, .reading(), audit)]),
+            ("/v1/audit/exported", [(.post, .reading(), confirmExport)]),
+            ("/v1/accounts/:name/suspend", [(.post, .administrator, suspension(true))]),
+            ("/v1/accounts/:name/resume", [(.post, .administrator, suspension(false))]),
+            (
+                "/v1/revocations",
+                [(.get, .reading(.administrator), revocations), (.post, .administrator, revokeCertificate)]
+            ),
+            ("/v1/security", [(.get, .rolesOrNode([.administrator, .auditor]), securityReview)]),
+            (
+                "/v1/ceremonies",
+                [(.get, .reading(.custodian), ceremonies), (.post, .custodian, startCeremony)]
+            ),
+            ("/v1/ceremonies/:id/components", [(.post, .custodian, enterComponent)]),
+            ("/v1/ceremonies/:id/cancel", [(.post, .custodian, cancelCeremony)]),
             ("/v1/operations/:id", [(.get, .everyRole, operation)]),
             ("/v1/connections/templates", [(.get, .reading(.administrator), connectionTemplates)]),
             ("/v1/connections/scan", [(.post, .administrator, scanModule)]),
@@ -149,9 +163,10 @@ struct Routes: Sendable {
                 router.on(resource.path, method: method) { request, context in
                     let (caller, hasTicket) = (context.caller, request.headers.contains(.updateTicket))
                     try permission.demand(of: caller, hasTicket: hasTicket)
-                    let nobody = hasTicket ? RequestOrigin.ticket : AttemptLog.nobody
-                    let origin = RequestOrigin(
+                    let nobody = hasTicket ? RequestOrigin.ticket : AuditEvent.unknownActor
+                    var origin = RequestOrigin(
                         actor: caller?.actor ?? nobody, roles: caller?.roles.sorted() ?? [])
+                    origin.source = context.source
                     return try await CallContext.$trace.withValue(context.trace) {
                         try await CallContext.$origin.withValue(origin) {
                             try await handler(request, context)
@@ -268,7 +283,7 @@ struct Routes: Sendable {
         do {
             let path = request.uri.path
             let (isGuarded, isNamed) = (
-                Self.guarded.contains(where: path.hasPrefix), request.headers.contains(.idempotencyKey)
+                !Self.unguarded.contains(where: path.hasPrefix), request.headers.contains(.idempotencyKey)
             )
             let body = isGuarded || isNamed ? KeptBody() : nil
             let call = try await CallContext.$body.withValue(body) { try await prepare(id) }
@@ -291,10 +306,8 @@ struct Routes: Sendable {
         }
     }
 
-    /// Where the policy may ask for a second person.
-    private static let guarded = [
-        "/v1/master-keys", "/v1/key-stores", "/v1/endpoints/", "/v1/accounts", "/v1/policy",
-    ]
+    /// Frequent requests that never need approval, so that their bodies need not be kept.
+    private static let unguarded = ["/v1/credential"]
 
     private static func prefersNotToWait(_ request: Request) -> Bool {
         request.headers[values: .prefer].contains { $0.lowercased().contains("respond-async") }

@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import NIOSSL
 import Synchronization
+import TransportSecurity
 
 /// The certificate, key and authority of the API server.
 final class ServerIdentity: Sendable {
@@ -30,48 +31,36 @@ final class ServerIdentity: Sendable {
     private static func context(
         _ configuration: ManagementServerConfiguration
     ) throws(ManagementServerError) -> NIOSSLContext {
-        let authority = try read("authority", configuration.authorityFile) {
-            try NIOSSLCertificate.fromPEMFile($0)
+        let (anchors, identity): (TrustAnchors, ExportedIdentity)
+        do throws(TransportSetupError) {
+            anchors = try TrustAnchors(configuration.authorityFile)
+            identity = try ExportedIdentity(
+                TransportIdentity(
+                    certificateChainPath: configuration.certificateFile,
+                    privateKeyPath: configuration.keyFile, authorityPath: configuration.authorityFile,
+                    passphrase: configuration.passphraseFile.map { .file($0) }))
+        } catch {
+            throw ManagementServerError(description: "\(error).")
         }
-        let chain = try read("certificate", configuration.certificateFile) {
-            try NIOSSLCertificate.fromPEMFile($0)
-        }
-        let key = try read("private key", configuration.keyFile) {
-            try NIOSSLPrivateKey(file: $0, format: .pem)
-        }
-        guard !authority.isEmpty, !chain.isEmpty else {
-            throw ManagementServerError(
-                description: "\(configuration.authorityFile) or \(configuration.certificateFile) holds no "
-                    + "certificate. Name PEM files.")
-        }
+        defer { withExtendedLifetime(anchors) {} }
+        let unsupported = ManagementServerError(
+            description:
+                "HTTPS cannot use \(configuration.certificateFile). Issue it for an RSA, P-256, P-384 or Ed25519 key."
+        )
+        guard let chain = try? identity.chain.map({ try NIOSSLCertificate(bytes: $0, format: .der) }),
+            let key = try? NIOSSLPrivateKey(bytes: identity.key.bytes(), format: .der)
+        else { throw unsupported }
         var tls = TLSConfiguration.makeServerConfiguration(
             certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
         tls.minimumTLSVersion = configuration.allowsTLS12 ? .tlsv12 : .tlsv13
         tls.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
-        tls.trustRoots = .certificates(authority)
+        tls.trustRoots = .file(anchors.path)
         // A client that went away does not say goodbye; stopping the node should not wait for that.
         tls.shutdownTimeout = .seconds(1)
         // Whoever has no certificate may have a token.
         tls.certificateVerification = .optionalVerification
-        do {
-            return try NIOSSLContext(configuration: tls)
-        } catch {
-            throw ManagementServerError(
-                description: "\(configuration.keyFile) is not the key of \(configuration.certificateFile). "
-                    + "Name a pair that belongs together.")
-        }
-    }
-
-    private static func read<Value>(
-        _ what: String, _ file: String, _ body: (String) throws -> Value
-    ) throws(ManagementServerError) -> Value {
-        do {
-            return try body(file)
-        } catch {
-            throw ManagementServerError(
-                description:
-                    "\(file) cannot be read as the \(what). Check that it is a PEM file and readable.")
-        }
+        guard let context = try? NIOSSLContext(configuration: tls) else { throw unsupported }
+        return context
     }
 }
 

@@ -22,7 +22,7 @@ struct Access: ParsableCommand {
             """,
         subcommands: [
             Me.self, List.self, Add.self, Change.self, Remove.self, Token.self, Link.self, Revoke.self,
-            Enrolment.self,
+            Enrolment.self, Suspend.self, Resume.self,
         ])
 
     static func show(_ accounts: [AccountInfo], _ options: GlobalOptions) {
@@ -35,7 +35,9 @@ struct Access: ParsableCommand {
     static func text(_ accounts: [AccountInfo]) -> String {
         var table = Table("ACCOUNT", "ROLES", "TOKEN", "EXPIRES", "COMMENT")
         for account in accounts {
-            let roles = account.roles.map(\.rawValue).joined(separator: ", ")
+            let roles =
+                account.roles.map(\.rawValue).joined(separator: ", ")
+                + (account.suspendedBy == nil ? "" : " (suspended)")
             if account.tokens.isEmpty { table.add(account.name, roles, "-", "-", "-") }
             for token in account.tokens {
                 table.add(
@@ -158,9 +160,12 @@ extension Access {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
+        @OptionGroup var check: ApproverCheck
+
         func run() async throws {
             let id = request.idOrNew
-            try await options.perform { client throws(ManagementClientError) in
+            try await check.perform(on: name, keeping: role, options) {
+                client throws(ManagementClientError) in
                 let body = ChangeAccount(roles: role)
                 Access.show([try await client.changeAccount(name, body, requestID: id)], options)
             }
@@ -181,9 +186,11 @@ extension Access {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
+        @OptionGroup var check: ApproverCheck
+
         func run() async throws {
             let id = request.idOrNew
-            try await options.perform { client throws(ManagementClientError) in
+            try await check.perform(on: name, options) { client throws(ManagementClientError) in
                 Access.show(try await client.removeAccount(name, requestID: id), options)
             }
         }

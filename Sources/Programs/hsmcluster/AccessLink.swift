@@ -39,7 +39,7 @@ extension Access {
 
         func run() async throws {
             let id = request.idOrNew
-            let body = IssueToken(comment: "sign-in link", seconds: minutes * 60)
+            let body = IssueToken(comment: AccessLimits.signInLinkComment, seconds: minutes * 60)
             try await options.perform { client throws(ManagementClientError) in
                 let issued = try await client.issueToken(name, body, requestID: id)
                 let nodes = try await client.nodes()

@@ -20,9 +20,15 @@ struct Approvals: ParsableCommand {
         for approval in approvals {
             table.add(
                 "\(approval.id)", approval.action.rawValue, approval.subject, approval.requestedBy,
-                approval.state, approval.expiresAt)
+                approval.state
+                    + (approval.requiredApprovals ?? 1 > 1
+                        ? " (\(approval.approvedBy.count) of \(approval.requiredApprovals ?? 1))" : ""),
+                approval.expiresAt)
         }
-        print(table.text(otherwise: "nothing waits for a second person"))
+        print(table.text(otherwise: "no approval requests"))
+        for approval in approvals {
+            for warning in approval.warnings ?? [] { Terminal.note("warning: \(approval.id): \(warning).") }
+        }
     }
 
     struct List: AsyncParsableCommand {
@@ -122,7 +128,17 @@ struct Policy: ParsableCommand {
     static func show(_ policy: AccessPolicy, _ options: GlobalOptions) {
         if options.output == .json { return Output.json(policy) }
         let names = policy.approvals.map(\.rawValue).joined(separator: ", ")
-        print(names.isEmpty ? "nothing needs two people" : "two people for: \(names)")
+        guard !names.isEmpty else { return print("dual control is off") }
+        print("approval required for: \(names)")
+        let included = ApprovalAction.allCases.filter {
+            $0.isRequired(by: policy.approvals) && !policy.approvals.contains($0)
+        }
+        if !included.isEmpty { print("these include: \(included.map(\.rawValue).joined(separator: ", "))") }
+        print("approvals per request: \(policy.requiredApprovals ?? 1)")
+        if !policy.approvals.contains(.accounts) {
+            Terminal.note(
+                "warning: without the rule 'accounts', one administrator can turn dual control off.")
+        }
     }
 
     struct Show: AsyncParsableCommand {
@@ -147,11 +163,16 @@ struct Policy: ParsableCommand {
             abstract: "Set the actions that require dual control.",
             discussion: """
                 The list replaces the current policy. An empty list disables dual control. Actions:
-                  generate          generating master keys
-                  import            importing master keys
-                  key-stores        creating, activating and removing key stores
-                  endpoint-removal  removing endpoints
-                  accounts          changing accounts, tokens and this policy
+                  generate             generating master keys
+                  import               importing master keys; key ceremonies
+                  key-stores           changing key stores; includes:
+                    recovery-keys      enrolling and removing recovery keys
+                    destruction        destroying keys; if listed, also through PKCS#11
+                  endpoint-removal     removing HSMs, declaring a site down; includes:
+                    endpoint-addition  adding, trying or re-enrolling HSMs; adding nodes
+                  accounts             changing accounts, tokens and this policy; includes:
+                    application-users  adding and changing application users
+                    key-access         moving keys or widening access to them
 
                 Always include 'accounts'. Otherwise an administrator could create an account to approve \
                 their own requests.
@@ -164,13 +185,21 @@ struct Policy: ParsableCommand {
         @Argument(help: "The actions that require approval.")
         var actions: [ApprovalAction] = []
 
+        @Option(help: "How many accounts besides the requester must approve, 1 to 8. Default: unchanged.")
+        var approvals: Int?
+
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                let policy = AccessPolicy(approvals: Set(actions).sorted())
+                let policy = AccessPolicy(approvals: Set(actions).sorted(), requiredApprovals: approvals)
+                var preview = (try? await client.policy()) ?? policy
+                (preview.approvals, preview.requiredApprovals) = (
+                    actions, approvals ?? preview.requiredApprovals
+                )
+                for warning in preview.shortages() { Terminal.note("warning: \(warning).") }
                 Policy.show(try await client.setPolicy(policy, requestID: id), options)
             }
         }

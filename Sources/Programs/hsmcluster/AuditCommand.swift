@@ -77,7 +77,8 @@ struct Audit: ParsableCommand {
             discussion: """
                 Verifies the records in the cluster or, with --file, an export without contacting a node. \
                 Store the public key from 'audit key' where it cannot be modified and pass it with --signer. \
-                Signatures are then checked against that key instead of the one that the cluster reports.
+                Signatures are then checked against that key instead of the one that the cluster reports. \
+                Verification then also fails if signatures are missing.
 
                 Examples:
                   hsmcluster audit verify
@@ -92,6 +93,12 @@ struct Audit: ParsableCommand {
             name: .customLong("signer"),
             help: ArgumentHelp("The public signing key (PEM).", valueName: "file"), completion: .file())
         var signer: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "With --signer, fail if the records after the last signature span this many minutes; 0 allows none.",
+                valueName: "minutes"))
+        var maxUnsigned: UInt32 = 15
 
         @OptionGroup var options: GlobalOptions
 
@@ -113,11 +120,10 @@ struct Audit: ParsableCommand {
                     // The oldest may go while the others are read: then the chain begins anew behind them.
                     if chain == nil || list.records.first.map({ $0.number > position + 1 }) == true {
                         chain = SignedChain(
-                            after: Hex.decode(list.previousHash) ?? [],
                             key: key ?? list.publicKey.flatMap { SignatureKey(pem: $0) })
                     }
                     do throws(AuditChain.Fault) {
-                        for record in list.records { try chain?.take(record) }
+                        for record in list.linked { try chain?.take(record) }
                     } catch {
                         fault = error
                         return
@@ -131,23 +137,49 @@ struct Audit: ParsableCommand {
 
         private func report(_ signed: SignedChain) throws {
             let chain = signed.chain
+            do throws(AuditChain.Fault) { try signed.finish() } catch {
+                return try options.fail(.tampered(error))
+            }
+            if signer != nil,
+                signed.signedUpTo == nil
+                    || signed.unsignedCount > 0 && signed.unsignedSpan >= Int64(maxUnsigned) * 60
+            {
+                let detail =
+                    signed.signedUpTo == nil
+                    ? "No record has a signature."
+                    : "\(signed.unsignedCount) records, spanning \(signed.unsignedSpan / 60) minutes, have no signature."
+                return try options.fail(
+                    CommandFailure(
+                        local: ManagementError(
+                            .auditTampered, detail: detail,
+                            whatToDo:
+                                "Signatures were removed, or have not been made yet. Export again after the next signature, and compare with the cluster."
+                        )))
+            }
             struct Result: Encodable {
                 var records: Int
                 var last: UInt64?
                 var hash: String
                 var signedUpTo: UInt64?
+                var unsigned: Int?
+                var restoredAfter: [UInt64]
             }
             if options.output == .json {
                 return Output.json(
                     Result(
-                        records: chain.count, last: chain.last, hash: Hex.encode(chain.hash),
-                        signedUpTo: signed.signedUpTo))
+                        records: signed.count, last: chain.last, hash: Hex.encode(chain.hash),
+                        signedUpTo: signed.signedUpTo, unsigned: signed.key.map { _ in signed.unsignedCount },
+                        restoredAfter: signed.restores))
             }
             let end = chain.last.map { ", the last is \($0) with hash \(Hex.encode(chain.hash))" } ?? ""
-            print("\(chain.count) records are as they were written\(end)")
+            print("\(signed.count) records are as they were written\(end)")
             print(
                 signed.signedUpTo.map { "signed by a key in the HSMs up to record \($0)" }
                     ?? "no signature was checked: there is none yet, or no key")
+            if signed.unsignedCount > 0 { print("records that no signature covers: \(signed.unsignedCount)") }
+            for fork in signed.restores {
+                print("a restore or recovery continued the log from record \(fork)")
+            }
         }
     }
 
@@ -181,7 +213,8 @@ struct Audit: ParsableCommand {
             abstract: "Append new audit records to a JSON Lines file.",
             discussion: """
                 Run this regularly. It resumes at the end of the file and verifies that the new records \
-                continue its hash chain. Each line is one record in the API's format.
+                continue its hash chain. Each line is one record in the API's format. After a restore, it appends \
+                the new branch of the log, whose record numbers repeat earlier ones.
 
                 Example:
                   hsmcluster audit export --to /srv/audit/cluster.jsonl
@@ -193,41 +226,93 @@ struct Audit: ParsableCommand {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            var chain = AuditChain()
-            if FileManager.default.fileExists(atPath: to) {
-                chain = try Audit.checked(to, nil, options).chain
-            }
+            let exists = FileManager.default.fileExists(atPath: to)
+            var archive = exists ? try Audit.checked(to, nil, options) : SignedChain(key: nil)
             guard let output = AuditFile.appending(to) else {
                 return try options.fail(.usage("'\(to.printable)' cannot be written."))
             }
-            let before = chain.count
-            var failure: CommandFailure?
-            try await options.perform { client throws(ManagementClientError) in
-                var after = chain.last
-                repeat {
-                    let list = try await client.audit(AuditQuestion(after: after ?? 0, limit: Audit.page))
-                    if let first = list.records.first, first.number > (chain.last ?? 0) + 1 {
-                        guard chain.last == nil else {
-                            failure = .auditGap(from: (chain.last ?? 0) + 1, to: first.number - 1)
-                            return
-                        }
-                        chain = AuditChain(after: Hex.decode(list.previousHash) ?? [])
-                    }
-                    var lines = Data()
-                    do throws(AuditChain.Fault) {
-                        for record in list.records { lines += try AuditFile.line(record, &chain) }
-                    } catch {
-                        failure = .tampered(error)
-                        return
-                    }
-                    output.write(lines)
-                    after = list.next
-                } while after != nil
+            let access = try options.resolved()
+            var records: [AuditList.Record] = []
+            try await options.perform(access: access) { client throws(ManagementClientError) in
+                // The last exported record is fetched again, to see whether the cluster still has it.
+                let after = max(archive.chain.last ?? 0, 1) - 1
+                records = try await Self.fetch(after: after, client)
+                if after > 0, archive.number(ofHash: records.first?.hash) == nil {
+                    records = try await Self.fetch(after: 0, client)
+                }
             }
-            try? output.synchronize()
-            try? output.close()
-            if let failure { try options.fail(failure) }
-            Terminal.note("\(chain.count - before) records were added to \(to.printable)")
+            let fresh = try options.reading { () throws(CommandFailure) in
+                try Self.missing(records, in: archive)
+            }
+            let branches = archive.restores.count
+            do throws(AuditChain.Fault) {
+                for record in fresh { try archive.take(record) }
+                try archive.finish()
+            } catch { return try options.fail(.tampered(error)) }
+            do {
+                try output.write(contentsOf: fresh.reduce(into: Data()) { $0 += AuditFile.line($1) })
+                try output.synchronize()
+            } catch {
+                return try options.fail(
+                    .usage("'\(to.printable)' cannot be written: \(error.localizedDescription)"))
+            }
+            for fork in archive.restores.dropFirst(branches) {
+                Terminal.note(
+                    "The cluster was restored or recovered. Its log continues from record \(fork); the file keeps both branches."
+                )
+            }
+            Terminal.note("\(fresh.count) records were added to \(to.printable)")
+            guard let last = archive.chain.last else { return }
+            // Only silences the alert about unexported records; older nodes do not have the route.
+            _ = try? await ManagementClient.with(access) { client throws(ManagementClientError) in
+                try await client.confirmExport(
+                    AuditMark(number: last, hash: Hex.encode(archive.chain.hash)),
+                    requestID: RequestOptions.fresh)
+            }
+        }
+
+        private static func fetch(after start: UInt64, _ client: ManagementClient)
+            async throws(ManagementClientError) -> [AuditList.Record]
+        {
+            var (records, after): ([AuditList.Record], UInt64?) = ([], start)
+            while let position = after {
+                let list = try await client.audit(AuditQuestion(after: position, limit: Audit.page))
+                records += list.linked
+                after = list.next
+            }
+            return records
+        }
+
+        /// The cluster's records that the file lacks.
+        private static func missing(_ records: [AuditList.Record], in archive: SignedChain)
+            throws(CommandFailure) -> ArraySlice<AuditList.Record>
+        {
+            guard let last = archive.chain.last, let first = archive.first else { return records[...] }
+            let fresh = records.drop { archive.number(ofHash: $0.hash) != nil || $0.number < first }
+            let end = Hex.encode(archive.chain.hash)
+            if (fresh.first?.previousHash ?? records.last?.hash) == end { return fresh }
+            if let next = fresh.first, archive.number(ofHash: next.previousHash) != nil,
+                fresh.contains(where: \.isRestore)
+            {
+                return fresh
+            }
+            if let oldest = records.first, oldest.number > last + 1 {
+                throw .auditGap(from: last + 1, to: oldest.number - 1)
+            }
+            // The backup can be older than the first record of the file.
+            if !records.contains(where: { archive.number(ofHash: $0.hash) != nil }),
+                let restore = records.lastIndex(where: { $0.isRestore && $0.number <= first })
+            {
+                return records[restore...]
+            }
+            throw CommandFailure(
+                local: ManagementError(
+                    .auditTampered,
+                    detail:
+                        "The cluster's log does not continue record \(last) of the file, and records no restore.",
+                    whatToDo:
+                        "Keep this file. If it belongs to another cluster, or an older version restored this one, export to a new file."
+                ))
         }
     }
 }

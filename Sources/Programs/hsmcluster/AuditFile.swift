@@ -6,38 +6,12 @@ import Foundation
 import ManagementModel
 import TransportSecurity
 
-/// A chain whose signatures are checked, where there is a key.
-struct SignedChain {
-    var chain: AuditChain
-    var key: SignatureKey?
-    /// The last record of which a signature was right.
-    var signedUpTo: UInt64?
-
-    init(after hash: [UInt8] = AuditRecord.origin, key: SignatureKey?) {
-        chain = AuditChain(after: hash)
-        self.key = key
-    }
-
-    mutating func take(_ record: AuditList.Record) throws(AuditChain.Fault) {
-        guard let signature = try chain.take(record), let key else { return }
-        guard key.verifies(signature.bytes, of: signature.message) else {
-            throw AuditChain.Fault(number: record.number, problem: "is not signed by that key")
-        }
-        signedUpTo = signature.record
-    }
-}
-
 enum AuditFile {
     /// How much is read at once.
     private static let piece = 1 << 20
 
-    /// Checks the next record and gives its line.
-    static func line(
-        _ record: AuditList.Record, _ chain: inout AuditChain
-    ) throws(AuditChain.Fault) -> Data {
-        var record = record
-        record.previousHash = Hex.encode(chain.hash)
-        try chain.take(record)
+    /// The line for a record that has its `previousHash`.
+    static func line(_ record: AuditList.Record) -> Data {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         // Encoding values of numbers and texts cannot fail.
@@ -56,7 +30,7 @@ enum AuditFile {
             throw .usage("'\(path.printable)' cannot be read.")
         }
         defer { try? handle.close() }
-        var chain: SignedChain?
+        var chain = SignedChain(key: key)
         var rest = Data()
         var number = 0
         while let data = try? handle.read(upToCount: piece), !data.isEmpty {
@@ -64,7 +38,7 @@ enum AuditFile {
             var begin = rest.startIndex
             while let end = rest[begin...].firstIndex(of: 0x0A) {
                 number += 1
-                try take(rest[begin..<end], &chain, key, "Line \(number) of '\(path.printable)'")
+                try take(rest[begin..<end], &chain, "Line \(number) of '\(path.printable)'")
                 begin = rest.index(after: end)
             }
             rest = Data(rest[begin...])
@@ -74,22 +48,20 @@ enum AuditFile {
                 "The last line of '\(path.printable)' is not complete.",
                 whatToDo: "An export was cut off: remove that line, then export again.")
         }
-        return chain ?? SignedChain(key: key)
+        return chain
     }
 
     private static func take(
-        _ line: Data, _ chain: inout SignedChain?, _ key: SignatureKey?, _ place: String
+        _ line: Data, _ chain: inout SignedChain, _ place: String
     ) throws(CommandFailure) {
         guard let record = try? JSONDecoder().decode(AuditList.Record.self, from: line),
-            let previous = record.previousHash.flatMap({ Hex.decode($0) })
+            record.previousHash.flatMap({ Hex.decode($0) }) != nil
         else { throw .usage("\(place) is no record.") }
-        var checked = chain ?? SignedChain(after: previous, key: key)
         do throws(AuditChain.Fault) {
-            try checked.take(record)
+            try chain.take(record)
         } catch {
             throw .tampered(error)
         }
-        chain = checked
     }
 }
 

@@ -10,7 +10,7 @@ import ManagementModel
 /// `hsmcluster certificates`.
 struct Certificates: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create a certificate authority (CA) and issue certificates.",
+        abstract: "Create a certificate authority (CA); issue and revoke certificates.",
         discussion: """
             The CA is a directory containing ca.pem and ca.key. Distribute ca.pem to all nodes and clients. \
             Keep ca.key off the nodes, because it allows impersonating any of them. Keys use P-256 and are \
@@ -22,7 +22,7 @@ struct Certificates: ParsableCommand {
               hsmcluster certificates client anna
               hsmcluster certificates renew node-1.pem anna.pem
             """,
-        subcommands: [Init.self, Node.self, Client.self, Renew.self])
+        subcommands: [Init.self, Node.self, Client.self, Renew.self, Revoke.self, Revoked.self])
 
     static let authorityDays = 3_650
     static let days = 365

@@ -38,6 +38,26 @@ enum ComponentFile {
         return KeyComponent(value: SecretValue(moving: &value), checkValue: checkValue)
     }
 
+    /// Prompts for a component and its check value without echo. Without a terminal, reads two lines.
+    static func ask() throws(CommandFailure) -> KeyComponent {
+        var value = try askDigits("Component")
+        return KeyComponent(value: SecretValue(moving: &value), checkValue: try askDigits("Check value"))
+    }
+
+    private static func askDigits(_ name: String) throws(CommandFailure) -> [UInt8] {
+        var digits =
+            (try? Secret.asked("\(name) (hidden): ").withUnsafeBytes {
+                $0.filter { $0 != 0x20 && $0 != 0x09 }
+            }) ?? []
+        defer { digits.zero() }
+        guard !digits.isEmpty, let bytes = decode(digits) else {
+            throw .usage(
+                "The \(name.lowercased()) is not an even number of hexadecimal digits.",
+                whatToDo: "Run the command again.")
+        }
+        return bytes
+    }
+
     /// Reads a wrapped key: hexadecimal digits, or else the bytes themselves.
     static func wrapped(_ path: String) throws(CommandFailure) -> [UInt8] {
         let bytes = try content(path, isSecret: false)

@@ -33,6 +33,7 @@ struct Doctor: AsyncParsableCommand {
             }
             findings = Self.judge(answers, now: Int64(Date().timeIntervalSince1970))
             findings += await Self.laggingNodes(answers, access)
+            findings += await Self.securityFindings(answers, access)
             for object in view.publicDataObjects ?? [] {
                 let subject = "data object '\(object.label)'"
                 let text = "it is readable without login and stored unencrypted on nodes and in backups"

@@ -183,8 +183,21 @@ extension Endpoints {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
+        @Flag(help: "Drain it even if it is the last HSM in service.")
+        var yes = false
+
         func run() async throws {
-            try await Endpoints.change(name, .drain, request, options)
+            let (endpoint, id) = (EndpointName(name), request.idOrNew)
+            try await options.perform { client throws(ManagementClientError) in
+                do throws(ManagementClientError) {
+                    Endpoints.show(try await client.changeEndpoint(endpoint, .drain, requestID: id), options)
+                } catch {
+                    guard case .problem(let problem) = error.kind, problem.code == .confirmationNeeded,
+                        yes || Terminal.isInteractive && Terminal.confirms("\(problem.detail) Drain it?")
+                    else { throw error }
+                    Endpoints.show(try await client.drainConfirmed(endpoint, requestID: id), options)
+                }
+            }
         }
     }
 

@@ -3,8 +3,10 @@
 
 import ArgumentParser
 import ClusterConfiguration
+import ClusterModel
 import Foundation
 import ManagementClient
+import TransportSecurity
 
 /// How answers are shown.
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
@@ -43,19 +45,26 @@ struct GlobalOptions: ParsableArguments {
     var node: [String] = []
 
     @Option(
-        help: ArgumentHelp("The cluster's CA certificate (PEM).", valueName: "file"),
+        help: ArgumentHelp("The cluster's CA certificate.", valueName: "file"),
         completion: .file())
     var ca: String?
 
     @Option(
-        help: ArgumentHelp("The client certificate (PEM).", valueName: "file"),
+        help: ArgumentHelp("The client certificate (PEM, DER or PKCS#12).", valueName: "file"),
         completion: .file())
     var cert: String?
 
     @Option(
-        help: ArgumentHelp("The client's private key (PEM).", valueName: "file"),
+        help: ArgumentHelp(
+            "The client's private key, unless --cert is a .p12 or .pfx file.", valueName: "file"),
         completion: .file())
     var key: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "A file containing the passphrase of an encrypted key. Default: a prompt.", valueName: "file"),
+        completion: .file())
+    var keyPassphraseFile: String?
 
     @Option(
         help: ArgumentHelp(
@@ -76,7 +85,8 @@ struct GlobalOptions: ParsableArguments {
     var timeout = TimeoutArgument(duration: .seconds(60))
 
     private static let names: Set<String> = [
-        "--config", "--node", "--ca", "--cert", "--key", "--token-file", "--output", "--timeout",
+        "--config", "--node", "--ca", "--cert", "--key", "--key-passphrase-file", "--token-file", "--output",
+        "--timeout",
     ]
 
     /// The same arguments, with the options that stand before the command moved behind it, where the parser
@@ -117,6 +127,19 @@ struct GlobalOptions: ParsableArguments {
         }
     }
 
+    /// Prompts for the passphrase if the key is encrypted.
+    private static func askPassphrase(_ identity: TransportIdentity) throws(CommandFailure) -> KeyPassphrase?
+    {
+        do throws(TransportSetupError) {
+            _ = try ExportedIdentity(identity)
+            return nil
+        } catch {
+            guard case .privateKeyEncrypted(let path) = error else { return nil }
+            var bytes = try Secret.asked("Passphrase for \(path.printable): ").withUnsafeBytes { Array($0) }
+            return .value(SecretValue(moving: &bytes))
+        }
+    }
+
     /// Whom to call, and the name of the cluster where the configuration tells it. Without identity, neither
     /// certificate nor token is used, nor has to be there.
     func access(
@@ -124,6 +147,8 @@ struct GlobalOptions: ParsableArguments {
     ) throws(CommandFailure) -> (client: ManagementClientConfiguration, cluster: String?) {
         let environment = ProcessInfo.processInfo.environment
         let hasToken = tokenFile != nil || environment["HSMCLUSTER_TOKEN_FILE"]?.isEmpty == false
+        let key =
+            key ?? cert.flatMap { [".p12", ".pfx"].contains(where: $0.lowercased().hasSuffix) ? $0 : nil }
         let hasIdentity = withoutIdentity || hasToken || cert != nil && key != nil
         let isComplete = !node.isEmpty && ca != nil && hasIdentity
         let file = config ?? ClientConfiguration.defaultFile(environment: environment)
@@ -149,11 +174,17 @@ struct GlobalOptions: ParsableArguments {
             // The token says who it is; a certificate would be of no use, and might not be there.
             client.certificateFile = ""
         }
+        client.passphrase = (keyPassphraseFile ?? (cert == nil ? configured?.tls.passphraseFile : nil)).map {
+            .file($0)
+        }
+        if client.passphrase == nil, !client.certificateFile.isEmpty, Terminal.isInteractive {
+            client.passphrase = try Self.askPassphrase(client.identity)
+        }
         client.deadline = timeout.duration
         if wait {
             client.onApprovalNeeded = { id in
                 Terminal.note(
-                    "A second person has to agree: hsmcluster approvals approve \(id). Waiting; Ctrl-C gives up waiting only."
+                    "Approval is required: hsmcluster approvals approve \(id). Waiting; Ctrl-C gives up waiting only."
                 )
             }
         }

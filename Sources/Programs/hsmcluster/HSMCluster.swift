@@ -41,7 +41,7 @@ struct HSMCluster: AsyncParsableCommand {
             Status.self, Nodes.self, Sites.self, Endpoints.self, Connections.self, KeyStore.self,
             MasterKey.self,
             Credentials.self, Cards.self, Diversify.self, Certificates.self, Access.self, Approvals.self,
-            Policy.self,
+            Policy.self, CeremonyCommand.self,
             Audit.self, BackupCommand.self, Doctor.self,
             Failures.self, Sign.self, Verify.self, Derive.self, Random.self, Sessions.self, Users.self,
             Completion.self,

@@ -40,7 +40,7 @@ struct NodeProgram: AsyncParsableCommand {
             valueName: "socket"))
     var tokenHostSocket: String?
 
-    @Flag(help: "Read and check the configuration, then exit.")
+    @Flag(help: "Check the configuration, certificates and key, then exit.")
     var check = false
 
     @OptionGroup(title: "A first configuration") var first: InitialOptions
@@ -54,6 +54,12 @@ struct NodeProgram: AsyncParsableCommand {
             throw Self.fail("\(error)", code: EX_CONFIG)
         }
         if check {
+            do {
+                try configuration.checkStart()
+                try ManagementServer.check(Self.api(configuration))
+            } catch {
+                throw Self.fail("\(error)", code: EX_CONFIG)
+            }
             print("\(configurationFile): in order")
             return
         }
@@ -80,19 +86,9 @@ struct NodeProgram: AsyncParsableCommand {
         let coordinator = try Coordinator(
             configuration: configuration, tokenHostProgram: program, tokenHostSocket: tokenHostSocket,
             logger: logger)
-        var apiConfiguration = ManagementServerConfiguration(
-            cluster: configuration.cluster, host: configuration.apiListener.host,
-            port: configuration.apiListener.port, authorityFile: configuration.tls.authority,
-            certificateFile: configuration.tls.certificate, keyFile: configuration.tls.key)
-        apiConfiguration.allowsTLS12 = configuration.allowsTLS12
-        apiConfiguration.requestDeadline = configuration.deadlines.generation + .seconds(10)
-        apiConfiguration.revealers = Set(configuration.revealers)
-        apiConfiguration.importers = configuration.importers.map { Set($0) }
-        apiConfiguration.requestsPerSecond = configuration.requestsPerSecond
-        apiConfiguration.bootstrap = Set(configuration.bootstrap ?? [])
         // Not only once there is a leader: that takes a majority, and a machine that boots must not wait for others.
         let server = try ManagementServer(
-            configuration: apiConfiguration, service: coordinator.service, logger: logger,
+            configuration: Self.api(configuration), service: coordinator.service, logger: logger,
             onListening: { _ in notifier.ready() })
         try coordinator.start { summary in notifier.status(summary.statusLine) }
         coordinator.followCertificates { try server.reloadIdentity() }
@@ -119,6 +115,21 @@ struct NodeProgram: AsyncParsableCommand {
             logger.info("node stopped")
         }
         try await group.run()
+    }
+
+    private static func api(_ configuration: NodeConfiguration) -> ManagementServerConfiguration {
+        var apiConfiguration = ManagementServerConfiguration(
+            cluster: configuration.cluster, host: configuration.apiListener.host,
+            port: configuration.apiListener.port, authorityFile: configuration.tls.authority,
+            certificateFile: configuration.tls.certificate, keyFile: configuration.tls.key)
+        apiConfiguration.allowsTLS12 = configuration.allowsTLS12
+        apiConfiguration.requestDeadline = configuration.deadlines.generation + .seconds(10)
+        apiConfiguration.revealers = Set(configuration.revealers)
+        apiConfiguration.importers = configuration.importers.map { Set($0) }
+        apiConfiguration.requestsPerSecond = configuration.requestsPerSecond
+        apiConfiguration.bootstrap = Set(configuration.bootstrap ?? [])
+        apiConfiguration.passphraseFile = configuration.tls.passphraseFile
+        return apiConfiguration
     }
 
     /// Each application costs several descriptors here and in the token hosts, which inherit the limit.

@@ -11,7 +11,7 @@ package struct ScriptedAccess: Sendable {
     var approvals: [RequestID: ApprovalInfo] = [:]
     var records: [AuditList.Record] = []
     var last = AuditRecord.origin
-    var attempts: [RefusedAttempt] = []
+    var attempts: [AuditEvent] = []
     var origins: [RequestOrigin?] = []
     var hasNoCatalog = false
 }
@@ -43,7 +43,7 @@ extension ScriptedCluster {
     package func tamper(_ number: Int) { access.records[number - 1].subject += "!" }
 
     /// The refused attempts that were noted.
-    package var attempts: [RefusedAttempt] { access.attempts }
+    package var attempts: [AuditEvent] { access.attempts }
 
     /// Who was behind the changes of accounts.
     package var origins: [RequestOrigin?] { access.origins }
@@ -186,7 +186,46 @@ extension ScriptedCluster {
     }
 
     /// Remembers them.
-    package func noteAttempts(_ attempts: [RefusedAttempt]) async { access.attempts += attempts }
+    package func record(_ event: AuditEvent) async { access.attempts.append(event) }
+
+    package func confirmExport(_ mark: AuditMark, requestID: RequestID) async throws(ManagementError) {}
+
+    package func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError) {}
+
+    package func setSuspended(_ name: String, _ isSuspended: Bool, requestID: RequestID)
+        async throws(ManagementError) -> AccountInfo
+    {
+        access.accounts[name]?.suspendedBy = isSuspended ? CallContext.origin?.actor : nil
+        return try known(account: name)
+    }
+
+    package func revocations() async throws(ManagementError) -> [RevocationInfo] { [] }
+
+    package func revoke(_ certificate: CertificateID, requestID: RequestID) async throws(ManagementError) {
+        try await note(requestID)
+    }
+
+    package func review() async -> SecurityReview { SecurityReview() }
+
+    package func ceremonies() async throws(ManagementError) -> [CeremonyInfo] { [] }
+
+    package func startCeremony(_ request: StartCeremony, requestID: RequestID) async throws(ManagementError)
+        -> CeremonyInfo
+    {
+        CeremonyInfo(id: requestID, request: request, state: "open", startedBy: "admin", expiresAt: 0)
+    }
+
+    package func enter(_ component: KeyComponent, in ceremony: RequestID, requestID: RequestID)
+        async throws(ManagementError) -> CeremonyInfo
+    {
+        throw ManagementError(.notFound, detail: "No ceremony has this ID.")
+    }
+
+    package func cancelCeremony(_ id: RequestID, requestID: RequestID) async throws(ManagementError)
+        -> CeremonyInfo
+    {
+        throw ManagementError(.notFound, detail: "No ceremony has this ID.")
+    }
 
     private func known(account name: String) throws(ManagementError) -> AccountInfo {
         guard let account = access.accounts[name] else {

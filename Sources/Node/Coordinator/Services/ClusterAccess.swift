@@ -33,7 +33,7 @@ struct ClusterAccess: AccessService, ServicePart {
         switch proof {
         case .certificate(let name):
             let account = try await accessView(.account(name)).accounts.first
-            return account.map { CallerRights(name: $0.name, roles: $0.roles) }
+            return account.map { CallerRights(account: $0) }
         case .token(let hash):
             guard let account = try await accessView(.token(hash)).accounts.first,
                 let token = account.tokens.first(where: { $0.hash == hash })
@@ -84,11 +84,17 @@ struct ClusterAccess: AccessService, ServicePart {
         guard let account = try await accessView(.token(hash)).accounts.first,
             let former = account.tokens.first(where: { $0.hash == hash })
         else { throw ManagementError(.unauthorized, detail: "The token has been renewed or taken back.") }
-        var (value, token) = Self.newToken(
-            requestID, comment: request.comment.isEmpty ? former.comment : request.comment,
-            seconds: request.seconds)
+        let comment = [request.comment, former.comment].first {
+            !$0.isEmpty && $0 != AccessLimits.signInLinkComment
+        }
+        var (value, token) = Self.newToken(requestID, comment: comment ?? "", seconds: request.seconds)
+        let isLink = former.comment == AccessLimits.signInLinkComment
         token.id = former.id
-        try await change(.addToken(name: account.name, token), requestID)
+        token.expiresAt = min(
+            token.expiresAt, isLink ? token.createdAt + AccessLimits.sessionSeconds : former.expiresAt)
+        let isUpgraded = await onLoop { $0.snapshot.members(olderThan: AccessCommand.controlVersion).isEmpty }
+        try await change(
+            isUpgraded ? .exchangeToken(hash: hash, token) : .addToken(name: account.name, token), requestID)
         return IssuedToken(
             name: account.name, id: token.id, token: value.text, expiresAt: token.expiresAt)
     }
@@ -103,7 +109,7 @@ struct ClusterAccess: AccessService, ServicePart {
 
     /// Makes the first administrator.
     package func enrol(_ request: Enrol, requestID: RequestID) async throws(ManagementError) -> IssuedToken {
-        // Anybody may ask this: a wrong token must not cost an entry of the log more than a few times a second.
+        // Anybody may ask this: a wrong token must not cost an entry of the log.
         guard let shown = TokenValue(request.token),
             loop.access.isEnrolment(shown.hash) || loop.access.mayAsk(at: Clock.moment.wallClock)
         else {
@@ -111,6 +117,14 @@ struct ClusterAccess: AccessService, ServicePart {
         }
         let (value, token) = Self.newToken(
             requestID, comment: "enrolment", seconds: AccessLimits.usualTokenSeconds)
+        let view = try await accessView(.account(request.name))
+        // A lost response may be requested again, but only for the same administrator.
+        let isRepeated =
+            view.rules.enrolment?.usedBy == requestID
+            && view.accounts.first?.tokens.contains { $0.id == token.id } == true
+        guard let enrolment = view.rules.enrolment, enrolment.hash == shown.hash,
+            token.createdAt < enrolment.expiresAt, enrolment.usedBy == nil || isRepeated
+        else { throw ManagementError(AccessRefusal.enrolmentRefused, requestID: requestID) }
         try await change(
             .enrol(hash: shown.hash, name: request.name, token, requestID: requestID), requestID)
         return IssuedToken(name: request.name, id: token.id, token: value.text, expiresAt: token.expiresAt)
@@ -134,7 +148,15 @@ struct ClusterAccess: AccessService, ServicePart {
     /// What needs or needed a second person.
     package func approvals() async throws(ManagementError) -> [ApprovalInfo] {
         let now = Clock.moment.wallClock
-        return try await accessView(.all).approvals.map { ApprovalInfo($0, at: now) }
+        let view = try await accessView(.all)
+        return view.approvals.map { approval in
+            var info = ApprovalInfo(approval, at: now)
+            if [.waiting, .approved].contains(approval.state(at: now)), let request = approval.asked {
+                let warnings = shortages(after: request, view)
+                info.warnings = warnings.isEmpty ? nil : warnings
+            }
+            return info
+        }
     }
 
     /// Agrees or refuses.
@@ -150,14 +172,18 @@ struct ClusterAccess: AccessService, ServicePart {
 
     /// What needs two people.
     package func policy() async throws(ManagementError) -> AccessPolicy {
-        AccessPolicy(approvals: try await accessView(.all).rules.approvals)
+        let view = try await accessView(.all)
+        return policy(view.rules, view.accounts)
     }
 
     /// Says what needs two people.
     package func setPolicy(
         _ policy: AccessPolicy, requestID: RequestID
     ) async throws(ManagementError) -> AccessPolicy {
-        try await change(.setPolicy(policy.approvals), requestID)
+        let (rules, required) = (Set(policy.approvals).sorted(), policy.requiredApprovals)
+        let fitsOlderNodes = required == nil && rules.allSatisfy { $0.parent == nil }
+        try await change(
+            fitsOlderNodes ? .setPolicy(rules) : .setApprovalPolicy(rules, required: required), requestID)
         return try await self.policy()
     }
 
@@ -177,25 +203,22 @@ struct ClusterAccess: AccessService, ServicePart {
             publicKey: page.signer.flatMap(AuditSigner.pem))
     }
 
-    /// Writes refused attempts into the audit.
-    package func noteAttempts(_ attempts: [RefusedAttempt]) async {
-        _ = try? await change(.noteAttempts(attempts), Identifier128.fresh())
-    }
-
     // MARK: Asking
 
     func change(_ command: AccessCommand, _ requestID: RequestID) async throws(ManagementError) {
         _ = try await ask(.access(command, requestID: requestID), requestID: requestID)
     }
 
-    private func accessView(_ query: AccessQuery) async throws(ManagementError) -> AccessView {
+    func rules() async throws(ManagementError) -> AccessRules { try await accessView(.account("")).rules }
+
+    func accessView(_ query: AccessQuery) async throws(ManagementError) -> AccessView {
         guard case .access(let view) = try await ask(.readAccess(query), requestID: nil) else {
             throw unexpected(nil)
         }
         return view
     }
 
-    private func account(_ name: String) async throws(ManagementError) -> AccountInfo {
+    func account(_ name: String) async throws(ManagementError) -> AccountInfo {
         guard let account = try await accessView(.account(name)).accounts.first else {
             throw ManagementError(.accountUnknown, detail: "No account is called '\(name.quotable)'.")
         }
@@ -210,6 +233,7 @@ extension AccountInfo {
             tokens: account.tokens.map {
                 TokenInfo(id: $0.id, comment: $0.comment, createdAt: $0.createdAt, expiresAt: $0.expiresAt)
             })
+        suspendedBy = account.suspendedBy
     }
 }
 
@@ -221,5 +245,6 @@ extension ApprovalInfo {
             expiresAt: approval.expiresAt, approvedBy: approval.approvers,
             state: approval.state(at: now).rawValue)
         request = approval.asked
+        requiredApprovals = approval.required ?? 1
     }
 }

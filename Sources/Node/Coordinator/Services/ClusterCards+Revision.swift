@@ -26,7 +26,7 @@ extension ClusterCards {
     ) async throws(ManagementError) -> RegistrationResult {
         let key = revision == .key ? try await registeredKey(of: request, requestID) : .factory
         if request.isCheck { return try await checked(request, key, requestID) }
- let outcome = try await change(
+        let outcome = try await change(
             .revise(request.batch(key), revision == .key ? .key : .removal), requestID)
         guard case .registered(let tally) = outcome else { throw unexpected(requestID) }
         return RegistrationResult(tally)
@@ -43,13 +43,14 @@ extension ClusterCards {
         let trail = await onLoop { $0.snapshot.catalog.audit }
         let known = CredentialName(type: card.type, serial: card.serial)
         var events = trail.records(of: known, limit: CardEvent.most).map {
-            CardEvent(at: $0.at, actor: $0.actor, action: $0.action, subject: $0.subject, outcome: $0.outcome)
+            CardEvent(at: $0.at, actor: $0.actor, action: $0.action, subject: $0.object, outcome: $0.outcome)
         }
         // The audit record of a batch does not list its cards.
         let action = "credential.register"
         if events.count < CardEvent.most, !events.contains(where: { $0.action == action }) {
             let origin = card.importID.map { ", import \($0)" } ?? ""
-            var event = CardEvent(at: 0, actor: "-", action: action, subject: "\(known)\(origin)", outcome: "done")
+            var event = CardEvent(
+                at: 0, actor: "-", action: action, subject: "\(known)\(origin)", outcome: "done")
             event.at = card.registeredAt
             events.append(event)
         }
@@ -80,7 +81,9 @@ extension ClusterCards {
         var command = CredentialCommand.changeKeyKind(type: name, to: request.key, method: method)
         if CardKeyKind(rawValue: known.key)?.cipher != request.key.cipher {
             guard known.family == CardFamily.piv.rawValue, request.key.cipher == .aes else {
-                throw .invalid("only PIV types can change their cipher, and only from triple DES to AES", "Define a separate card type.")
+                throw .invalid(
+                    "only PIV types can change their cipher, and only from triple DES to AES",
+                    "Define a separate card type.")
             }
             command = .moveToAES(type: name, to: request.key, method: method)
         }

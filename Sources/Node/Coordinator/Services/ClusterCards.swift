@@ -71,8 +71,13 @@ struct ClusterCards: CredentialService, ServicePart {
     ) async throws(ManagementError) -> RegisteredKey {
         if let algorithm = request.algorithm {
             let type = try await typeInfo(request.type)
-            guard type.family == CardFamily.piv.rawValue || CardKeyKind(rawValue: type.key)?.cipher == algorithm.cipher else {
-                throw .invalid("cards of the type \(type.name) cannot have \(algorithm.rawValue) keys", "Use another card type.")
+            guard
+                type.family == CardFamily.piv.rawValue
+                    || CardKeyKind(rawValue: type.key)?.cipher == algorithm.cipher
+            else {
+                throw .invalid(
+                    "cards of the type \(type.name) cannot have \(algorithm.rawValue) keys",
+                    "Use another card type.")
             }
         }
         let key: RegisteredKey
@@ -97,8 +102,8 @@ struct ClusterCards: CredentialService, ServicePart {
             return (binding.flatMap { type?.asBound(by: $0.number) } ?? type, binding?.method)
         }
         if var type {
- type.keyKind = request.algorithm ?? type.keyKind
- for item in request.credentials {
+            type.keyKind = request.algorithm ?? type.keyKind
+            for item in request.credentials {
                 try checkDerivation(
                     type, item.serial, master, recorded ?? type.method, isRecorded: recorded != nil, requestID
                 )
@@ -149,7 +154,12 @@ struct ClusterCards: CredentialService, ServicePart {
         guard CallContext.origin?.actor == RequestOrigin.ticket else { return }
         if let hash = order.ticketHash {
             let isKnown = await onLoop { $0.snapshot.catalog.ticketAllows(order, hash) }
-            if isKnown || loop.access.mayAsk(at: order.at) { return }
+            if isKnown { return }
+            // This node may lag. A read catches up without an entry in the log or the audit log.
+            if loop.access.mayAsk(at: order.at) {
+                _ = try await ClusterAccess(handle: handle).rules()
+                if await onLoop({ $0.catalog.ticketAllows(order, hash) }) { return }
+            }
         }
         throw ManagementError(.ticketRefused, detail: "The ticket does not allow this.")
     }
@@ -218,7 +228,7 @@ extension CredentialTypeInfo {
                     masterKey: $0.masterKey, method: $0.method.rawValue, credentials: $0.credentials,
                     key: $0.formerKind?.rawValue)
             })
- readerSerials = type.readerSerials?.rawValue
+        readerSerials = type.readerSerials?.rawValue
     }
 }
 
@@ -234,7 +244,7 @@ extension CredentialInfo {
             openAnswers: view.openAnswers, stuck: view.isStuck, registeredAt: view.registeredAt,
             changedAt: view.changedAt)
         key = view.keyKind?.rawValue
- importID = view.importID.map { String($0, radix: 16) }
- keyConfirmed = view.isConfirmed
+        importID = view.importID.map { String($0, radix: 16) }
+        keyConfirmed = view.isConfirmed
     }
 }

@@ -1,4 +1,5 @@
 import ClusterConfiguration
+import KeyCatalog
 import ManagementModel
 import Synchronization
 import TokenHostLink
@@ -19,6 +20,13 @@ extension ClusterEndpoints {
 
     /// What a module of this machine shows.
     package func scanModule(_ request: ScanModule) async throws(ManagementError) -> ModuleScan {
+        // Any other library could be a proxy that loads the requester's own code.
+        if await !connectionTemplates().contains(where: { $0.found == request.module }) {
+            let variables = request.environment.sorted { $0.key < $1.key }.map {
+                ", \($0.key)=\($0.value.quoted)"
+            }
+            try await demandApproval(for: .loadModule, request.module.quoted + variables.joined())
+        }
         // Each one is a process and a thread for up to the deadline.
         guard !isScanning.exchange(true, ordering: .acquiring) else {
             throw ManagementError(.busy, detail: "Another module is being looked at.")

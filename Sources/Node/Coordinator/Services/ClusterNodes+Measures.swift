@@ -48,9 +48,11 @@ extension ClusterNodes {
     package func measures() async -> NodeMeasures {
         let (names, trail) = await onLoop { ($0.endpointNames.sorted(), $0.catalog.audit) }
         let (elections, validity) = (self.elections.numbers, handle.validity())
+        var audit = auditReader.measures(trail)
+        audit.unexported = await onLoop { $0.catalog.unexportedAuditRecords }
         return NodeMeasures(
             endpoints: names.map(measures), elections: elections.elections,
-            leaderChanges: elections.leaderChanges, audit: auditReader.measures(trail),
+            leaderChanges: elections.leaderChanges, audit: audit,
             certificateEnds: ["node": validity.endsAt, "authority": validity.authorityEndsAt])
     }
 

@@ -38,6 +38,8 @@ struct ClusterNodes: NodeService, ServicePart {
                 "Give an address such as 10.0.0.4:7100 and an api such as https://10.0.0.4:7200.")
         }
         let record = NodeRecord(id: request.id, peerAddress: "\(address)", apiAddress: "\(api)")
+        try await demandApproval(
+            for: .admitNode, "node \(record.id) at \(record.peerAddress), API \(record.apiAddress)")
         return try await changed(by: .addNode(record), requestID)
     }
 

@@ -147,6 +147,9 @@ extension Routes {
             "hsmcluster_audit_records_total", .counter, "Records that the audit has had.",
             Double(audit.records))
         text.write(
+            "hsmcluster_audit_unexported_records", .gauge,
+            "Retained audit records that no export has confirmed.", Double(audit.unexported))
+        text.write(
             "hsmcluster_audit_last_signature_timestamp_seconds", .gauge,
             "When the audit was signed last, in seconds since 1970.",
             audit.signedAt.map { [([], Double($0))] } ?? [])

@@ -1,5 +1,6 @@
 // Control – Accounts: who may do what, and the tokens with which programs and people without a certificate sign in.
 
+import { loadPolicy, shortage } from './approvals.js'
 import { Problem, read } from './cluster.js'
 import { h } from './dom.js'
 import { time } from './format.js'
@@ -22,6 +23,7 @@ const roles = {
 }
 
 async function load() {
+  loadPolicy()
   try {
     Object.assign(known, { accounts: list(await read('/v1/accounts'), 'accounts') ?? [], problem: null })
   } catch (problem) {
@@ -45,7 +47,7 @@ export const accounts = {
       panel('Accounts', null, known.accounts ? table('Accounts', [
         { title: 'Name', kind: 'wide', cell: (account) => [
           h('strong', {}, account.name), account.name === state.me.name && h('span', { class: 'quiet' }, ' you')] },
-        { title: 'Roles', kind: 'wide', cell: (account) => account.roles.join(', ') },
+        { title: 'Roles', kind: 'wide', cell: (account) => account.roles.join(', ') + (account.suspendedBy ? ` (suspended by ${account.suspendedBy})` : '') },
         { title: 'Created', cell: (account) => account.createdAt ? time(account.createdAt) : '–' },
         { title: 'Tokens', kind: 'wide', cell: tokens },
         { title: 'Actions', kind: 'actions', cell: actions },
@@ -70,6 +72,7 @@ function actions(account) {
   return [
     rowButton('New token', account.name, () => issue(account), { roles: changers }),
     rowButton('Change roles', account.name, () => change(account), { roles: changers }),
+    rowButton(account.suspendedBy ? 'Resume' : 'Suspend', account.name, () => suspend(account), { roles: changers }),
     rowButton('Remove', account.name, () => remove(account), { kind: 'danger', roles: changers }),
   ]
 }
@@ -102,15 +105,26 @@ function add() {
 
 function change(account) {
   requestDialog({
-    title: `Roles of ${account.name}`, path: path(account, 'change'), answer: 'Change', content: roleChoices(account),
+    title: `Roles of ${account.name}`, path: path(account, 'change'), answer: 'Change', content: [roleChoices(account), warnings(account)],
     body: (form) => ({ roles: chosenRoles(form) }), done: saying('The roles have been changed.'),
+  })
+}
+
+const warnings = (account) => !account.suspendedBy && shortage(account.roles)
+
+function suspend(account) {
+  const [verb, result] = account.suspendedBy ? ['Resume', 'active again'] : ['Suspend', 'suspended']
+  requestDialog({
+    title: `${verb} ${account.name}`, path: path(account, verb.toLowerCase()), answer: verb, kind: 'danger',
+    content: [h('p', {}, 'A suspended account cannot sign in, and its open requests and approvals are void.'), warnings(account)],
+    done: saying(`${account.name} is ${result}.`),
   })
 }
 
 function remove(account) {
   requestDialog({
     title: `Remove ${account.name}`, path: path(account, 'remove'), answer: 'Remove', kind: 'danger',
-    content: h('p', {}, 'Its tokens end at once.'), done: saying(`${account.name} has been removed.`),
+    content: [h('p', {}, 'Its tokens end at once.'), warnings(account)], done: saying(`${account.name} has been removed.`),
   })
 }
 

@@ -2,10 +2,11 @@
 // from the list, and the PIN. The PIN itself is never typed in here: the nodes read it from a place of their own.
 
 import { steps } from './check-connection.js'
-import { change, Problem, read } from './cluster.js'
+import { Problem, read } from './cluster.js'
 import { h } from './dom.js'
 import { choice, explained, field, notice, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
+import { approvedChange } from './requests.js'
 import { changed } from './state.js'
 
 /** Opens the dialog. */
@@ -97,7 +98,9 @@ async function check(found, element) {
   Object.assign(found, { isChecking: true, check: null, refused: null })
   changed()
   try {
-    found.check = await change('/v1/endpoints/check', { ...body(form), pinCorrected: form.corrected === 'yes' })
+    found.check = await approvedChange('/v1/endpoints/check', { ...body(form), pinCorrected: form.corrected === 'yes' },
+      (id) => Object.assign(found, { refused: waitingFor(id) }))
+    found.refused = null
   } catch (error) {
     found.refused = error
   }
@@ -106,6 +109,8 @@ async function check(found, element) {
   // Once it is drawn: it may be longer than the dialog.
   requestAnimationFrame(() => requestAnimationFrame(() => document.getElementById('checked')?.scrollIntoView({ block: 'nearest' })))
 }
+
+const waitingFor = (id) => ({ title: 'Waiting for approval', message: `Approvers find it under Approvals as ${id}.`, whatToDo: '' })
 
 function choose(found, name) {
   found.template = found.templates.find((each) => each.name === name) ?? null
@@ -120,7 +125,9 @@ async function scan(found, form) {
   changed()
   try {
     const environment = variable ? { [variable]: value ?? '' } : {}
-    const answer = await change('/v1/connections/scan', { module: module ?? '', environment })
+    const answer = await approvedChange('/v1/connections/scan', { module: module ?? '', environment },
+      (id) => Object.assign(found, { problem: waitingFor(id) }))
+    found.problem = null
     found.slots = answer.slots
     // What the module did not manage is an answer, too.
     if (answer.error) found.problem = { title: 'The module cannot be used', message: `${answer.error}.` }

@@ -3,7 +3,7 @@
 import { Problem, read } from './cluster.js'
 import { h } from './dom.js'
 import { time } from './format.js'
-import { choice, explained, mark, notice, panel, refusal, rowButton, table } from './parts.js'
+import { choice, explained, field, mark, notice, panel, refusal, rowButton, secret, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { isUnderWay, list } from './requests.js'
 import { may } from './session.js'
@@ -17,8 +17,27 @@ const readers = ['administrator', 'custodian', 'auditor']
 
 const actions = {
   generate: 'Generate a master key', import: 'Import a master key', 'key-stores': 'Change key stores',
-  'endpoint-removal': 'Remove an endpoint',
+  'recovery-keys': 'Change recovery keys', destruction: 'Destroy keys',
+  'endpoint-removal': 'Remove an endpoint', 'endpoint-addition': 'Add an HSM or node',
   accounts: 'Change accounts, tokens and this policy',
+  'application-users': 'Change application users', 'key-access': 'Widen access to keys',
+}
+
+/** The rule that includes each of these. */
+const parents = {
+  'recovery-keys': 'key-stores', destruction: 'key-stores', 'endpoint-addition': 'endpoint-removal',
+  'application-users': 'accounts', 'key-access': 'accounts',
+}
+
+const isRequired = (action) => [action, parents[action]].some((rule) => known.policy.approvals.includes(rule))
+const tally = (approval) => `${approval.approvedBy.length} of ${approval.requiredApprovals ?? 1}`
+
+/** Warns if taking these roles from one person leaves too few approvers. */
+export function shortage(lost) {
+  const rules = { administrator: ['endpoint-addition', 'application-users', 'key-access'], custodian: ['generate', 'import', 'recovery-keys', 'destruction'] }
+  const needed = (known.policy?.requiredApprovals ?? 1) + 1
+  return lost.filter((role) => known.policy?.approvers?.[role] <= needed && rules[role].some(isRequired)).map((role) => notice('warn',
+    `Without this ${role}, too few approvers are left: ${known.policy.approvers[role] - 1}, but a request and its approval need ${needed}.`))
 }
 
 const title = (approval) => actions[approval.action] ?? approval.action
@@ -44,8 +63,8 @@ everySecond(() => {
   if (state.me && may(...readers) && known.isThere && seconds % pause === 0) load()
 })
 
-function loadPolicy() {
-  read('/v1/policy').then((policy) => {
+export function loadPolicy() {
+  read('/v1/policy?details=true').then((policy) => {
     known.policy = policy
     changed()
   }, () => {})
@@ -54,6 +73,7 @@ function loadPolicy() {
 export const approvals = {
   title: 'Approvals',
   roles: readers,
+  refresh: loadPolicy,
   tools: () => known.isThere && h('button', { onclick: changePolicy, disabled: !known.policy || !may('administrator') }, 'Change policy'),
   enter: () => {
     load()
@@ -63,26 +83,35 @@ export const approvals = {
     if (!known.isThere) return notice('warn', 'This node knows no approvals yet. Upgrade all nodes to use them.')
     return [
       h('p', { class: 'lead' }, known.policy?.approvals?.length
-        ? `Two people are needed to: ${known.policy.approvals.map((action) => (actions[action] ?? action).toLowerCase()).join('; ')}.`
-        : 'The policy asks for a second person for nothing just now.'),
+        ? `Approvals per request: ${known.policy.requiredApprovals ?? 1}. Required for: ${Object.keys(actions).filter(isRequired).map((action) => actions[action]).join('; ')}.`
+        : 'Dual control is off.'),
       refusal(known.problem),
       panel('Requests for approval', null, table('Requests for approval', [
         { title: 'What', kind: 'wide', cell: (each) => explained(h('strong', {}, title(each)), each.subject) },
         { title: 'Asked by', cell: (each) => explained(each.requestedBy, time(each.requestedAt)) },
-        { title: 'State', cell: (each) => explained(mark(each.state), each.approvedBy?.length > 0 && `by ${each.approvedBy.join(', ')}`) },
+        { title: 'State', cell: (each) => explained(mark(each.state), each.approvedBy?.length > 0 && `${tally(each)}, by ${each.approvedBy.join(', ')}`) },
         { title: 'Id', kind: 'wide', cell: (each) => h('code', {}, each.id) },
         { title: 'Actions', kind: 'actions', cell: answers },
-      ], known.approvals, { key: (each) => each.id, empty: 'Nothing waits for a second person.' })),
+      ], known.approvals, { key: (each) => each.id, empty: 'No approval requests.' })),
     ]
   },
 }
 
 function changePolicy() {
+  const required = known.policy.requiredApprovals ?? 1
   requestDialog({
-    title: 'What needs two people', path: '/v1/policy', answer: 'Change',
-    content: Object.entries(actions).map(([action, text]) =>
-      choice('checkbox', action, 'yes', text, { checked: known.policy.approvals.includes(action) })),
-    body: (form) => ({ approvals: Object.keys(actions).filter((action) => form[action]) }),
+    title: 'What needs approval', path: '/v1/policy', answer: 'Change',
+    content: [
+      Object.entries(actions).map(([action, text]) => choice('checkbox', action, 'yes',
+        parents[action] ? `${text} (included in ‘${actions[parents[action]]}’)` : text, { checked: known.policy.approvals.includes(action) })),
+      field('Approvals per request', 'requiredApprovals', {
+        type: 'number', min: 1, max: 8, required: true, value: String(required), hint: 'Besides the requester.',
+      }),
+    ],
+    body: (form) => ({
+      approvals: Object.keys(actions).filter((action) => form[action]),
+      requiredApprovals: Number(form.requiredApprovals) === required ? undefined : Number(form.requiredApprovals),
+    }),
     done: () => {
       loadPolicy()
       return 'The policy has been changed.'
@@ -97,9 +126,12 @@ function carryOut(approval) {
     title: title(approval), path, id: approval.id, answer: 'Carry out', body: () => (body ? JSON.parse(body) : undefined),
     content: h('p', {}, 'It has been approved, and is carried out as it was asked for: ', h('strong', {}, approval.subject ?? ''),
       ' ', body && h('code', {}, body)),
-    done: () => {
+    isSecret: path.endsWith('/tokens'),
+    done: (answer) => {
       load()
-      return 'Done.'
+      if (!path.endsWith('/tokens')) return 'Done.'
+      const isLink = JSON.parse(body).comment === 'sign-in link'
+      return ['This is shown once: ', secret('new-token', isLink ? `${location.origin}/console#/sign-in?token=${answer.token}` : answer.token)]
     },
   })
 }
@@ -113,11 +145,16 @@ function answers(approval) {
   if (approval.state !== 'waiting') return null
   if (!may('administrator', 'custodian')) return null
   if (approval.requestedBy === state.me.name) return h('span', { class: 'quiet' }, 'for somebody else to answer')
+  if (approval.approvedBy.includes(state.me.name)) return h('span', { class: 'quiet' }, 'waits for more approvals')
   const answer = (verb, text, kind) => rowButton(text, `${title(approval)} ${approval.subject ?? ''}`, () => requestDialog({
     title: `${text} this?`, path: `/v1/approvals/${approval.id}/${verb}`, answer: text, kind,
-    content: h('p', {}, `${approval.requestedBy} asks to: `, h('strong', {}, title(approval)), ` ${approval.subject ?? ''}`),
-    done: () => {
+    content: [
+      h('p', {}, `${approval.requestedBy} requests: `, h('strong', {}, approval.subject || title(approval))),
+      approval.warnings?.map((warning) => notice('warn', `Warning: ${warning}.`)),
+    ],
+    done: (decided) => {
       load()
+      if (decided.state === 'waiting') return `Approved. It has ${tally(decided)} approvals.`
       return verb === 'approve' ? `Approved. ${approval.requestedBy} can carry it out now.` : 'Refused.'
     },
   }), { kind })

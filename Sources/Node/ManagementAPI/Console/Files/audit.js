@@ -37,7 +37,7 @@ const list = paged(async (place) => {
 
 function fits(record) {
   const text = `${record.actor} ${record.action} ${record.subject ?? ''}`.toLowerCase()
-  const isDone = record.outcome === 'done'
+  const isDone = record.outcome.startsWith('done')
   return filter.words.every((word) => text.includes(word)) && (!filter.outcome || (filter.outcome === 'done') === isDone)
 }
 
@@ -72,7 +72,7 @@ export const audit = {
         { title: 'When', cell: (record) => time(record.at, { seconds: true }) },
         { title: 'Who', kind: 'wide', cell: (record) => record.actor },
         { title: 'What', kind: 'wide', cell: (record) => explained(record.action, record.subject) },
-        { title: 'Outcome', cell: (record) => mark(record.outcome, record.outcome === 'done' ? 'good' : 'bad') },
+        { title: 'Outcome', cell: (record) => mark(record.outcome, record.outcome.startsWith('done') ? 'good' : 'bad') },
         { title: 'Hash', cell: (record) => h('code', { title: record.hash }, `${record.hash?.slice(0, 12) ?? '–'}…`) },
       ], list.answer.records, { key: (record) => record.number, empty: 'No record is like that.' })
         : h('p', { class: 'empty' }, 'Asking the cluster…')),

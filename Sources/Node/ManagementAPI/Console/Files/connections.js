@@ -51,8 +51,13 @@ function enable(endpoint) {
 }
 
 function drain(endpoint) {
+  const isLast = state.status.endpoints.every((each) => each.inService === (each.name === endpoint.name))
   requestDialog({
-    title: `Drain ${endpoint.name}`, path: path(endpoint, 'drain'), answer: 'Drain',
+    title: `Drain ${endpoint.name}`, path: path(endpoint, isLast ? 'drain?confirm=true' : 'drain'), answer: 'Drain',
+    confirm: isLast ? () => ({
+      title: 'This is the last HSM in service', answer: 'Yes, drain it',
+      content: h('p', {}, 'Draining it stops all cryptographic operations.'),
+    }) : undefined,
     content: h('p', {}, 'It gets no more work and no new keys. Its replicas stay and still count.'),
     done: () => `${endpoint.name} is drained.`,
   })

@@ -13,6 +13,7 @@ import { accounts } from './accounts.js'
 import { approvals, waitingApprovals } from './approvals.js'
 import { audit } from './audit.js'
 import { cards } from './cards.js'
+import { ceremonies } from './ceremonies.js'
 import { connections } from './connections.js'
 import { masterKeys } from './master-keys.js'
 import { nodes } from './nodes.js'
@@ -28,7 +29,7 @@ const places = [
   { title: 'Cluster', views: { overview, nodes } },
   { title: 'Options', views: { connections, operators } },
   { title: 'Repository', views: { 'master-keys': masterKeys, 'smart-cards': cards } },
-  { title: 'Control', views: { approvals, accounts, audit, requests: requestsPage } },
+  { title: 'Control', views: { approvals, ceremonies, accounts, audit, requests: requestsPage } },
 ]
 const views = Object.assign({}, ...places.map((place) => place.views))
 const counts = {

@@ -29,6 +29,25 @@ export function request(title, path, body, { done = () => 'Done.', id = crypto.r
   return entry
 }
 
+/** Like `change`, but waits for approval if the policy requires it. `waiting` is told the request's ID. */
+export async function approvedChange(path, body, waiting) {
+  const key = crypto.randomUUID()
+  try {
+    return await change(path, body, { key })
+  } catch (error) {
+    if (error.code !== 'approval-needed') throw error
+  }
+  waiting(key)
+  let answer
+  const done = (value) => {
+    answer = value
+    return 'Done.'
+  }
+  const entry = await request('Check an HSM', path, body, { id: key, done }).ended
+  if (entry.state !== 'done') throw entry.problem
+  return answer
+}
+
 /** The long work that the request started, as far as the cluster has told. */
 export function operation(entry) {
   return state.operations.get(entry.id)
@@ -39,9 +58,12 @@ async function carryOut(entry) {
     const answer = await change(entry.path, entry.body, { key: entry.id, told: (error) => tell(entry, error) })
     entry.message = entry.done(answer)
     entry.state = 'done'
+    // It may hold a key component.
+    entry.body = null
   } catch (error) {
     if (error.code === 'approval-needed' && await isApproved(entry, error)) return carryOut(entry)
     entry.state = 'failed'
+    entry.body = null
     entry.problem = entry.problem ?? error
   }
   entry.note = null
@@ -60,7 +82,7 @@ function tell(entry, error) {
 async function isApproved(entry, problem) {
   entry.state = 'waiting'
   entry.approval = problem.approval
-  entry.note = `It needs a second person, who finds it under Approvals as ${problem.approval}.`
+  entry.note = `It needs approval. Approvers find it under Approvals as ${problem.approval}.`
   changed()
   while (true) {
     await new Promise((done) => setTimeout(done, 1_500))
@@ -71,7 +93,7 @@ async function isApproved(entry, problem) {
     entry.state = 'running'
     entry.note = null
     if (approval.state === 'approved') return true
-    entry.problem = { title: 'Not approved', message: `The second person's answer: ${approval.state}.`, whatToDo: '' }
+    entry.problem = { title: 'Not approved', message: `The request is ${approval.state}.`, whatToDo: '' }
     return false
   }
 }

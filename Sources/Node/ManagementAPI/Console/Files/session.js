@@ -1,5 +1,5 @@
-// Who is signed in: whom the browser's certificate names, or a token that is typed in. The token stays in this page's
-// memory and nowhere else, so it ends with the page; there are no cookies.
+// Who is signed in: whom the browser's certificate names, or a token that is typed in. The token is kept in the tab's
+// session storage, so that it survives a reload; there are no cookies.
 
 import { end, listen } from './events.js'
 import { change, Problem, read, send, useToken, whenRefused, nodesAre } from './cluster.js'
@@ -9,14 +9,37 @@ import { pastedToken, tokenProblem } from './words.js'
 /** How signing in goes: `isBusy`, and the last `problem`. */
 export const door = { isBusy: true, problem: null }
 
+function keepToken(token) {
+  try {
+    if (token) sessionStorage.setItem('token', token)
+    else sessionStorage.removeItem('token')
+  } catch {
+    // Where the browser blocks storage, the session ends with the page.
+  }
+}
+
+function keptToken() {
+  try {
+    return sessionStorage.getItem('token')
+  } catch {
+    return null
+  }
+}
+
+const linkedToken = () => new URLSearchParams(location.hash.split('?')[1]).get('token')
+
+// Pasting a sign-in link into an open console changes only the fragment.
+addEventListener('hashchange', () => linkedToken() && location.reload())
+
 /** Signs in with the certificate that the browser shows, if it shows one. */
 export async function begin() {
   whenRefused((problem) => state.me && signOut(problem))
   const nodes = await send(location.origin, '/console/nodes', { wait: 5_000 }).then((answer) => answer.json())
     .catch(() => ({ nodes: [] }))
   otherNodes = nodes.nodes
-  const link = new URLSearchParams(location.hash.split('?')[1]).get('token')
+  const link = linkedToken()
   if (link) return signInOnce(link)
+  if (keptToken()) return signIn(keptToken())
   await enter().catch(() => {})
   // That nobody is signed in yet is no mistake of theirs.
   Object.assign(door, { isBusy: false, problem: null })
@@ -26,11 +49,15 @@ export async function begin() {
 /** A link holds a token, which is changed into one of this page: whoever finds the link later cannot use it. */
 async function signInOnce(link) {
   window.history.replaceState(null, '', location.pathname + '#/overview')
-  await signIn(link)
-  if (!state.me) return
-  // Where tokens need a second person, the link's own goes on until it ends.
-  const fresh = await change('/v1/me/token', { seconds: 43_200, comment: 'console' }).catch(() => null)
-  if (fresh) useToken(fresh.token)
+  useToken(link)
+  try {
+    const fresh = await change('/v1/me/token', { seconds: 43_200, comment: 'console' })
+    await signIn(fresh.token)
+  } catch (problem) {
+    useToken(null)
+    Object.assign(door, { isBusy: false, problem })
+    changed()
+  }
 }
 
 let otherNodes = []
@@ -46,7 +73,9 @@ export async function signIn(typed) {
   nodesAre(otherNodes)
   try {
     await enter()
+    keepToken(token)
   } catch (problem) {
+    if (problem.status === 401) keepToken(null)
     useToken(null)
     nodesAre([])
     door.problem = problem
@@ -57,6 +86,7 @@ export async function signIn(typed) {
 
 /** Forgets the token, all that was shown, and what is still being asked for. */
 export function signOut(problem = null) {
+  keepToken(null)
   end()
   forget()
   door.problem = problem

@@ -21,7 +21,7 @@ export function signInPage() {
     field('Token', 'token', {
       type: 'password', required: true, once: (element) => element.focus(),
       hint: 'An administrator makes one under Accounts, or with: hsmcluster access token NAME. '
-        + 'It stays in this page only, and is forgotten with it.',
+        + 'This tab keeps it until you sign out or close the tab.',
     }),
     h('button', { class: 'main' }, 'Sign in')),
     !door.isBusy && enrolmentForm()))

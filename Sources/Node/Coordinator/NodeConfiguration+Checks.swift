@@ -1,0 +1,53 @@
+import ClusterConfiguration
+import ClusterModel
+import Glibc
+import TransportSecurity
+
+// What `hsmclusterd --check` and `hsmcluster doctor` need to know about a node's configuration.
+
+extension NodeConfiguration {
+    var identity: TransportIdentity {
+        TransportIdentity(
+            certificateChainPath: tls.certificate, privateKeyPath: tls.key, authorityPath: tls.authority,
+            passphrase: tls.passphraseFile.map { .file($0) })
+    }
+
+    /// Loads what a start loads, except for the stores and ports, which a running node holds.
+    package func checkStart() throws {
+        try identity.check(local: node, clusterName: cluster)
+        for listener in [peerListener, apiListener, applicationListener].compactMap(\.self)
+        where SystemCalls.addresses(host: listener.host, port: UInt16(listener.port), passive: true).isEmpty {
+            throw TransportSetupError.listenAddressUnresolvable(host: listener.host)
+        }
+        if access(stateDirectory + "/.", F_OK) != 0, errno == ENOTDIR {
+            throw CoordinatorError("\(stateDirectory) is not a directory: correct stateDirectory.")
+        }
+        try StoppedNode.requireInForce(stateDirectory)
+    }
+
+    /// The settings that should be equal on all nodes, because a client can choose its node and any node can lead.
+    var sharedSettings: [String: String] {
+        func list(_ names: [String]?) -> String {
+            names.map { "[\($0.sorted().joined(separator: ", "))]" } ?? "not set"
+        }
+        var settings = [
+            "access.bootstrap": list(bootstrap), "revealDerivedKeys": list(revealers),
+            "importMasterKeys": list(importers), "allowTLS12": "\(allowsTLS12)",
+            "audit.signEvery": "\(auditInterval)",
+            "replicas.minimum": "\(replicas.minimum)", "replicas.sources": "\(replicas.sources)",
+            "limits.requestsPerSecond": requestsPerSecond.map { "\($0)" } ?? "not set",
+            "deadlines.endpointCall": "\(deadlines.endpointCall)",
+            "deadlines.generation": "\(deadlines.generation)",
+        ]
+        guard !isWitness else { return settings }
+        settings["applications.users"] = list(
+            users.map { user in
+                "\(user.name) (\(user.role.rawValue), hash \(Hex.encode(SHA256.hash(Array(user.passwordHash.utf8)).prefix(3))))"
+            })
+        settings["softwareStore"] = softwareStore == nil ? "not set" : "set"
+        settings["keyProtection.sessionKeyFailover"] = "\(keyProtection.sessionKeyFailover)"
+        settings["keyProtection.allowDerivations"] = list(
+            keyProtection.allowedDerivations.map { "0x" + String($0, radix: 16) })
+        return settings
+    }
+}

@@ -1,0 +1,101 @@
+import ClusterModel
+import Foundation
+import KeyCatalog
+import ManagementModel
+import NodeCore
+
+// Taking access away, and reviewing whether enough of it is left.
+
+extension ClusterAccess {
+    package func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError) {
+        guard !loop.access.revoked.contains(certificate) else {
+            throw ManagementError(
+                .unauthorized, detail: "The certificate (\(certificate)) is revoked.",
+                whatToDo: "Have a new certificate issued for a new key.")
+        }
+        guard certificate.holder.hasPrefix("client ") else { return }
+        let name = String(certificate.holder.dropFirst("client ".count))
+        let rights = loop.access.rights(of: .certificate(name))
+        if rights?.isSuspended == true { throw .suspended(name) }
+        if rights?.roles.contains(.administrator) == true || configuration.bootstrap?.contains(name) == true {
+            loop.audit.saw(certificate, expiresAt: expiresAt)
+        }
+    }
+
+    package func setSuspended(_ name: String, _ isSuspended: Bool, requestID: RequestID)
+        async throws(ManagementError) -> AccountInfo
+    {
+        try await change(isSuspended ? .suspendAccount(name: name) : .resumeAccount(name: name), requestID)
+        return try await account(name)
+    }
+
+    package func revocations() async throws(ManagementError) -> [RevocationInfo] {
+        try await (rules().revocations ?? []).map {
+            RevocationInfo($0.certificate, revokedBy: $0.revokedBy, revokedAt: $0.revokedAt)
+        }
+    }
+
+    package func revoke(_ certificate: CertificateID, requestID: RequestID) async throws(ManagementError) {
+        try await change(.revokeCertificate(certificate), requestID)
+    }
+
+    package func review() async -> SecurityReview {
+        let (registry, unexported) = await onLoop { ($0.catalog.access, $0.catalog.unexportedAuditRecords) }
+        let (accounts, revoked) = (Array(registry.accounts.values), loop.access.revoked)
+        var review = SecurityReview()
+        review.settings = configuration.sharedSettings
+        for name in people(.administrator, accounts) {
+            let certificates = loop.audit.certificates.filter {
+                $0.key.holder == "client \(name)" && !revoked.contains($0.key)
+            }
+            let ends = certificates.values + (registry.accounts[name]?.tokens ?? []).map(\.expiresAt)
+            review.administrators[name] = ends.max().map { Timestamp.text(secondsSince1970: $0) }
+        }
+        review.warnings = policy(registry.rules, accounts).shortages()
+        if unexported >= AuditSpool.nearlyFull {
+            review.warnings.append(
+                "\(unexported) audit records are not exported, and the cluster keeps only \(CatalogLimits.auditRecords): "
+                    + "run 'hsmcluster audit export --to FILE'")
+        }
+        return review
+    }
+
+    /// Who can act in a role, including the bootstrap certificates.
+    func people(_ role: AccessRole, _ accounts: [Account]) -> Set<String> {
+        Set(accounts.filter { $0.roles.contains(role) }.map(\.name) + (configuration.bootstrap ?? []))
+            .subtracting(accounts.filter { $0.suspendedBy != nil }.map(\.name))
+    }
+
+    func policy(_ rules: AccessRules, _ accounts: [Account]) -> AccessPolicy {
+        var policy = AccessPolicy(approvals: rules.approvals, requiredApprovals: rules.requiredApprovals ?? 1)
+        let roles = Set(ApprovalAction.allCases.map(\.approvers))
+        policy.approvers = Dictionary(
+            uniqueKeysWithValues: roles.map { ($0.rawValue, people($0, accounts).count) })
+        return policy
+    }
+
+    /// Warnings for the approvers of a request that takes roles from an account.
+    func shortages(after request: AskedRequest, _ view: AccessView) -> [String] {
+        let parts = request.path.split(separator: "/")
+        guard parts.count == 4, parts[1] == "accounts", ["change", "remove"].contains(parts[3]),
+            let account = view.accounts.first(where: { $0.name == parts[2].removingPercentEncoding }),
+            account.suspendedBy == nil
+        else { return [] }
+        let kept = (try? JSONDecoder().decode(ChangeAccount.self, from: Data(request.body.utf8)))?.roles ?? []
+        return policy(view.rules, view.accounts).shortages(
+            losing: account.roles.filter { !kept.contains($0) })
+    }
+}
+
+extension ServicePart {
+    /// Throws unless the policy allows an action that is not a catalog command.
+    func demandApproval(for action: ExternalAction, _ subject: String) async throws(ManagementError) {
+        let access = ClusterAccess(handle: handle)
+        guard ApprovalAction.endpointAddition.isRequired(by: try await access.rules().approvals) else {
+            return
+        }
+        try await access.change(
+            .noteRequest(action: action.rawValue, subject: subject), CallContext.origin?.requestID ?? .fresh()
+        )
+    }
+}

@@ -1,0 +1,94 @@
+// Verifies audit records with their signatures. A restore or recovery continues the log from an earlier record, so an
+// export can contain several branches. Each new branch must contain the record of that restore or recovery.
+
+import ClusterModel
+import ManagementModel
+import TransportSecurity
+
+struct SignedChain {
+    let key: SignatureKey?
+    /// The current branch.
+    private(set) var chain = AuditChain()
+    private(set) var count = 0
+    private(set) var first: UInt64?
+    /// The last record with a valid signature.
+    private(set) var signedUpTo: UInt64?
+    /// The record after which each new branch continues.
+    private(set) var restores: [UInt64] = []
+    /// Unsigned records at the ends of earlier branches.
+    private var abandoned = 0
+    private var unsigned: [(number: UInt64, at: Int64)] = []
+    private var longestAbandoned: Int64 = 0
+    private var latest: Int64 = 0
+    private var isBranchExplained = true
+    /// Record numbers by the first half of the record's hash.
+    private var numbers: [Identifier128: UInt64] = [:]
+
+    init(key: SignatureKey?) { self.key = key }
+
+    var unsignedCount: Int { abandoned + unsigned.count }
+
+    /// The longest time, in seconds, over which a branch ends without a signature.
+    var unsignedSpan: Int64 { max(longestAbandoned, (unsigned.last?.at ?? 0) - (unsigned.first?.at ?? 0)) }
+
+    func number(ofHash hash: String?) -> UInt64? { hash.flatMap(Self.short).flatMap { numbers[$0] } }
+
+    /// Takes a record that has its `previousHash`.
+    mutating func take(_ record: AuditList.Record) throws(AuditChain.Fault) {
+        let previous = record.previousHash.flatMap { Hex.decode($0) } ?? []
+        if let first {
+            let continuesEarlier =
+                number(ofHash: record.previousHash) == record.number &- 1 || record.number <= first
+            if previous != chain.hash, continuesEarlier, number(ofHash: record.hash) == nil {
+                try finish()
+                restores.append(record.number &- 1)
+                (longestAbandoned, abandoned) = (unsignedSpan, unsignedCount)
+                (chain, unsigned, isBranchExplained) = (AuditChain(after: previous), [], false)
+            }
+        } else {
+            (first, chain) = (record.number, AuditChain(after: previous))
+        }
+        let signature = try chain.take(record)
+        count += 1
+        if let short = Self.short(record.hash) { numbers[short] = record.number }
+        if record.isRestore { isBranchExplained = true }
+        guard let key else { return }
+        guard let signature else {
+            // Events that a node stored during an outage carry earlier times.
+            let at = max(Timestamp.seconds(of: record.at) ?? 0, latest)
+            latest = at
+            return unsigned.append((record.number, at))
+        }
+        guard key.verifies(signature.bytes, of: signature.message) else {
+            throw AuditChain.Fault(number: record.number, problem: "is not signed by that key")
+        }
+        signedUpTo = signature.record
+        unsigned.removeAll { $0.number <= signature.record }
+    }
+
+    /// Throws if the current branch has no record that explains it.
+    func finish() throws(AuditChain.Fault) {
+        guard !isBranchExplained, let fork = restores.last else { return }
+        throw AuditChain.Fault(
+            number: fork &+ 1, problem: "replaces an earlier record, but no restore is recorded")
+    }
+
+    private static func short(_ hash: String) -> Identifier128? {
+        Hex.decode(String(hash.prefix(32))).flatMap { Identifier128(bytes: $0) }
+    }
+}
+
+extension AuditList.Record {
+    var isRestore: Bool { action == "cluster.restore" || action == "cluster.recover" }
+}
+
+extension AuditList {
+    /// The records, each with the hash of the one before.
+    var linked: [Record] {
+        zip(records, [previousHash] + records.map(\.hash)).map { record, previous in
+            var record = record
+            record.previousHash = previous
+            return record
+        }
+    }
+}

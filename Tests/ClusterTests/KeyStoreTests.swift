@@ -134,7 +134,9 @@ extension ClusterScenarios {
                 let fresh = try await cluster.generate(at: other)
                 #expect(fresh.label == "CMS MK 4099" && fresh.active)
                 let back = try await cluster.hsmcluster("masterkey", "activate", last.label)
-                #expect(back.exitCode == 2 && back.everything.contains("no way back"), "\(back.everything)")
+                #expect(
+                    back.exitCode == 2 && back.everything.contains("cannot be reactivated"),
+                    "\(back.everything)")
                 let software = try await cluster.hsmcluster(
                     "keystore", "activate", "System Keystore", "--yes")
                 #expect(software.exitCode == 2 && software.everything.contains("CMS MK 4099"))

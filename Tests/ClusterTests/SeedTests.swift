@@ -132,7 +132,8 @@ extension ClusterScenarios {
             let listed = try await cluster.hsmcluster("masterkey", "list")
             #expect(listed.output.contains("CMS MK 4099 *"), "\(listed.everything)")
             let back = try await cluster.hsmcluster("masterkey", "activate", "CMS MK 01", "--yes")
-            #expect(back.exitCode == 2 && back.everything.contains("no way back"), "\(back.everything)")
+            #expect(
+                back.exitCode == 2 && back.everything.contains("cannot be reactivated"), "\(back.everything)")
             return key
         }
 

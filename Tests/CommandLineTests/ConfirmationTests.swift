@@ -37,7 +37,7 @@ import Testing
         try await CommandLine.with(ScriptedCluster()) { line in
             let old = try await line.run("masterkey", "generate", "--algorithm", "DES-EDE3", "--yes")
             #expect(old.status == 0)
-            #expect(old.standardError.contains("warning: DES-EDE3 (triple DES) has been withdrawn by NIST"))
+            #expect(old.standardError.contains("warning: DES-EDE3 (triple DES) was withdrawn by NIST"))
             #expect(!old.standardOutput.contains("NIST"))
             let new = try await line.run("masterkey", "generate", "--algorithm", "aes128", "--yes")
             #expect(!new.standardError.contains("NIST"))

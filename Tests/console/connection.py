@@ -56,7 +56,7 @@ def check_before_adding(page, cluster, pin):
     killer.start()
     page.click("Check connection")
     page.until("the next answer", "return !document.querySelector('dialog .steps')")
-    page.sees("no node tries it again")
+    page.sees("no node will retry it")
     killer.join()
     cluster.script("start", "node", str(leader))
     tries = [each for each in cluster.audit() if each["action"] == "endpoint.pin" and "rejected" in each["subject"]]

@@ -35,7 +35,7 @@ def run(browser, cluster, token, picture):
     page.until("its own node as lost", STATE, 1)
     view(page, "Connections")
     page.click("Check connection hsm-a")
-    page.sees("the node does not answer")
+    page.sees("the node is not responding")
     assert page.run("return window.isTheSame"), "the page was loaded again"
     page.click("Close")
     cluster.script("start", "node", "1")

@@ -19,7 +19,7 @@ def run(browser, cluster, token, picture):
 def pasted_token(page, token):
     page.fill("Token", "hsmc_123")
     page.click("Sign in")
-    page.sees("This is no token")
+    page.sees("Invalid token format")
     # As a mail program makes it.
     sign_in(page, f" \u201c{token}\u201d\u200b ")
 
@@ -64,7 +64,7 @@ def nothing_left_for_the_next(page, cluster):
     sign_in(page, cluster.token("next", "auditor"))
     assert page.run("return document.querySelectorAll('dialog').length") == 0
     view(page, "Requests")
-    page.sees("Nothing has been asked for yet.")
+    page.sees("No requests yet.")
     # What this person may do changes without a reload.
     cluster.call("/v1/accounts/next/change", {"roles": ["auditor", "custodian"]})
     view(page, "Operators")
@@ -91,4 +91,4 @@ def wrong_pin(page, cluster):
     cluster.call("/v1/endpoints", {
         "name": "hsm-new", "module": "/usr/lib/softhsm/libsofthsm2.so", "token": "pkcs11:token=hsm-new",
         "pin": {"file": str(pin)}, "environment": {"SOFTHSM2_CONF": str(configuration)}})
-    page.sees("hsm-new: its token refused the PIN.")
+    page.sees("hsm-new: its token rejected the PIN.")

@@ -80,7 +80,7 @@ def generate_while_the_leader_dies(page, cluster, picture):
     view(page, "Master keys")
     page.click("Generate new master key")
     page.choose("Key type", "DES-EDE3")
-    page.sees("DES has been withdrawn as a standard by NIST.")
+    page.sees("NIST has withdrawn DES.")
     picture(page, "generate-master-key")
     page.click("Cancel")
     leader = cluster.leader()
@@ -94,7 +94,7 @@ def generate_while_the_leader_dies(page, cluster, picture):
     # One request, one key.
     assert [key["label"] for key in cluster.hsmcluster("masterkey", "list") if key["state"] != "failed"][-1] == "CMS MK 4099"
     view(page, "Overview")
-    page.until("the dead node", "return document.body.innerText.includes('not answering') || document.body.innerText.includes('dead')")
+    page.until("the dead node", "return document.body.innerText.includes('not responding') || document.body.innerText.includes('dead')")
     picture(page, "lost-node")
     cluster.script("start", "node", str(leader))
 

@@ -47,7 +47,7 @@ use_directory() {
 use_node() {
     local number=${1#node-}
     number=${number#n}
-    if [[ ! $number =~ ^[1-9][0-9]?$ ]]; then usage_error "not a node: '$1' (say 1, n1 or node-1)"; fi
+    if [[ ! $number =~ ^[1-9][0-9]?$ ]]; then usage_error "not a node: '$1' (use 1, n1 or node-1)"; fi
     if ((number > NODES)); then usage_error "no node $number: this cluster has nodes 1 to $NODES"; fi
     NODE=$number
 }
@@ -79,7 +79,7 @@ have_settings() { [[ -f $DIR/settings ]]; }
 load_settings() {
     local key value
     if ! have_settings; then
-        fail "there is no cluster in $DIR; cluster/local/up --dir $DIR makes one"
+        fail "there is no cluster in $DIR; cluster/local/up --dir $DIR creates one"
     fi
     BASE_PORT='' NODES='' BIN='' TOPOLOGY=shared ENDPOINTS=()
     while IFS='=' read -r key value; do
@@ -155,7 +155,7 @@ signal() {
         if kill -s "$name" -- "$pid" 2>/dev/null; then
             SIGNALLED=$((SIGNALLED + 1))
         elif [[ -d /proc/$pid ]] && read_arguments "$pid"; then
-            fail "may not signal process $pid (it runs as another user)"
+            fail "cannot signal process $pid (it runs as another user)"
         fi
     done
 }
@@ -172,7 +172,7 @@ kill_all() {
         if ((quiet == 2)); then return; fi
         sleep 0.05
     done
-    fail "processes keep coming back: $("$@" | tr '\n' ' ')"
+    fail "processes keep restarting: $("$@" | tr '\n' ' ')"
 }
 
 # Waits until the command prints no pid, at most $1 seconds.
@@ -246,7 +246,7 @@ provider_module() {
             return
         fi
     done
-    warn "there is no PKCS#11 module yet; cluster/provider/build makes it"
+    warn "there is no PKCS#11 module yet; cluster/provider/build builds it"
     return 1
 }
 

@@ -37,7 +37,7 @@ token_tool() {
     shift 3
     if ! output=$(SOFTHSM2_CONF=$conf SO_PIN=$so_pin USER_PIN=$pin pkcs11-tool --module "$MODULE" "$@" 2>&1); then
         printf '%s\n' "$output" >&2
-        fail "pkcs11-tool could not make the token of $conf"
+        fail "pkcs11-tool could not create the token of $conf"
     fi
 }
 
@@ -55,10 +55,10 @@ make_certificates() {
     done
     if [[ $fresh == yes ]]; then return; fi
     if [[ -n $(node_pids) ]]; then
-        warn "the certificates expire within a day: cluster/local/down and up make new ones"
+        warn "the certificates expire within a day: cluster/local/down and up renew them"
         return
     fi
-    step "Making an authority and certificates"
+    step "Creating a CA and certificates"
     install -d -m 0700 -- "$DIR/client"
     rm -f -- "${files[@]/%/.pem}" "${files[@]/%/.key}"
     certificates init local --to "$DIR/ca"

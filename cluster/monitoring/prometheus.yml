@@ -1,5 +1,5 @@
-# How Prometheus asks the nodes. The token is that of an account with any role, such as `auditor`; a client certificate does as
-# well (cert_file and key_file below tls_config).
+# Scrape configuration. Use the token of an account such as an `auditor`, or a client certificate (cert_file and key_file
+# under tls_config).
 scrape_configs:
   - job_name: hsmcluster
     scheme: https

@@ -20,7 +20,7 @@ package struct AddEndpoint: Hashable, Sendable {
     package func validate() throws(ManagementError) {
         guard name.isAcceptable else {
             throw .invalid(
-                "this cannot be an endpoint's name",
+                "invalid endpoint name",
                 "Use 1 to \(EndpointDefinitionLimits.nameBytes) lower-case letters, digits and '-', such as "
                     + "hsm-a.")
         }
@@ -133,7 +133,7 @@ private struct PINBody: Codable {
         case (nil, nil, let name?): reference = .credential(name)
         default:
             throw ManagementError.invalid(
-                "there is not exactly one source of the PIN",
+                "exactly one PIN source is required",
                 "Send one of file, environment and credential, such as {\"file\": \"/etc/hsmcluster/hsm-a.pin\"}."
             )
         }

@@ -37,17 +37,17 @@ extension ManagementError.Code {
         switch self {
         case .keyStoreIncomplete:
             Facts(
-                httpStatus: 409, retryable: false, title: "The key store lacks keys",
+                httpStatus: 409, retryable: false, title: "The key store is incomplete",
                 whatToDo:
-                    "Nothing has changed: the active key store is the same. Put right what is named, then repeat the "
-                    + "command; it goes on with what stands already.")
+                    "The active key store is unchanged. Fix the reported problem, then run the "
+                    + "command again to resume.")
         case .keyStoreActive:
             Facts(
                 httpStatus: 409, retryable: false, title: "The key store is active",
                 whatToDo: "Activate another key store first.")
         case .keyStoreNeeded:
             Facts(
-                httpStatus: 409, retryable: false, title: "Keys stand in this key store only",
+                httpStatus: 409, retryable: false, title: "Some keys exist only in this key store",
                 whatToDo: "Wait until 'hsmcluster masterkey list' shows enough verified replicas of them.")
         case .hsmPolicy:
             Facts(
@@ -55,35 +55,35 @@ extension ManagementError.Code {
                 whatToDo: "Run 'hsmcluster connections qualify' to see what each HSM allows.")
         case .keyStoreUnfit:
             Facts(
-                httpStatus: 409, retryable: false, title: "The key cannot be made there",
-                whatToDo: "See 'hsmcluster keystore list', and name the kind of store that there is.")
+                httpStatus: 409, retryable: false, title: "The key cannot be created in this key store",
+                whatToDo: "See 'hsmcluster keystore list', and specify the kind of an existing key store.")
         case .softwareStoreLocked:
             Facts(
                 httpStatus: 503, retryable: true, title: "The software key store cannot be opened",
                 whatToDo:
-                    "Give the node the store's passphrase (softwareStore in its configuration), or ask another node."
+                    "Configure the passphrase on the node (softwareStore in node.yaml), or try another node."
             )
         case .rollbackRefused:
             Facts(
-                httpStatus: 409, retryable: false, title: "There is no way back to an older master key",
+                httpStatus: 409, retryable: false, title: "An older master key cannot be reactivated",
                 whatToDo:
-                    "Credentials on older keys go on working and can be updated to the key in use. To use other key "
-                    + "material, generate or import a new master key.")
+                    "Cards that use older keys keep working and can be updated to the active key. To "
+                    + "change the active key, generate or import a new master key.")
         case .importNotAllowed:
             Facts(
-                httpStatus: 403, retryable: false, title: "Master keys may not be imported",
+                httpStatus: 403, retryable: false, title: "Master key import is not permitted",
                 whatToDo:
-                    "Ask somebody who may, or add the client's name to 'importMasterKeys' in the nodes' configuration."
+                    "Use an authorized client, or add this client to 'importMasterKeys' in node.yaml."
             )
         case .labelTaken:
             Facts(
                 httpStatus: 409, retryable: false,
-                title: "The label's number belongs to a key of the cluster",
+                title: "The label number is already in use",
                 whatToDo: "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'.")
         case .numberingDecided:
             Facts(
-                httpStatus: 409, retryable: false, title: "The numbering has been decided",
-                whatToDo: "It stays as it is, because numbers have been given out by it.")
+                httpStatus: 409, retryable: false, title: "The numbering is already set",
+                whatToDo: "It cannot be changed after label numbers have been assigned.")
         case .foreignKeyUnknown:
             Facts(
                 httpStatus: 404, retryable: false, title: "No such key on the endpoint",

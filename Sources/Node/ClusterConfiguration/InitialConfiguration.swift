@@ -44,10 +44,10 @@ package struct InitialConfiguration: Hashable, Sendable {
     }
 
     private static let founders = """
-        # The founders, this node included; the same on every node, and read at the very first start only.
+        # The initial members, including this node. Identical on all nodes, and read only at the first start.
         """
     private static let members = """
-        # The cluster runs already: start this node, then run 'hsmcluster nodes add' and 'nodes promote'.
+        # To join a running cluster, start this node, then run 'hsmcluster nodes add' and 'nodes promote'.
         join: true
         # This node and at least one member.
         """
@@ -55,35 +55,35 @@ package struct InitialConfiguration: Hashable, Sendable {
     private var text: String {
         let own = hosts[node] ?? ""
         return """
-            # The configuration of one node. Paths are relative to this file, unknown keys are errors. After a change:
+            # Node configuration. Paths are relative to this file, and unknown keys are errors. After a change, run
             # hsmclusterd --config \(Self.usualFile) --check, then restart the node.
 
             cluster: \(cluster)  # as in the certificates
-            node: \(node)  # a number that no other node has or had
+            node: \(node)  # unique; never reuse a node number
             stateDirectory: /var/lib/hsmcluster
 
             listen:
               peers: "\(Self.address(own, Self.peers))"  # for other nodes
               api: "\(Self.address(own, Self.api))"  # for hsmcluster and front ends
-              # For applications of machines without a node; they have to log in, as one of 'users':
+              # For remote applications, which must log in:
               # applications: "\(Self.address(own, Self.applications))"
             # applications: { users: [{ name: payments, role: user, passwordHash: '…' }] }  # openssl passwd -6
 
-            # Renewed files are taken up without a restart.
+            # Renewed files are reloaded without a restart.
             tls: { authority: ca.pem, certificate: node-\(node).pem, key: node-\(node).key }
 
             \(isJoining ? Self.members : Self.founders)
             nodes:
             \(nodes)
 
-            # The HSMs. 'hsmcluster connections add' adds them to the running cluster. Or name them here, on every node:
+            # Add HSMs to the running cluster with 'hsmcluster connections add', or list them here on every node:
             #   - name: hsm-a
             #     module: /usr/local/primus/lib/libprimusP11.so
             #     token: "pkcs11:token=PARTITION"  # RFC 7512, without a PIN
             #     pin: { credential: hsmcluster_hsm-a.pin }  # or { file: PATH } or { environment: NAME }
             endpoints: []
 
-            # Verified copies that a key needs before it is used, and copies that others can be made from.
+            # The verified replicas that a key needs to become usable, and the replicas that remain wrappable.
             # replicas: { minimum: 2, sources: 2 }
             # log: { level: info }
 

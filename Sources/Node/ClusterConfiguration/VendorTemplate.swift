@@ -48,8 +48,8 @@ package struct VendorTemplate: Hashable, Sendable {
             name: "aws-cloudhsm", title: "AWS CloudHSM", fileNames: ["libcloudhsm_pkcs11.so"],
             directories: ["/opt/cloudhsm/lib"],
             note:
-                "All HSMs of one AWS cluster hold the same keys and are one endpoint. The PIN is USER:PASSWORD, of the user "
-                + "who owns the keys: nobody else wraps them.",
+                "All HSMs of an AWS cluster hold the same keys and form one endpoint. The PIN is "
+                + "USER:PASSWORD of the key owner, because only the owner can wrap a key.",
             source: "docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html"),
         VendorTemplate(
             name: "nshield", title: "Entrust nShield", fileNames: ["libcknfast.so"],
@@ -71,44 +71,45 @@ package struct VendorTemplate: Hashable, Sendable {
             name: "nethsm", title: "Nitrokey NetHSM", fileNames: ["libnethsm_pkcs11.so"],
             configurationVariable: "P11NETHSM_CONFIG_FILE",
             note:
-                "Several instances of one slot in its configuration are one endpoint. No key comes to a NetHSM or leaves it "
-                + "through PKCS#11.",
+                "All instances configured for one slot form one endpoint. A NetHSM cannot import or "
+                + "export keys through PKCS#11.",
             source: "github.com/Nitrokey/nethsm-pkcs11"),
         VendorTemplate(
             name: "yubihsm", title: "YubiHSM 2", fileNames: ["yubihsm_pkcs11.so"],
             configurationVariable: "YUBIHSM_PKCS11_CONF",
             note:
-                "The PIN is four hexadecimal digits for the authentication key's number, then its password. It has 16 sessions "
-                + "for all nodes together: set --sessions.",
+                "The PIN is the authentication key's ID as four hexadecimal digits, followed by its "
+                + "password. All nodes share its 16 sessions, so set --sessions.",
             source: "github.com/Yubico/yubihsm-shell"),
         VendorTemplate(
             name: "softhsm", title: "SoftHSM 2", fileNames: ["libsofthsm2.so"],
             directories: ["/usr/lib/softhsm", "/usr/local/lib/softhsm"],
-            configurationVariable: "SOFTHSM2_CONF", note: "Keys are files: for tests only.",
+            configurationVariable: "SOFTHSM2_CONF", note: "Keys are stored in files. Use for tests only.",
             source: "tried"),
         VendorTemplate(
             name: "nss", title: "NSS softokn (Mozilla)", fileNames: ["libsoftokn3.so"],
             configurationVariable: "HSMCLUSTER_MODULE_PARAMETERS",
             note:
-                "Keys are files: for tests only. The variable holds what softokn is initialised with, such as "
-                + "configdir='sql:/var/lib/nss' certPrefix='' keyPrefix='' secmod='secmod.db' flags= "
-                + "dbTokenDescription='hsm-n'. All its tokens have the same serial number: give each a name of its own.",
+                "Keys are stored in files. Use for tests only. The variable contains softokn's "
+                + "initialization string, such as configdir='sql:/var/lib/nss' certPrefix='' "
+                + "keyPrefix='' secmod='secmod.db' flags= dbTokenDescription='hsm-n'. All its tokens "
+                + "have the same serial number, so give each a unique name.",
             source: "tried", isFoundByItself: false),
         VendorTemplate(
             name: "opencryptoki", title: "opencryptoki (IBM)",
             fileNames: ["libopencryptoki.so", "PKCS11_API.so"],
             directories: ["/usr/lib/opencryptoki", "/usr/lib64/opencryptoki", "/usr/lib/pkcs11"],
             note:
-                "pkcsslotd has to run, and the service's user has to be in the group pkcs11. All its software tokens have the "
-                + "same serial number: give each a label of its own.",
+                "pkcsslotd must be running, and the service user must be in the group pkcs11. All "
+                + "its software tokens have the same serial number, so give each a unique label.",
             source: "tried"),
         VendorTemplate(
             name: "tpm2", title: "TPM 2.0 (tpm2-pkcs11)",
             fileNames: ["libtpm2_pkcs11.so", "libtpm2_pkcs11.so.1"],
             configurationVariable: "TPM2_PKCS11_STORE",
             note:
-                "No key comes to a TPM or leaves it, so it holds no master keys. A key that one node makes shows on the others "
-                + "after their token hosts have been started anew.",
+                "A TPM cannot import or export keys, so it holds no master keys. A key created by "
+                + "one node is visible to other nodes after their token hosts restart.",
             source: "tried"),
     ]
 

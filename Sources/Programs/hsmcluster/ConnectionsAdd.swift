@@ -11,7 +11,7 @@ extension Connections {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Adds an endpoint from a vendor preset: finds the module and looks for the token first.",
+                "Add an endpoint from a vendor preset, detecting its module and token.",
             discussion: """
                 Run it on a node. The token is chosen by label or serial number; where only one is there, neither is needed. \
                 The PIN itself is never given, only where every node finds it. With --check-only the nodes open the token, \
@@ -32,7 +32,7 @@ extension Connections {
         var template: String
 
         @Option(
-            help: ArgumentHelp("The module, where it is not found by itself.", valueName: "path"),
+            help: ArgumentHelp("The module path, if it is not detected automatically.", valueName: "path"),
             completion: .file())
         var module: String?
 
@@ -44,13 +44,16 @@ extension Connections {
 
         @Flag(
             help:
-                "Only find out what would come of it: from every node, with the PIN. Exit status 1 when something fails."
+                """
+                Test the connection and PIN from every node without adding the endpoint. Exits with status \
+                1 on failure.
+                """
         )
         var checkOnly = false
 
         @Flag(
             help:
-                "With --check-only, after the token has rejected the PIN: it was corrected, and may be tried once more."
+                "With --check-only, allow one more login attempt after correcting a rejected PIN."
         )
         var pinCorrected = false
 
@@ -63,7 +66,7 @@ extension Connections {
 
         func validate() throws {
             guard checkOnly || !pinCorrected else {
-                throw ValidationError("--pin-corrected goes with --check-only.")
+                throw ValidationError("--pin-corrected requires --check-only.")
             }
         }
 
@@ -98,15 +101,18 @@ extension Connections {
             do throws(CommandFailure) {
                 guard let path = module ?? ModuleFinder().module(of: preset) else {
                     throw CommandFailure.usage(
-                        "The module of \(preset.title) is not on this machine.",
-                        whatToDo: "Install \(preset.fileNames[0]), or say where it is with --module.")
+                        "The module of \(preset.title) was not found on this machine.",
+                        whatToDo: "Install \(preset.fileNames[0]), or specify its path with --module.")
                 }
                 let token = try Self.chosenToken(
                     scanning.scan(FoundModule(path: path, template: preset, source: "")), label: label,
                     serialNumber: serialNumber)
                 if let abilities = token.abilities {
                     Terminal.note(
-                        "Judging by its mechanisms, \(name) \(abilities). Its login shows whether it does more."
+                        """
+                        According to its mechanism list, \(name) \(abilities). Further capabilities are \
+                        detected after login.
+                        """
                     )
                 }
                 let reference = try pin.reference()
@@ -142,12 +148,12 @@ extension Connections {
             }
             guard let token = tokens.first else {
                 throw CommandFailure.usage(
-                    "The module shows no initialized token of this label and serial number.",
-                    whatToDo: "See 'hsmcluster connections scan' for what it shows.")
+                    "The module has no initialized token with this label and serial number.",
+                    whatToDo: "List its tokens with 'hsmcluster connections scan'.")
             }
             guard Set(tokens.map(\.uri)).count == 1 else {
                 throw CommandFailure.usage(
-                    "The module shows \(tokens.count) tokens.",
+                    "The module has \(tokens.count) tokens.",
                     whatToDo: "Choose one with --label or --serial-number.")
             }
             return token

@@ -12,19 +12,19 @@ import TokenHostLink
 /// `hsmcluster connections`.
 struct Connections: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Finds the HSM modules and tokens of this machine, and connects the cluster to them.",
+        abstract: "Detect HSM modules and tokens on this machine and add them as endpoints.",
         subcommands: [Templates.self, Scan.self, Qualify.self, Add.self, Check.self],
         defaultSubcommand: Check.self)
 
     struct Templates: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the vendor presets, and whether this machine has their modules.",
+            abstract: "List the vendor presets and whether their modules are installed.",
             discussion: """
                 Example:
                   hsmcluster connections templates --output json | jq '.[] | select(.found)'
                 """)
 
-        @Option(help: "How to show the answer.")
+        @Option(help: "The output format.")
         var output: OutputFormat = .text
 
         func run() throws {
@@ -46,10 +46,10 @@ struct Connections: AsyncParsableCommand {
 
     struct Scan: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists the slots and tokens of the modules on this machine. Tries no PIN.",
+            abstract: "List the slots and tokens of the installed modules without logging in.",
             discussion: """
-                Run it on a node, as the node's user. Each module is loaded in a process of its own, which is killed when \
-                it does not answer in time: vendors' modules crash and hang.
+                Run this command on a node, as the service user. Each module is loaded in a separate \
+                process, which is killed if it does not respond in time.
 
                 Examples:
                   hsmcluster connections scan
@@ -61,16 +61,16 @@ struct Connections: AsyncParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "A module to load instead of those that are found; may be repeated.", valueName: "path"),
+                "A module to load instead of the detected ones; may be repeated.", valueName: "path"),
             completion: .file())
         var module: [String] = []
 
         @Option(
-            help: "Only the modules of this vendor preset.",
+            help: "Scan only the modules of this vendor preset.",
             completion: .list(VendorTemplate.all.map(\.name)))
         var template: String?
 
-        @Option(help: "How to show the answer.")
+        @Option(help: "The output format.")
         var output: OutputFormat = .text
 
         func run() throws {
@@ -92,18 +92,17 @@ struct Connections: AsyncParsableCommand {
 
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Checks the connections from every node to every endpoint, or to the named ones.",
+            abstract: "Check the connections from every node to the endpoints.",
             discussion: """
-                Says 'server connection successfully established' for each, and, once a key store uses it, 'keys \
-                successfully verified', or which were not; then what every node found, and what to do about it. Exit status 1 \
-                when something failed.
+                Reports the connection and key verification result of each endpoint, followed by each \
+                node's findings and suggested fixes. Exits with status 1 if a check fails.
 
                 Examples:
                   hsmcluster connections check
                   hsmcluster connections check hsm-a --output json
                 """)
 
-        @Argument(help: "The endpoints' names; all endpoints when there are none.")
+        @Argument(help: "The endpoints to check (default: all).")
         var names: [String] = []
 
         @OptionGroup var options: GlobalOptions

@@ -24,8 +24,8 @@ struct MasterKeyMaking {
         let access = try options.resolved()
         if algorithm.isWithdrawn {
             Terminal.note(
-                "warning: \(algorithm.displayName) (triple DES) has been withdrawn by NIST since "
-                    + "the end of 2023. Use it only for smart cards that know nothing better.")
+                "warning: \(algorithm.displayName) (triple DES) was withdrawn by NIST at the end of "
+                    + "2023. Use it only for smart cards that do not support AES.")
         }
         if !yes { try ask(announcement, question) }
         let id = request.idOrNew
@@ -46,8 +46,11 @@ struct MasterKeyMaking {
         guard Terminal.isInteractive else {
             return try options.fail(
                 .usage(
-                    "\(doing) a master key cannot be undone, and there is no terminal to ask on.",
-                    whatToDo: "Repeat the command with --yes."))
+                    """
+                    \(doing) a master key cannot be undone and requires confirmation, but no terminal is \
+                    available.
+                    """,
+                    whatToDo: "Run the command again with --yes."))
         }
         Terminal.note(announcement)
         guard Terminal.confirms(question) else { return try options.fail(.declined) }

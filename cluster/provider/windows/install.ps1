@@ -6,7 +6,7 @@ Run it in this folder, in a 64-bit PowerShell as an administrator:
     powershell -ExecutionPolicy Bypass -File install.ps1 -Name cryptoki.dll
 Then write the cluster's nodes into %ProgramData%\HSMCluster\provider.conf. Running it again replaces the library.
 .PARAMETER Name
-The library's file name there, for applications that look for the one of a certain vendor.
+The installed file name, for applications that expect a specific vendor's library.
 .PARAMETER Account
 The account of the application's service, which may then read the folder with the configuration and the private key.
 SYSTEM and administrators may anyway.
@@ -37,7 +37,7 @@ New-Item -ItemType Directory -Force $folder | Out-Null
 $rights = @('*S-1-5-18:(OI)(CI)F', '*S-1-5-32-544:(OI)(CI)F')
 if ($Account) { $rights += "${Account}:(OI)(CI)RX" }
 & icacls $folder /inheritance:r /grant:r $rights | Out-Null
-if ($LASTEXITCODE -ne 0) { throw "The rights of $folder cannot be set: is '$Account' an account?" }
+if ($LASTEXITCODE -ne 0) { throw "The permissions of $folder cannot be set: is '$Account' an account?" }
 $configuration = Join-Path $folder 'provider.conf'
 if (-not (Test-Path $configuration)) { Copy-Item (Join-Path $PSScriptRoot 'provider.conf') $configuration }
 

@@ -36,11 +36,11 @@ extension ClusterEndpoints {
         case .success(.token(let token)): steps.append(Self.mechanismStep(token))
         case .success:
             steps.append(
-                .init("token", .failed, detail: "the token host gave an answer of another kind"))
+                .init("token", .failed, detail: "the token host returned an unexpected response"))
         case .failure(let failure):
             steps.append(
                 .init(
-                    "token", .failed, detail: "it does not answer now: \(failure.detail)",
+                    "token", .failed, detail: "not responding: \(failure.detail)",
                     whatToDo: "See the log of the token host on node \(own)."))
         }
         steps.append(EndpointCheckReport(name: name, node: node).enrolment)
@@ -111,7 +111,7 @@ extension ClusterEndpoints {
         for key in usable.prefix(EndpointCheckLimits.keys) {
             guard let generated = key.generated else { continue }
             guard ContinuousClock.now < end, !Task.isCancelled else {
-                checked.append(.init(label: key.label, outcome: .unknown, detail: "no time was left"))
+                checked.append(.init(label: key.label, outcome: .unknown, detail: "timed out"))
                 continue
             }
             let isExpected = key.replicas[name]?.isVerified == true
@@ -140,7 +140,7 @@ extension ClusterEndpoints {
         case .failure(let failure):
             return .init(label: key.label, outcome: .unknown, detail: failure.detail)
         case .success:
-            return .init(label: key.label, outcome: .unknown, detail: "an answer of another kind")
+            return .init(label: key.label, outcome: .unknown, detail: "unexpected response type")
         }
     }
 
@@ -151,7 +151,7 @@ extension ClusterEndpoints {
             return .init(
                 name, .passed,
                 detail: isElsewhere
-                    ? "none has to be here"
+                    ? "none are required on this endpoint"
                     : "there are no usable master keys yet")
         }
         func count(_ outcome: EndpointCheck.KeyOutcome) -> Int { keys.filter { $0.outcome == outcome }.count }
@@ -162,15 +162,15 @@ extension ClusterEndpoints {
             parts.append("\(count(outcome)) \(outcome)")
         }
         let total = catalog.masterKeysInOrder.filter { $0.state == .usable }.count
-        if total > keys.count { parts.append("\(total - keys.count) more not looked at") }
+        if total > keys.count { parts.append("\(total - keys.count) more not checked") }
         let detail = parts.joined(separator: ", ")
         guard bad > 0 else { return .init(name, .passed, detail: detail) }
         return .init(
             name, .failed, detail: detail,
             whatToDo: count(.different) > 0
-                ? "Something else bears a key's identity there: take the endpoint out with 'hsmcluster endpoints "
-                    + "drain', and find out who wrote to the token."
-                : "The cluster copies missing keys again by itself; check again in a moment.")
+                ? "A different object has the key's CKA_ID. Drain the endpoint with 'hsmcluster "
+                    + "endpoints drain', and investigate who wrote to the token."
+                : "The cluster replicates missing keys automatically. Check again shortly.")
     }
 }
 
@@ -202,7 +202,7 @@ struct EndpointCheckReport {
         case .starting:
             return [
                 .init(
-                    "module", .failed, detail: "the token host is still being started, or its module hangs",
+                    "module", .failed, detail: "the token host is still starting, or its module is hung",
                     whatToDo: "See the log of the token host on node \(node.settings.id).")
             ] + skipped("token", "login")
         case .failed(let failure): return failed(failure)
@@ -226,7 +226,7 @@ struct EndpointCheckReport {
     }
 
     private func skipped(_ names: String...) -> [EndpointCheck.Step] {
-        names.map { .init($0, .skipped, detail: "a step before it failed") }
+        names.map { .init($0, .skipped, detail: "an earlier step failed") }
     }
 
     private func failed(_ failure: EndpointFailure) -> [EndpointCheck.Step] {
@@ -244,15 +244,15 @@ struct EndpointCheckReport {
                 .init("module", .passed, detail: "loaded"), .init("token", .passed, detail: "found"),
                 .init(
                     "login", .failed, detail: failure.detail,
-                    whatToDo: "Put the right PIN where node \(own) looks for it, then \(retry)."),
+                    whatToDo: "Correct the PIN at its source on node \(own), then \(retry)."),
             ]
         case .moduleUnavailable:
             return [
                 .init(
                     "module", .failed, detail: failure.detail,
                     whatToDo:
-                        "Install the vendor's module on node \(own) under the very path that the endpoint "
-                        + "names, with its configuration; the node finds it by itself then.")
+                        "Install and configure the vendor's module on node \(own) at the endpoint's "
+                        + "module path. The node then loads it automatically.")
             ] + skipped("token", "login")
         default:
             return [
@@ -267,16 +267,16 @@ struct EndpointCheckReport {
         let found = "'\(token.label)', serial number \(token.serialNumber)"
         if let owner = node.ownerOfToken(at: name) {
             return .init(
-                "token", .failed, detail: "\(found): it is the token of endpoint \(owner) already",
+                "token", .failed, detail: "\(found): the token already belongs to endpoint \(owner)",
                 whatToDo:
                     "Remove this endpoint, give it a token of its own, or declare both as paths to one store "
                     + "with 'hsmcluster endpoints share'.")
         }
         guard !node.isAnotherToken(name) else {
             return .init(
-                "token", .failed, detail: "\(found): another one than was enrolled",
+                "token", .failed, detail: "\(found): not the enrolled token",
                 whatToDo:
-                    "Restore the token; or remove the endpoint and enable it again, so that it is enrolled anew."
+                    "Restore the token, or remove and enable the endpoint to enrol the new token."
             )
         }
         return .init("token", .passed, detail: "\(found) (\(token.manufacturer) \(token.model))")
@@ -285,7 +285,7 @@ struct EndpointCheckReport {
     /// How an operator has a corrected PIN tried.
     private var retry: String {
         isTrial
-            ? "check again, and say that the PIN has been corrected"
+            ? "check again and confirm that the PIN was corrected (--pin-corrected)"
             : "run 'hsmcluster endpoints retry-login \(name)'"
     }
 
@@ -300,36 +300,41 @@ struct EndpointCheckReport {
         if let rejection {
             return .init(
                 "login", .failed,
-                detail: "the token rejected the PIN of node \(rejection); no node tries it again",
+                detail: "the token rejected the PIN of node \(rejection); no node will retry it",
                 whatToDo: "Correct the PIN on every node, then \(retry).")
         }
         if pin == .rejected {
             return .init(
-                "login", .failed, detail: "the token rejected this node's PIN; it is not tried again",
+                "login", .failed, detail: "the token rejected this node's PIN; it will not be retried",
                 whatToDo: "Correct the PIN on node \(node.settings.id), then \(retry).")
         }
         if let failure = local?.loginFailure {
             return .init(
                 "login", .failed, detail: failure.detail,
-                whatToDo: "Make the PIN readable for the node; it tries again by itself.")
+                whatToDo: "Give the node read access to the PIN. It retries automatically.")
         }
         return .init(
             "login", .failed,
-            detail: "the PIN was never tried, and the cluster has not allowed it yet",
+            detail: "the PIN is untested, and the cluster has not yet permitted a login",
             whatToDo:
-                "A new PIN needs a quorum and is tried by one node after the other: check again in a moment.")
+                "A new PIN requires a quorum and is tested by one node at a time. Check again shortly.")
     }
 
     /// Whether keys can be copied to and from it.
     var enrolment: EndpointCheck.Step {
         guard node.catalog.profile(of: name).level != .keeps else {
-            return .init("transport key", .passed, detail: "none, since no key is sent to it")
+            return .init(
+                "transport key", .passed,
+                detail: "not required, because no keys are replicated to this endpoint")
         }
         guard node.catalog.endpoints[name]?.transportKey != nil else {
             return .init(
                 "transport key", .failed, detail: "it is not enrolled yet: its transport key is not pinned",
                 whatToDo:
-                    "The leader does it once it can use the endpoint; check again in a moment, and see its log."
+                    """
+                    The leader enrols the endpoint when it becomes usable. Check again shortly, and see the \
+                    leader's log.
+                    """
             )
         }
         return .init("transport key", .passed, detail: "pinned")

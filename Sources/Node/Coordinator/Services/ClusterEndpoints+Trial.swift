@@ -73,7 +73,9 @@ private struct EndpointTrialReport {
                 case .ready, .busy: return (other, isLocal || isNewsFresh ? .usable : .pending)
                 case .credentialError, .tokenMissing, .moduleUnavailable, .unreachable:
                     return (
-                        other, isNewsFresh ? .failed(seen?.lastError ?? "it cannot be used there") : .pending
+                        other,
+                        isNewsFresh
+                            ? .failed(seen?.lastError ?? "the endpoint is unusable on that node") : .pending
                     )
                 default: return (other, .pending)
                 }
@@ -102,16 +104,17 @@ private struct EndpointTrialReport {
         return steps
             + others.map { other, finding in
                 switch finding {
-                case .usable: .init("node \(other)", .passed, detail: isLocal ? "uses it, too" : "uses it")
+                case .usable: .init("node \(other)", .passed, detail: "connected")
                 case .pending:
                     .init(
-                        "node \(other)", .failed, detail: "has not opened it yet",
+                        "node \(other)", .failed, detail: "not connected yet",
                         whatToDo: "Check again; then see the log of node \(other).")
                 case .failed(let problem):
                     .init(
                         "node \(other)", .failed, detail: problem,
                         whatToDo:
-                            "Module, configuration and PIN have to be on every node, under the same names.")
+                            "The module, its configuration and the PIN must have the same paths on every node."
+                    )
                 }
             }
     }

@@ -25,8 +25,8 @@ extension ClusterKeys {
         guard try await vault(for: nil) == nil else {
             throw ManagementError(
                 .keyStoreUnfit,
-                detail: "The active key store is a software key store, which unwraps nothing.",
-                whatToDo: "Make a key store on the HSMs first ('hsmcluster keystore add NAME').",
+                detail: "The active key store is a software key store, which cannot unwrap keys.",
+                whatToDo: "Create an HSM key store first ('hsmcluster keystore add NAME').",
                 requestID: requestID)
         }
         let node = await onLoop { $0.snapshot }
@@ -105,7 +105,7 @@ extension ClusterKeys {
         case .success(.examined(let report)):
             key.kcv = report.keyCheckValue
             key.algorithm = report.algorithm?.displayName
-        case .success: key.error = "an unexpected answer"
+        case .success: key.error = "unexpected response"
         case .failure(let failure): key.error = failure.detail
         }
         let label = DecoratedLabel.plain(object.label)
@@ -147,7 +147,7 @@ extension ClusterKeys {
         let answer = await call(request.endpoint, .examine(foreign), within: DiscoveryLimits.call)
         guard case .success(.examined(let report)) = answer else {
             let reason =
-                if case .failure(let failure) = answer { failure.detail } else { "an unexpected answer" }
+                if case .failure(let failure) = answer { failure.detail } else { "unexpected response" }
             throw ManagementError(
                 .foreignKeyUnknown, detail: "\(request.endpoint): \(reason).", requestID: requestID)
         }
@@ -157,7 +157,7 @@ extension ClusterKeys {
                 detail:
                     "The key on \(request.endpoint) has the check value \(report.keyCheckValue ?? "(none)"), not "
                     + "\(request.checkValue).",
-                whatToDo: "Nothing was adopted. Compare it with what the owner of the key has on paper.",
+                whatToDo: "Nothing was adopted. Compare the check value with the key owner's records.",
                 requestID: requestID)
         }
         guard let algorithm = report.algorithm ?? request.algorithm,
@@ -166,8 +166,8 @@ extension ClusterKeys {
             throw ManagementError(
                 .unknownAlgorithm,
                 detail:
-                    "The token says \(report.algorithm?.displayName ?? "nothing") about the key's algorithm.",
-                whatToDo: "Name the algorithm that the key has.", requestID: requestID)
+                    "The token reports \(report.algorithm?.displayName ?? "nothing") as the key's algorithm.",
+                whatToDo: "Specify the key's algorithm.", requestID: requestID)
         }
         return try await finished(
             .adoptKey(adoption(request, requestID, foreign, algorithm, report.usage)), requestID)
@@ -206,7 +206,7 @@ extension ClusterKeys {
         else {
             throw ManagementError(
                 .notEnoughEndpoints,
-                detail: "Node \(configuration.node) cannot look at \(request.endpoint) now.",
+                detail: "Node \(configuration.node) cannot scan \(request.endpoint) at the moment.",
                 requestID: requestID)
         }
         let foreign = objects.filter { Self.isForeign($0, catalog) && $0.label == request.label }
@@ -223,7 +223,7 @@ extension ClusterKeys {
             throw ManagementError(
                 .foreignKeyUnknown,
                 detail: "\(request.endpoint) holds \(found.count) keys labelled '\(request.label.quotable)'.",
-                whatToDo: "Name the CKA_ID as well (--id).", requestID: requestID)
+                whatToDo: "Also specify the CKA_ID (--id).", requestID: requestID)
         }
         return object
     }

@@ -109,11 +109,11 @@ extension ClusterKeys {
             case .success(.combined(let combined)) where combined.packages.count == count:
                 return combined
             case .success:
-                reasons.append("\(name): the token host gave an unexpected answer")
+                reasons.append("\(name): the token host returned an unexpected response")
                 isFinal = false
             case .failure(let failure) where failure.kind == .componentRefused:
                 throw ManagementError(
-                    .componentRefused, detail: "The cluster refused it: \(failure.detail).",
+                    .componentRefused, detail: "The cluster rejected the request: \(failure.detail).",
                     requestID: requestID)
             case .failure(let failure):
                 reasons.append("\(name): \(failure.detail)")
@@ -124,8 +124,8 @@ extension ClusterKeys {
         throw ManagementError(
             isFinal ? .keyUnknown : .notEnoughEndpoints,
             detail: reasons.isEmpty
-                ? "This node reaches no endpoint that could put the key together."
-                : "No endpoint put the key together. " + reasons.joined(separator: "; ") + ".",
+                ? "This node cannot reach an endpoint that can combine the components."
+                : "No endpoint could combine the components. " + reasons.joined(separator: "; ") + ".",
             requestID: requestID)
     }
 }

@@ -20,7 +20,7 @@ extension StatusReport {
             let verified = key.verifiedEndpoints.count
             guard verified >= key.minimumReplicas else {
                 return
-                    "\(key.label) stands on \(verified) endpoints only, \(key.minimumReplicas) are the minimum"
+                    "\(key.label) is stored on only \(verified) endpoints; the minimum is \(key.minimumReplicas)"
             }
             let missing = names.filter { catalog.lacks(key, on: $0) }
             guard !missing.isEmpty else { return nil }

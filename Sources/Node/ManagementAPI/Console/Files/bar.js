@@ -8,7 +8,7 @@ import { nodeAt, state } from './state.js'
 
 /** From this age on, in milliseconds, what is shown is called old. */
 const old = 2_000
-const themes = { auto: 'Colours: as the system', light: 'Colours: light', dark: 'Colours: dark' }
+const themes = { auto: 'Colours: system', light: 'Colours: light', dark: 'Colours: dark' }
 let theme = 'auto'
 
 /** The bar above every page; `open` approvals are named here on phones, which show few of the ways at once. */
@@ -17,7 +17,7 @@ export function bar(open) {
   return h('header', { class: 'bar', key: 'bar' },
     h('a', { class: 'brand', href: '#/overview' }, h('img', { src: '/console/icon.svg', alt: '' }), 'HSMCluster',
       status && h('span', { class: 'cluster' }, status.cluster)),
-    h('ul', { class: 'facts', 'aria-label': 'The cluster now' },
+    h('ul', { class: 'facts', 'aria-label': 'Cluster status' },
       h('li', { id: 'freshness' }, freshness()),
       status && h('li', { id: 'leader' }, status.leader === null
         ? mark('No leader', 'bad') : ['Leader ', h('strong', {}, `node ${status.leader}`)]),
@@ -47,7 +47,7 @@ export function isOld() {
 /** Says so on the page. Not a status for screen readers: it changes each second, and the bar has told them already. */
 export function oldNotice() {
   return state.status && isOld() && h('div', { class: 'notice warn' },
-    h('p', {}, `No node has answered for ${duration(silence())}. This is what was so before; the page goes on asking.`))
+    h('p', {}, `No node has responded for ${duration(silence())}. Showing the last known state while reconnecting.`))
 }
 
 function freshness() {
@@ -55,17 +55,17 @@ function freshness() {
     const age = state.status?.ageMilliseconds ?? 0
     // A node without a leader tells what it knew when it had one.
     return state.status?.quorum === false && age > old
-      ? mark(`${place()} alone since ${duration(age)}`, 'warn') : mark(`Live from ${place()}`, 'good')
+      ? mark(`${place()} isolated for ${duration(age)}`, 'warn') : mark(`Live from ${place()}`, 'good')
   }
-  if (!state.status) return mark(`Asking ${place()}`, 'warn')
-  return mark(`As it was ${duration(silence())} ago – asking ${place()}`, 'warn')
+  if (!state.status) return mark(`Connecting to ${place()}`, 'warn')
+  return mark(`Last updated ${duration(silence())} ago – connecting to ${place()}`, 'warn')
 }
 
 /** What is read out when it changes: no seconds in it, or it would never be silent. */
 function spoken() {
   const leader = state.status?.leader
-  const source = state.connection.kind === 'live' ? `Live from ${place()}.` : 'The node is lost; another one is being asked.'
-  return `${source} ${leader ? `Node ${leader} leads.` : 'There is no leader.'}`
+  const source = state.connection.kind === 'live' ? `Live from ${place()}.` : 'Connection lost; trying another node.'
+  return `${source} ${leader ? `Node ${leader} is the leader.` : 'There is no leader.'}`
 }
 
 function changeTheme() {

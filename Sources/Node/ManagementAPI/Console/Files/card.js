@@ -72,7 +72,7 @@ function history(card) {
   return table('History', [
     { title: 'When', cell: (event) => time(event.at, { seconds: true }) },
     { title: 'Who', cell: (event) => event.actor },
-    { title: 'What', kind: 'wide', cell: deed },
+    { title: 'Action', kind: 'wide', cell: deed },
     { title: 'Outcome', cell: (event) => mark(event.outcome, event.outcome === 'done' ? 'good' : 'bad') },
   ], shown.history, { empty: 'The audit log has no records for this card.' })
 }

@@ -35,7 +35,7 @@ async function ask(node, name) {
     const answer = await send(node.api, path, { wait: patience })
     return await answer.json()
   } catch (error) {
-    const text = error instanceof Problem ? `${error.title}: ${error.message}` : 'the node does not answer'
+    const text = error instanceof Problem ? `${error.title}: ${error.message}` : 'the node is not responding'
     return { passed: false, error: text }
   }
 }
@@ -50,8 +50,8 @@ function verdict(answers, total) {
       keys.length > 0 && keys.every((key) => key.outcome === 'verified') && h('p', {}, 'Keys successfully verified.'))
   }
   return notice('bad', h('p', {}, isReached
-    ? 'Server connection successfully established, but the keys are not as they should be.'
-    : 'The server connection is not as it should be. What each node found is below.'))
+    ? 'Server connection successfully established, but key verification failed.'
+    : 'The connection check failed. See the results for each node below.'))
 }
 
 /** What was looked at, one after the other. */
@@ -63,7 +63,7 @@ export function steps(answer) {
 
 function findings(node, answer) {
   return h('section', { key: node.id }, h('h3', {}, `Node ${node.id}`),
-    !answer && h('p', { class: 'quiet' }, 'is being asked…'),
+    !answer && h('p', { class: 'quiet' }, 'checking…'),
     answer?.error && h('p', {}, mark('not checked', 'warn'), ` ${answer.error}`),
     answer?.steps && steps(answer),
     answer?.masterKeys?.length > 0 && h('p', {}, answer.masterKeys.map((key) =>

@@ -27,7 +27,7 @@ let refused = () => {}
 export class Problem extends Error {
   constructor(body) {
     super(body.detail || body.title)
-    Object.assign(this, { code: 'unknown', title: 'The request was refused', whatToDo: '' }, body)
+    Object.assign(this, { code: 'unknown', title: 'The request was rejected', whatToDo: '' }, body)
   }
 }
 
@@ -58,7 +58,7 @@ export function chosen() {
 
 /** Chooses the node after `lost`, and takes to it what `lost` was asked. */
 export function moveOn(lost) {
-  for (const controller of underWay.get(lost) ?? []) controller.abort(new Error('the node was lost'))
+  for (const controller of underWay.get(lost) ?? []) controller.abort(new Error('the connection to the node was lost'))
   if (chosen() !== lost) return chosen()
   state.connection = { kind: 'asking', origin: after(lost), since: performance.now() }
   changed()

@@ -36,8 +36,8 @@ function goOn() {
 export function enrolmentForm() {
   if (enrolment.issued) {
     return h('div', { key: 'issued' }, notice('good', h('p', {}, `${enrolment.issued.name} is the first administrator. `,
-      'This token is shown once; keep it: ', secret('new-token', enrolment.issued.token))),
-    h('button', { class: 'main', onclick: goOn }, 'I have kept it: sign in'))
+      'This token is shown once. Store it securely: ', secret('new-token', enrolment.issued.token))),
+    h('button', { class: 'main', onclick: goOn }, 'I have saved it: sign in'))
   }
   return h('details', { key: 'enrolment' }, h('summary', {}, 'The cluster is new and has no administrator'),
     h('form', {
@@ -48,8 +48,8 @@ export function enrolmentForm() {
     },
     refusal(enrolment.problem),
     field('Enrolment token', 'enrolment', {
-      type: 'password', required: true, hint: 'In the file enrolment-token in the state directory of the node that leads.',
+      type: 'password', required: true, hint: 'See the file enrolment-token in the leader’s state directory.',
     }),
     field('Your name', 'name', { required: true, maxlength: 64 }),
-    h('button', { disabled: enrolment.isBusy }, 'Become the administrator')))
+    h('button', { disabled: enrolment.isBusy }, 'Create administrator')))
 }

@@ -47,7 +47,7 @@ async function follow(origin, signal) {
   const controller = new AbortController()
   let timer = setTimeout(() => controller.abort(), greeting)
   const isSilent = new Promise((_, fail) => {
-    controller.signal.addEventListener('abort', () => fail(new Error('the node is silent')), { once: true })
+    controller.signal.addEventListener('abort', () => fail(new Error('the node is not responding')), { once: true })
   })
   isSilent.catch(() => {})
   try {

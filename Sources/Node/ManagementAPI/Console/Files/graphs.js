@@ -14,8 +14,8 @@ const lines = ['', 'dashed', 'dotted']
 export function graphs() {
   if (history.length === 0) return []
   return [
-    graph('Throughput', 'operations a second', (endpoint) => endpoint.operationsPerSecond, (value) => count(Math.round(value)), linear, count),
-    graph('Latency', '99 of 100 calls take no longer', (endpoint) => endpoint.p99Microseconds, latency, byDecades),
+    graph('Throughput', 'operations per second', (endpoint) => endpoint.operationsPerSecond, (value) => count(Math.round(value)), linear, count),
+    graph('Latency', 'p99', (endpoint) => endpoint.p99Microseconds, latency, byDecades),
   ]
 }
 

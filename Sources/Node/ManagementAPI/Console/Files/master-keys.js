@@ -53,7 +53,7 @@ function generate() {
       title: 'The master key is about to change', answer: 'Yes, generate it',
       content: [
         h('p', {}, 'Once the new master key is generated, it ', h('strong', {}, 'can’t be rolled back'), ' to an earlier one.'),
-        h('p', {}, 'New cards get keys that are diversified from it. Cards with keys of older master keys go on working, '
+        h('p', {}, 'New cards receive keys diversified from it. Cards that use older master keys keep working '
           + 'and are marked ‘Update needed’.'),
         algorithm === 'des-ede3' && withdrawn(),
         h('p', {}, 'Generate it?'),
@@ -62,25 +62,25 @@ function generate() {
     done: (key) => {
       const places = key.replicas.filter((each) => each.verified).map((each) => each.endpoint).join(', ')
       return `The master key ${key.label} has been generated (${key.algorithm}, KCV ${key.kcv}). `
-        + `It stands ${places ? `on ${places}` : 'in the key store'}, and is in use.`
+        + `It is stored ${places ? `on ${places}` : 'in the key store'}, and is in use.`
     },
     follow: (asked) => {
       const key = state.status?.masterKeys.find((each) => each.requestID === asked.id)
-      if (!key) return 'The endpoints are looked at, and a number is given out…'
+      if (!key) return 'Scanning the endpoints and assigning a label…'
       return `${key.label}: ${several(key.replicas.filter((each) => each.verified).length, 'verified replica')} so far.`
     },
   })
 }
 
 function withdrawn() {
-  return notice('warn', 'DES has been withdrawn as a standard by NIST. Choose AES unless a system that you depend on knows only DES.')
+  return notice('warn', 'NIST has withdrawn DES. Choose AES unless you depend on a system that supports only DES.')
 }
 
 function form(chosen) {
   const active = state.status?.keyStores.find((store) => store.active)
   return [
     !active && notice('warn', 'There is no active key store. Add one under Operators first.'),
-    h('fieldset', { key: 'kind' }, h('legend', {}, 'Where it is generated'),
+    h('fieldset', { key: 'kind' }, h('legend', {}, 'Key location'),
       choice('radio', 'kind', 'hsm', 'On server side HSM', { checked: active?.kind !== 'software' }),
       choice('radio', 'kind', 'software', 'In the software key store', { checked: active?.kind === 'software' })),
     field('Key type', 'algorithm', {

@@ -43,6 +43,6 @@ async function firstAlive() {
 
 /** Says what to do, when the page can't do it by itself. */
 export function movingNotice() {
-  return found && notice('warn', h('p', {}, 'The node of this page is lost, and a request is under way. ',
-    'The cluster finishes what has reached it. ', h('a', { href: address(found) }, 'Go on at another node')))
+  return found && notice('warn', h('p', {}, 'The connection to this node was lost while a request was in progress. ',
+    'The cluster completes requests that it has received. ', h('a', { href: address(found) }, 'Continue on another node')))
 }

@@ -10,7 +10,7 @@ import { state } from './state.js'
 /** What gossip says of a node, in the words and marks of this console. */
 export function nodeState(node) {
   if (node.membership === 'removed') return mark('removed', 'none')
-  return node.state === 'suspect' ? mark('not answering', 'bad') : mark(node.state)
+  return node.state === 'suspect' ? mark('not responding', 'bad') : mark(node.state)
 }
 
 /** How much of the log a node lacks; only the leader knows. */
@@ -37,7 +37,7 @@ export const nodes = {
 function actions(node) {
   const button = (text, onclick, kind) => rowButton(text, `node ${node.id}`, onclick, { kind, roles: ['administrator'] })
   return [
-    node.membership === 'voter' && node.role !== 'leader' && node.state === 'alive' && button('Let it lead', () => lead(node)),
+    node.membership === 'voter' && node.role !== 'leader' && node.state === 'alive' && button('Make leader', () => lead(node)),
     node.membership === 'learner' && button('Promote', () => promote(node)),
     (node.membership === 'voter' || node.membership === 'learner') && button('Remove', () => remove(node), 'danger'),
   ]
@@ -45,25 +45,25 @@ function actions(node) {
 
 function lead(node) {
   requestDialog({
-    title: `Let node ${node.id} lead`, path: '/v1/nodes/transfer-leadership', answer: 'Hand over', body: () => ({ to: node.id }),
-    content: h('p', {}, 'The leader hands over as soon as this node has the whole log. Requests that are under way go on.'),
-    done: () => `Node ${node.id} leads.`,
+    title: `Transfer leadership to node ${node.id}`, path: '/v1/nodes/transfer-leadership', answer: 'Transfer', body: () => ({ to: node.id }),
+    content: h('p', {}, 'Leadership is transferred when this node has caught up. Requests in progress continue.'),
+    done: () => `Node ${node.id} is the leader.`,
   })
 }
 
 function promote(node) {
   requestDialog({
     title: `Promote node ${node.id}`, path: `/v1/nodes/${node.id}/promote`, answer: 'Promote',
-    content: h('p', {}, 'It votes from then on, and counts for the quorum. It has to be up to date.'),
-    done: () => `Node ${node.id} votes.`,
+    content: h('p', {}, 'The node becomes a voter and counts towards the quorum. It must be up to date.'),
+    done: () => `Node ${node.id} is now a voter.`,
   })
 }
 
 function remove(node) {
   requestDialog({
     title: `Remove node ${node.id}`, path: `/v1/nodes/${node.id}/remove`, answer: 'Remove', kind: 'danger',
-    content: h('p', {}, 'It takes no further part, and its number is not used again. The others have to be a majority by themselves.'),
-    done: () => `Node ${node.id} has been removed. Stop it, and take it out of the clients’ configurations.`,
+    content: h('p', {}, 'The node leaves the cluster, and its number cannot be reused. The remaining nodes must have a quorum.'),
+    done: () => `Node ${node.id} has been removed. Stop it and remove it from the client configurations.`,
   })
 }
 
@@ -71,13 +71,13 @@ function add() {
   requestDialog({
     title: 'Add node', path: '/v1/nodes', answer: 'Add',
     content: [
-      field('Number', 'id', { type: 'number', min: 1, required: true, hint: 'One that no node has had.' }),
-      field('Address for other nodes', 'address', { required: true, placeholder: '10.0.0.4:7100' }),
-      field('Address of its API', 'api', { required: true, type: 'url', placeholder: 'https://10.0.0.4:7200' }),
-      h('p', { class: 'quiet' }, 'It receives everything and does not vote until it is promoted. '
-        + 'Its own file says `join: true`.'),
+      field('Number', 'id', { type: 'number', min: 1, required: true, hint: 'Must not have been used before.' }),
+      field('Peer address', 'address', { required: true, placeholder: '10.0.0.4:7100' }),
+      field('API address', 'api', { required: true, type: 'url', placeholder: 'https://10.0.0.4:7200' }),
+      h('p', { class: 'quiet' }, 'The node replicates the log but does not vote until it is promoted. '
+        + 'Set `join: true` in its configuration.'),
     ],
     body: ({ id, address, api }) => ({ id: Number(id), address, api }),
-    done: () => 'The node takes part as a learner. Start it, and promote it when it is up to date.',
+    done: () => 'The node was added as a learner. Start it, and promote it when it is up to date.',
   })
 }

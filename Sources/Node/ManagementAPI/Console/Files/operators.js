@@ -15,16 +15,16 @@ export const operators = {
   tools: () => h('button', { class: 'main', onclick: add, disabled: !may('custodian') }, 'Add service key store'),
   draw: () => [
     h('p', { class: 'lead' }, 'An operator service key store holds the master keys. '
-      + 'The one marked * is in use: new master keys are made in it.'),
+      + 'New master keys are created in the active key store, marked *.'),
     panel('Key stores', null, table('Key stores', [
       { title: 'Store name', kind: 'wide', cell: (store) => h('strong', {}, store.name, store.active && ' *') },
       { title: 'Type', cell: (store) => kinds[store.kind ?? 'hsm'] ?? store.kind },
       { title: 'State', kind: 'wide', cell: (store) => explained(mark(store.state ?? (store.active ? 'active' : 'inactive')), lacking(store)) },
       { title: 'Master keys', kind: 'end', cell: (store) => store.masterKeys },
-      { title: 'Minimum of replicas', kind: 'end', cell: (store) => store.kind === 'software' ? '–' : store.minimumReplicas },
+      { title: 'Minimum replicas', kind: 'end', cell: (store) => store.kind === 'software' ? '–' : store.minimumReplicas },
       { title: 'Actions', kind: 'actions', cell: actions },
     ], state.status.keyStores, {
-      key: (store) => store.name, empty: 'No key store yet. Add one: without it, there is nothing to hold a master key.',
+      key: (store) => store.name, empty: 'No key stores yet. Add one before generating a master key.',
     })),
   ],
 }
@@ -32,7 +32,7 @@ export const operators = {
 function lacking(store) {
   if (!store.missingCount) return null
   const [first] = store.missing ?? []
-  return `${several(store.missingCount, 'copy', 'copies')} to come`
+  return `${several(store.missingCount, 'copy', 'copies')} pending`
     + (first ? `: ${first.label}${first.endpoint ? ` on ${first.endpoint}` : ''}${first.reason ? ` (${first.reason})` : ''}` : '')
 }
 
@@ -48,10 +48,10 @@ function actions(store) {
 function copying(name) {
   const store = state.status.keyStores.find((each) => each.name === name)
   const keys = state.status.masterKeys.filter((key) => key.state === 'active').length
-  if (!store) return 'The key store is being made…'
+  if (!store) return 'Creating the key store…'
   return store.missingCount
-    ? `Copying ${several(keys, 'master key')}: ${several(store.missingCount, 'copy', 'copies')} to go.`
-    : `${several(keys, 'master key')} copied; the store takes its place…`
+    ? `Copying ${several(keys, 'master key')}: ${several(store.missingCount, 'copy', 'copies')} remaining.`
+    : `${several(keys, 'master key')} copied; activating the key store…`
 }
 
 /** The seed's sentence. */
@@ -68,13 +68,13 @@ function add() {
     title: 'Add service key store', path: '/v1/key-stores', answer: 'Add', done: changedPlaces,
     content: [
       field('Store name', 'name', { required: true, maxlength: 64, placeholder: 'HSM Keystore' }),
-      h('fieldset', { key: 'kind' }, h('legend', {}, 'Where it keeps the keys'),
+      h('fieldset', { key: 'kind' }, h('legend', {}, 'Key storage'),
         choice('radio', 'kind', 'hsm', 'On the HSMs of this cluster', { checked: true }),
         choice('radio', 'kind', 'software', 'Sealed in the cluster’s catalog, without an HSM')),
-      field('Minimum of replicas', 'minimumReplicas', {
-        type: 'number', min: 1, max: 32, hint: 'So many HSMs hold a master key before it is used. Empty: what the nodes’ files say.',
+      field('Minimum replicas', 'minimumReplicas', {
+        type: 'number', min: 1, max: 32, hint: 'The number of HSMs that must hold a master key before it is used. Default: the value in node.yaml.',
       }),
-      h('p', { class: 'quiet' }, 'All master keys are copied to it first. Then it is activated, and the one in use is deactivated.'),
+      h('p', { class: 'quiet' }, 'All master keys are copied to it first. It then replaces the active key store.'),
     ],
     body: ({ name, kind, minimumReplicas }) => ({
       name, kind, ...(kind === 'hsm' && minimumReplicas && { minimumReplicas: Number(minimumReplicas) }),
@@ -86,7 +86,7 @@ function add() {
 function activate(store) {
   requestDialog({
     title: `Activate ${store.name}`, path: '/v1/key-stores/activate', answer: 'Activate', body: () => ({ name: store.name }),
-    content: h('p', {}, 'All master keys that it lacks are copied to it. Then it is activated, and the one in use is deactivated.'),
+    content: h('p', {}, 'Missing master keys are copied to it first. It then replaces the active key store.'),
     done: (answer) => `The service key store ${store.name} has been activated.`
       + (answer?.replaced ? ` The service key store: ${answer.replaced} has been deactivated.` : ''),
     follow: () => copying(store.name),
@@ -96,7 +96,7 @@ function activate(store) {
 function remove(store) {
   requestDialog({
     title: `Remove ${store.name}`, path: '/v1/key-stores/remove', answer: 'Remove', kind: 'danger', body: () => ({ name: store.name }),
-    content: h('p', {}, 'The cluster forgets this store. It refuses while a master key stands in this store only.'),
+    content: h('p', {}, 'The key store is removed, unless it holds the only copy of a master key.'),
     done: () => `The service key store ${store.name} has been removed.`,
   })
 }

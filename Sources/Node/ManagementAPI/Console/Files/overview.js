@@ -28,9 +28,9 @@ function alarms() {
   return state.status.endpoints.filter((each) => ['unreachable', 'credential error', 'out of service'].includes(each.state))
     .map((endpoint) => h('div', { class: 'notice bad', role: 'alert', key: `lost-${endpoint.name}` },
       h('p', {}, h('strong', {}, endpoint.name), endpoint.state === 'credential error'
-        ? ': its token refused the PIN. Nobody tries it again until somebody has corrected it.'
+        ? ': its token rejected the PIN. Logins are suspended until the PIN is corrected.'
         : ` cannot be used${endpoint.error ? `: ${endpoint.error}` : ''}${/[.…]$/.test(endpoint.error ?? '') ? '' : '.'}`),
-      h('p', {}, meaning(endpoint), h('a', { href: '#/connections' }, 'To the connections'))))
+      h('p', {}, meaning(endpoint), h('a', { href: '#/connections' }, 'Open Connections'))))
 }
 
 /** What the loss of an endpoint means for the master keys. */
@@ -43,7 +43,7 @@ function meaning(lost) {
   const [gone, single] = [0, 1].map((number) => left.filter((each) => each === number).length)
   if (gone > 0) return `${several(gone, 'master key')} can’t be used without it. `
   if (single > 0) return `${several(single, 'master key')} now depend on a single other HSM. `
-  return `All master keys are on ${Math.min(...left)} other HSMs, and work goes on. `
+  return `All master keys remain available on ${Math.min(...left)} other HSMs. `
 }
 
 function tiles() {
@@ -60,11 +60,11 @@ function tiles() {
       `commit index ${count(state.status.commitIndex)}`),
     tile('Endpoints in service', `${kept.filter((each) => each.inService).length} of ${kept.length}`,
       orphans > 0 ? `${several(orphans, 'orphaned object')} known` : 'no orphaned objects'),
-    tile('Master key in use', key?.label ?? 'none', key
+    tile('Active master key', key?.label ?? 'none', key
       ? `${key.algorithm}, ${several(key.replicas.filter(isAvailable).length, 'available replica')}`
       : 'generate one under Master keys'),
-    now && tile('Operations a second', count(Math.round(now.reduce((sum, each) => sum + each.operationsPerSecond, 0))),
-      `${several(now.reduce((sum, each) => sum + (each.outstanding ?? 0), 0), 'call')} under way`))
+    now && tile('Operations per second', count(Math.round(now.reduce((sum, each) => sum + each.operationsPerSecond, 0))),
+      `${several(now.reduce((sum, each) => sum + (each.outstanding ?? 0), 0), 'call')} in progress`))
 }
 
 function members() {
@@ -85,7 +85,7 @@ function endpoints() {
   return panel('Endpoints', h('a', { href: '#/connections' }, 'Connections'), table('Endpoints', [
     { title: 'Endpoint', cell: (endpoint) => h('strong', {}, endpoint.name) },
     { title: 'State', kind: 'wide reason', cell: (endpoint) => explained(mark(endpoint.state), endpoint.error) },
-    { title: 'Lacks keys', kind: 'end', cell: (endpoint) => endpoint.missingKeys ?? '–' },
+    { title: 'Missing keys', kind: 'end', cell: (endpoint) => endpoint.missingKeys ?? '–' },
     ...observers.map((node) => ({ title: `From node ${node.id}`, cell: (endpoint) => seen(endpoint, node) })),
   ], endpoints, { key: (endpoint) => endpoint.name, matrix: true, empty: 'No endpoints yet. Add one under Connections.' }))
 }
@@ -93,7 +93,7 @@ function endpoints() {
 function seen(endpoint, node) {
   if (endpoint.nodes?.includes(node.id) === false) return h('span', { class: 'quiet' }, 'through other nodes')
   const observation = endpoint.observedBy?.find((each) => each.node === node.id)
-  if (!observation || node.state !== 'alive') return h('span', { class: 'quiet' }, 'not known')
+  if (!observation || node.state !== 'alive') return h('span', { class: 'quiet' }, 'unknown')
   return observation.state === 'in service'
     ? mark(observation.latencyMicroseconds === undefined ? 'reached' : latency(observation.latencyMicroseconds), 'good')
     : h('span', { title: observation.error }, (observation.state === endpoint.state ? shortMark : mark)(observation.state))

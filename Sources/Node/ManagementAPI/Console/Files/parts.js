@@ -76,7 +76,7 @@ export function notice(kind, ...content) {
 export function refusal(problem) {
   if (!problem) return null
   const advice = whatToDo(problem)
-  return notice('bad', h('p', {}, h('strong', {}, problem.title ?? 'This did not work'), ': ', problem.message),
+  return notice('bad', h('p', {}, h('strong', {}, problem.title ?? 'The request failed'), ': ', problem.message),
     advice && h('p', {}, advice))
 }
 
@@ -88,7 +88,7 @@ export function secret(id, text) {
   return [h('code', { id }, text), ' ', h('button', {
     type: 'button', class: 'small', 'aria-live': 'polite', textContent: 'Copy',
     onclick: ({ currentTarget }) => navigator.clipboard.writeText(text)
-      .then(() => say(currentTarget, 'Copied'), () => say(currentTarget, 'Mark it and copy it by hand')),
+      .then(() => say(currentTarget, 'Copied'), () => say(currentTarget, 'Select and copy it manually')),
   })]
 }
 

@@ -42,7 +42,7 @@ export function requestDialog({
         question && h('div', { key: 'confirm' }, question.content),
         asked && course(asked, follow),
       ],
-      answers: asked ? closing(dialog, asked.state === 'done' || asked.state === 'failed' ? 'Close' : 'Close, and let it go on')
+      answers: asked ? closing(dialog, asked.state === 'done' || asked.state === 'failed' ? 'Close' : 'Close and continue in the background')
         : question ? [closing(dialog, 'No'), h('button', { class: 'danger', key: 'yes' }, question.answer ?? 'Yes')]
           : [closing(dialog), h('button', { class: kind, key: 'answer' }, answer)],
       submit: (element) => {
@@ -55,7 +55,7 @@ export function requestDialog({
   }, {
     large,
     closed: () => {
-      if (isSecret && asked?.state === 'done') asked.message = 'Done. The answer was shown once.'
+      if (isSecret && asked?.state === 'done') asked.message = 'Done. The response cannot be shown again.'
     },
   })
 }
@@ -65,7 +65,7 @@ export function course(asked, follow) {
   const work = operation(asked)
   return h('div', { key: 'course', 'aria-live': 'polite' },
     asked.state === 'running' && [
-      h('p', {}, follow?.(asked, work) ?? 'Under way…'),
+      h('p', {}, follow?.(asked, work) ?? 'In progress…'),
       work?.progress ? progress(asked.title, work.progress.done, work.progress.total) : progress(asked.title),
     ],
     asked.state === 'done' && notice('good', h('p', {}, asked.message)),

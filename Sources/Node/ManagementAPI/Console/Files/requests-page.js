@@ -9,12 +9,12 @@ import { requests } from './requests.js'
 export const requestsPage = {
   title: 'Requests',
   draw: () => [
-    h('p', { class: 'lead' }, 'What this page has asked the cluster for. A request goes on when its dialog is closed, '
-      + 'and over lost nodes and elections; it ends with this page.'),
+    h('p', { class: 'lead' }, 'Requests sent from this page. A request continues after its dialog is closed '
+      + 'and across node failures and elections, until you close this page.'),
     panel('Requests of this page', null, table('Requests of this page', [
-      { title: 'Since', cell: (request) => time(new Date(request.since).toISOString()) },
-      { title: 'What', kind: 'wide', cell: (request) => h('strong', {}, request.title) },
-      { title: 'How it goes', kind: 'wide', cell: (request) => course(request) },
-    ], requests, { key: (request) => request.id, empty: 'Nothing has been asked for yet.' })),
+      { title: 'Started', cell: (request) => time(new Date(request.since).toISOString()) },
+      { title: 'Action', kind: 'wide', cell: (request) => h('strong', {}, request.title) },
+      { title: 'Status', kind: 'wide', cell: (request) => course(request) },
+    ], requests, { key: (request) => request.id, empty: 'No requests yet.' })),
   ],
 }

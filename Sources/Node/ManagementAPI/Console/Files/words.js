@@ -3,27 +3,27 @@
 
 /** What to do about a refusal, by its code. */
 const advice = {
-  'not-enough-endpoints': 'See under Connections what they lack; then try again.',
-  'derivation-failed': 'See under Connections which HSMs can be reached.',
+  'not-enough-endpoints': 'Check the endpoints under Connections, then try again.',
+  'derivation-failed': 'Check the HSMs under Connections.',
   'no-key-store': 'Add one under Operators.',
-  'key-store-unfit': 'See under Operators which kinds of key stores there are.',
+  'key-store-unfit': 'See the key store types under Operators.',
   'key-store-needed': 'Wait until Master keys shows enough verified replicas of them.',
   'master-key-unknown': 'See the labels under Master keys.',
   'label-taken': 'See the labels under Master keys.',
   'endpoint-unknown': 'See the names under Connections.',
   'endpoint-withdrawn': 'Enable it under Connections first.',
   'node-unknown': 'See the numbers under Nodes.',
-  'membership-conflict': 'See under Nodes what is being changed.',
+  'membership-conflict': 'See the pending change under Nodes.',
   'transfer-failed': 'Choose a voter that is alive and up to date.',
   'credential-unknown': 'See the types and serial numbers under Smart cards.',
   'credential-conflict': 'See the types under Smart cards.',
   'credential-state': 'The card’s page shows the available actions.',
   'card-at-risk': 'Check the card’s retry counter, then select “Allow more attempts” on its page.',
-  'approval-refused': 'See under Approvals who refused it.',
-  'approval-unknown': 'See under Approvals what waits.',
+  'approval-refused': 'See Approvals for details.',
+  'approval-unknown': 'See the pending requests under Approvals.',
   'account-unknown': 'See the names under Accounts.',
   'account-exists': 'Change its roles instead.',
-  'secret-shown': 'A node was lost just then, and the answer with it. Ask once more; the first one can be revoked.',
+  'secret-shown': 'The response was lost when a node failed. Submit the request again, and revoke the first result.',
 }
 
 /** The field that a refusal is about, by its code. */
@@ -57,5 +57,5 @@ export function tokenProblem(token) {
   if (/^hsmc_[0-9a-f]{64}$/i.test(token)) return null
   const message = !token.startsWith('hsmc_') ? 'A token begins with hsmc_.'
     : `A token has 64 digits and letters from a to f after hsmc_; this one has ${token.length - 5} characters there.`
-  return { title: 'This is no token', message, whatToDo: 'Copy the whole of it once more.' }
+  return { title: 'Invalid token format', message, whatToDo: 'Copy the complete token and try again.' }
 }

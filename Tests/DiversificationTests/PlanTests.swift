@@ -149,7 +149,7 @@ private func run(_ plan: DiversificationPlan) -> (rounds: [[UInt8]], key: [UInt8
             _ = try DiversificationPlan(request, master: .aes128)
             Issue.record("not refused")
         } catch {
-            #expect("\(error)" == "an10922: 256 bits cannot be derived; possible are 128")
+            #expect("\(error)" == "an10922: 256 bits cannot be derived; the supported sizes are 128")
         }
     }
 }

@@ -37,7 +37,7 @@ package enum CheckValue: CaseIterable {
             return "is \(kind.name); the encryption of a zero block is needed here, which begins with "
                 + Hex.encode(right).uppercased()
         }
-        return "is none of this key, whichever way it is taken"
+        return "does not match this key under any known method"
     }
 
     private var name: String {

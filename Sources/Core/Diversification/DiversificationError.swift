@@ -25,7 +25,7 @@ extension DiversificationError: CustomStringConvertible {
         case .unfitMaster(let method, let algorithm, let needed):
             "\(method.rawValue): the master key is \(algorithm.displayName); it must be \(needed)"
         case .unfitSize(let method, let bits, let allowed):
-            "\(method.rawValue): \(bits) bits cannot be derived; possible are \(allowed)"
+            "\(method.rawValue): \(bits) bits cannot be derived; the supported sizes are \(allowed)"
         case .purposeUnknown(let method):
             "\(method.rawValue): a purpose can be named only with the card's 10 bytes of diversification data, for "
                 + "visa2, emv and kdf3"

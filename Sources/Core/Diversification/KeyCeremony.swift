@@ -70,7 +70,7 @@ package enum KeyCeremony {
         try demandLength(expected, "the whole key")
         let fault = try CheckValue.fault(expected, blockBytes: ceremony.algorithm.blockBytes, encrypt)
         if let fault {
-            throw refusal("the check value of the whole key \(fault). No key was made")
+            throw refusal("the check value of the whole key \(fault). No key was created")
         }
     }
 
@@ -89,8 +89,8 @@ package enum KeyCeremony {
         }
         if let fault {
             throw refusal(
-                "component \(number) and its check value do not belong together: the value \(fault); its "
-                    + "custodian has to look at both lines again")
+                "component \(number) does not match its check value: the value \(fault); its "
+                    + "custodian must check both lines")
         }
     }
 

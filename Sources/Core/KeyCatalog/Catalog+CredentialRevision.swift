@@ -26,9 +26,9 @@ extension Catalog {
             }
             switch revision {
             case .removal where batch.importID != nil && batch.importID != old.importID:
- tally.present += 1
- continue
- case .removal:
+                tally.present += 1
+                continue
+            case .removal:
                 dropTicket(old, &changes)
                 records.append(old.remains)
             case .key where old.binding == bound && (bound != nil || batch.keyKind == nil):
@@ -37,7 +37,7 @@ extension Catalog {
             case .key:
                 var record = old
                 record.binding = bound
- if bound == nil, let kind = batch.keyKind { record.factoryKind = kind }
+                if bound == nil, let kind = batch.keyKind { record.factoryKind = kind }
                 record.status.formUnion(.initiated)
                 if bound == nil { record.status.subtract(.initiated) }
                 if record.next == bound { (record.next, record.nextCheckValue) = (nil, []) }
@@ -66,7 +66,7 @@ extension Catalog {
             store(old, &changes)
             return .done
         }
-        guard definition.name == name else { throw .outOfBounds("a type keeps its name") }
+        guard definition.name == name else { throw .outOfBounds("a type cannot be renamed") }
         guard !old.isDefined(by: definition) || old.method != definition.method else { return .type(old) }
         try demandNoCards(old)
         guard credentials.types.count < Int(UInt16.max) else { throw .outOfBounds("too many types") }
@@ -81,18 +81,19 @@ extension Catalog {
         filter.type = type.number
         filter.includesRetired = true
         guard credentials.directory.page(after: nil, limit: 1, filter).records.isEmpty else {
-            throw .outOfBounds("cards of the type \(type.name) are registered, so it stays as it is")
+            throw .outOfBounds("the type \(type.name) has cards and cannot be replaced or removed")
         }
     }
 
     mutating func changeKeyKind(
-        _ name: String, _ kind: CardKeyKind, _ method: DiversificationMethod, fromTripleDES: Bool = false, _ changes: inout [RowChange]
+        _ name: String, _ kind: CardKeyKind, _ method: DiversificationMethod, fromTripleDES: Bool = false,
+        _ changes: inout [RowChange]
     ) throws(CredentialRefusal) -> CredentialOutcome {
         var type = try credentialType(name)
         guard type.keyKind != kind else { return .type(type) }
         // Only PIV cards can change their cipher.
- guard type.keyKind.cipher == .aes || fromTripleDES && type.family == .piv, kind.cipher == .aes else {
-            throw .outOfBounds("only cards with AES keys get longer ones; define a type of its own")
+        guard type.keyKind.cipher == .aes || fromTripleDES && type.family == .piv, kind.cipher == .aes else {
+            throw .outOfBounds("this type cannot change its cipher; define a separate type")
         }
         // What it has derived would be keys of the former kind.
         if let running = runningCampaign { throw .campaignRunning(running.id) }
@@ -113,7 +114,8 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         var type = try credentialType(name)
         guard type.family == .piv, type.serialForm != .decimal, form != .text else {
-            throw .outOfBounds("only PIV types defined with hex or text serial numbers can be set to hex or decimal")
+            throw .outOfBounds(
+                "only PIV types defined with hex or text serial numbers can be set to hex or decimal")
         }
         type.readerSerials = form
         store(type, &changes)

@@ -70,7 +70,7 @@ extension Routes {
         let left = end - .now
         guard left > .zero else {
             let late = ManagementError(
-                .timeout, detail: "The time was over before it was this item's turn.")
+                .timeout, detail: "The request timed out before this item was processed.")
             return items.map { _ in .problem(late) }
         }
         var results = await service.keyUse.diversify(

@@ -102,7 +102,7 @@ extension ClusterCards {
                 _ = try await change(.advanceCampaign(step), Identifier128.fresh())
             } catch {
                 // Endpoints or the majority may come back; what was derived is derived again.
-                logger.warning("a campaign waits: \(error.detail)")
+                logger.warning("campaign paused: \(error.detail)")
                 try? await Task.sleep(for: CampaignLimits.pause)
             }
         }
@@ -154,7 +154,7 @@ extension ClusterCards {
                     .init(type: card.record.type, serial: card.record.serial, checkValue: value))
             case .failure(let error) where error.retryable: throw error
             case .failure(let error): problems.append("\(card.record.serial): \(error.detail)")
-            case nil: problems.append("\(card.record.serial): it has no derivation")
+            case nil: problems.append("\(card.record.serial): its key cannot be derived")
             }
         }
         return CampaignStep(

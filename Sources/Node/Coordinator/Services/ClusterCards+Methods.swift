@@ -21,8 +21,9 @@ extension ClusterCards {
         let source = master.map { "\($0.label) (\($0.algorithm.displayName))" } ?? "any master key"
         throw ManagementError(
             .credentialState,
-            detail: "\(method.rawValue) gives no \(type.keyKind.rawValue) keys from \(source): \(reason).",
-            whatToDo: "Choose another method; sp800-108-cmac fits every card.", requestID: requestID)
+            detail:
+                "\(method.rawValue) cannot derive \(type.keyKind.rawValue) keys from \(source): \(reason).",
+            whatToDo: "Choose another method; sp800-108-cmac works for all cards.", requestID: requestID)
     }
 
     /// Whether the method gives a key of the type's kind from this master key and serial number.
@@ -38,10 +39,10 @@ extension ClusterCards {
         throw ManagementError(
             .credentialState,
             detail:
-                "\(method.rawValue) gives no \(type.keyKind.rawValue) key for \(serial) from \(master.label): "
+                "\(method.rawValue) cannot derive the \(type.keyKind.rawValue) key for \(serial) from \(master.label): "
                 + "\(problem).",
             whatToDo:
-                "Nothing was changed. Choose another method, such as the one that fits every card: 'hsmcluster "
+                "Choose another method, for example with 'hsmcluster "
                 + "credentials types set-method \(type.name) --method sp800-108-cmac\(key)'.",
             requestID: requestID)
     }

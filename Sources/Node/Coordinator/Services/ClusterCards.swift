@@ -161,7 +161,8 @@ struct ClusterCards: CredentialService, ServicePart {
                 if await onLoop({ $0.catalog.ticketAllows(order, hash) }) { return }
             }
         }
-        throw ManagementError(.ticketRefused, detail: "The ticket does not allow this.")
+        throw ManagementError(
+            .ticketRefused, detail: "The ticket is invalid, expired, already used, or for another card.")
     }
 
     func changed(

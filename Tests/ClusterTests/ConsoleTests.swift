@@ -14,7 +14,8 @@ extension ClusterScenarios {
         @Test(
             .enabled("hsmcluster has no accounts yet", areThereAccounts),
             arguments: [
-                "workflow", "losses", "connection", "approval", "people", "desk", "helpdesk", "safety",
+                "workflow", "losses", "connection", "approval", "ceremony", "people", "desk", "helpdesk",
+                "safety",
                 "accessibility",
             ])
         func theConsoleServesAnOperator(scenario: String) async throws {

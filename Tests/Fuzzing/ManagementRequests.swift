@@ -22,6 +22,9 @@ enum ManagementRequestsTarget: FuzzTarget {
             hold(request.name.isAcceptable, "a name that cannot be was accepted")
         }
         _ = checked(RemoveEndpoint.self, data)
+        _ = checked(StartCeremony.self, data)
+        _ = checked(RevokeCertificate.self, data)
+        _ = checked(AccessPolicy.self, data)
         checkCredentials(data)
         _ = checked(EndpointCheck.self, data)
         _ = checked(StaleAnswer<[EndpointStatus]>.self, data)

@@ -49,6 +49,37 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
 }
 
 @Suite struct AccessTests {
+    @Test func addingAnHSMNeedsApprovalEvenWhileOlderNodesAreMembers() {
+        var desk = Desk()
+        _ = desk.access(.createAccount(name: "otto", roles: [.administrator]))
+        _ = desk.access(.setPolicy([.endpointRemoval]))
+        let id = RequestID(high: 9, low: 1)
+        let definition = EndpointDefinition(module: "/m.so", token: "pkcs11:token=own", pin: .file("/pin"))
+        let add = CatalogCommand.addEndpoint(EndpointName("own"), definition, requestID: id)
+        let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: id)
+        let entry = desk.catalog.entry(for: add, origin: origin, at: desk.now) { $0 <= 10 }
+        #expect(entry.version == 6)
+        #expect(desk.apply(entry) == .refused(.access(.approvalNeeded(id, .endpointRemoval))))
+        _ = desk.access(.approve(id), by: "otto")
+        #expect(desk.ask(add, by: "anna", request: 1) == .done)
+        #expect(
+            CatalogCommand.access(AccessOrder(.suspendAccount(name: "otto"), origin: nil, at: 0)).version
+                == 11)
+    }
+
+    @Test func aRepeatedBatchOfEventsIsRecordedOnce() throws {
+        var desk = Desk()
+        let events = [
+            AuditEvent(.action, actor: "anna", action: "cluster.backup", subject: "a, from b", source: "::1")
+        ]
+        for _ in 1...2 {
+            _ = desk.access(.noteEvents(node: NodeID(1), batch: RequestID(high: 1, low: 1), events), by: nil)
+        }
+        #expect(desk.catalog.audit.count == 1)
+        #expect(desk.catalog.audit.line(1)?.record.object == "a, from b")
+        #expect(try Catalog(rows: desk.catalog.allRows) == desk.catalog)
+    }
+
     @Test func tokensOpenTheirAccountUntilTheyAreTakenBack() {
         var desk = Desk()
         #expect(desk.access(.addToken(name: "anna", token(1))) == .refused(.access(.accountUnknown("anna"))))

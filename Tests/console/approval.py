@@ -12,7 +12,7 @@ def run(browser, cluster, token, picture):
     first.click("Generate new master key")
     first.click("OK")
     first.click("Yes, generate it")
-    first.sees("It needs a second person")
+    first.sees("It needs approval")
 
     second = browser.open(cluster.address(2) + "/")
     sign_in(second, cluster.token("second", "custodian"))
@@ -33,7 +33,7 @@ def run(browser, cluster, token, picture):
     first.fill("Comment", "after a reload")
     first.click("OK")
     first.click("Yes, generate it")
-    first.sees("It needs a second person")
+    first.sees("It needs approval")
     first.call("Page.reload")
     second.click("Approve", "td button")
     second.click("Approve", "dialog button")

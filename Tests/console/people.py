@@ -61,6 +61,7 @@ def nothing_left_for_the_next(page, cluster):
     page.fill("Name", "half-typed")
     page.run("document.querySelector('.bar .tools button:last-child').click()")
     page.until("the door", "return document.body.innerText.includes('Sign in with a token')")
+    assert page.run("return sessionStorage.length") == 0
     sign_in(page, cluster.token("next", "auditor"))
     assert page.run("return document.querySelectorAll('dialog').length") == 0
     view(page, "Requests")

@@ -29,7 +29,7 @@ def run(browser, cluster, token, picture):
     sign_in(page, token)
     assert page.run("return document.cookie") == ""
     kept = page.run("return [localStorage.length, sessionStorage.length, (await indexedDB.databases()).length]")
-    assert kept == [0, 0, 0], f"the page keeps something: {kept}"
+    assert kept == [0, 1, 0], f"the page keeps more than the tab's token: {kept}"
     assert page.call("Network.getCookies")["cookies"] == []
 
     # Markup from the cluster's data or from the address stays text.

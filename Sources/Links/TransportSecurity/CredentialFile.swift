@@ -84,11 +84,13 @@ final class CredentialFile {
             OpenSSLErrors.clear()
         }
         var (key, leaf, others): (OpaquePointer?, OpaquePointer?, OpaquePointer?) = (nil, nil, nil)
-        let status = withPassphrase { PKCS12_parse(archive, $0, &key, &leaf, &others) }
-        guard status == 1 else {
-            COpenSSL_free_stack(others)
-            let isRight = withPassphrase { PKCS12_verify_mac(archive, $0, -1) == 1 }
-            throw isRight ? .cipherUnsupported(path: path) : passphraseError
+        func parse() -> Bool { withPassphrase { PKCS12_parse(archive, $0, &key, &leaf, &others) == 1 } }
+        if !parse() {
+            guard withPassphrase({ PKCS12_verify_mac(archive, $0, -1) == 1 }) else { throw passphraseError }
+            // Older versions of Windows and Java encrypt the certificates with RC2.
+            let legacy = OSSL_PROVIDER_try_load(nil, "legacy", 1)
+            defer { if let legacy { OSSL_PROVIDER_unload(legacy) } }
+            guard parse() else { throw .cipherUnsupported(path: path) }
         }
         return (key, (leaf.map { [$0] } ?? []) + Self.drain(others))
     }

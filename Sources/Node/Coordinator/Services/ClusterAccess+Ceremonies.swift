@@ -93,12 +93,20 @@ extension ClusterAccess {
             algorithm: plan.algorithm, comment: plan.comment, components: components,
             checkValue: plan.checkValue,
             use: plan.usage, supplier: plan.supplier)
+        // An import that was given up keeps its request ID, so the next attempt needs another.
+        let importID = await onLoop { loop in
+            var id = ceremony.id
+            while case .failed? = loop.catalog.key(ofRequest: id)?.state {
+                id = Identifier128(bytes: Array(SHA256.hash(id.bytes).prefix(16))) ?? .fresh()
+            }
+            return id
+        }
         var origin = RequestOrigin(actor: Ceremony.actor, roles: [], requestID: ceremony.id)
         origin.source = CallContext.origin?.source
         let failure = await CallContext.$origin.withValue(origin) { () -> ManagementError? in
             do throws(ManagementError) {
                 let key = try await ClusterKeys(handle: handle).importMasterKey(
-                    request, requestID: ceremony.id)
+                    request, requestID: importID)
                 try await change(
                     .ceremony(ceremony.id, .finish(label: key.label, checkValue: key.kcv ?? "")), ceremony.id)
                 return nil

@@ -1,0 +1,135 @@
+"""Lifetimes, single use, revocation, and callers without credentials."""
+
+import http.client
+import importlib
+import os
+import re
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import datetime
+
+from harness import NODES, REPOSITORY, SOFTHSM, wait_for
+
+YEAR = {"seconds": 366 * 86400}
+
+
+def prepare(c):
+    c.configure("allowTLS12: true", nodes=[2])
+    c.cli("certificates", "renew", "--authority", "ca", "--days", 5, "client/admin.pem")
+    c.printed = c.script("up", "--yes")
+
+
+def test_doctor_compares_settings_and_watches_administrators(c):
+    def subjects():
+        return [each["subject"] for each in c.json("doctor", ok=False) if each["subject"].startswith(("set", "admin"))]
+
+    assert subjects() == ["setting allowTLS12", "administrators"]
+    c.person("anna", "administrator")
+    c.cli("access", "me", by="anna")
+    assert subjects() == ["setting allowTLS12"]
+
+
+def test_a_link_starts_one_short_session(c):
+    step = next(line for line in c.printed.splitlines() if "access link" in line)
+    link = re.search(r"hsmc_\w+", c.run("bash", "-c", step).stdout)[0]
+    assert c.call("/v1/status", token=link)[0] == 401
+    with ThreadPoolExecutor() as pool:
+        results = list(pool.map(lambda node: c.call("/v1/me/token", YEAR, token=link, node=node), NODES))
+    assert sorted(status for status, _ in results) == [201, 401, 401], results
+    session = next(body for status, body in results if status == 201)
+    assert datetime.fromisoformat(session["expiresAt"]).timestamp() <= time.time() + 12 * 3600
+    renewed = c.call("/v1/me/token", YEAR | {"comment": "sign-in link"}, token=session["token"])[1]
+    assert renewed["expiresAt"] == session["expiresAt"]
+    assert c.call("/v1/me/token", YEAR, token=renewed["token"])[1]["expiresAt"] == session["expiresAt"]
+    c.assert_not_stored(bytes.fromhex(session["token"][5:]))
+
+
+def test_strangers_are_rejected_on_every_port(c):
+    c.cli("certificates", "init", "local", "--to", "other")
+    c.cli("certificates", "client", "admin", "--authority", "other", "--to", "client/stranger")
+    assert c.cli("status", by="stranger", ok=False).returncode == 77
+    assert c.call("/v1/status", by=None)[0] == 401
+    for old, new in (("client/application.", "client/stranger."), ("ca/ca.pem", "other/ca.pem")):
+        c.write("stranger.conf", c.read("client/provider-remote.conf").replace(old, new))
+        c.pkcs11("-O", ok=False, HSMCLUSTER_PROVIDER_CONF=str(c.folder / "stranger.conf"))
+    for port in (c.port + 3, c.port + 103, c.port + 203):
+        client = ("openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-ign_eof")
+        assert "protocol version" in c.run(*client, "-tls1_2", ok=False).text
+        assert "alert" in c.run(*client, "-cert", "client/stranger.pem", "-key", "client/stranger.key", ok=None).text
+
+
+def test_keys_need_a_login_and_a_role(c):
+    assert "CMS MK" not in c.run("pkcs11-tool", "--module", c.provider, "-O").text
+    assert "CMS MK" in c.pkcs11("-O").text
+    c.pkcs11("--read-object", "--type", "secrkey", "--label", "CMS MK 4099", ok=False)
+    assert c.call("/v1/status", by="application")[0] == 403
+    assert c.call("/v1/master-keys", {"algorithm": "aes256"}, by="anna")[0] == 403
+    c.assert_not_stored(c.environment["PIN"].partition(":")[2].encode())
+
+
+def test_an_endpoint_cannot_set_loader_variables(c):
+    hsm = {"name": "x", "module": SOFTHSM, "token": "pkcs11:token=x", "pin": {"file": str(c.folder / "none")}}
+    assert c.call("/v1/endpoints", hsm | {"environment": {"LD_PRELOAD": "none.so"}})[0] == 400
+
+
+def test_revocation_ends_connections_and_event_streams(c):
+    token = c.json("access", "token", "anna")
+    streams = []
+    for by, headers in (("anna", {}), (None, {"Authorization": f"Bearer {token['token']}"})):
+        connection = c.connect(by, node=2)
+        connection.request("GET", "/v1/events", headers=headers)
+        streams.append(connection.getresponse())
+        assert streams[-1].status == 200
+    idle = c.connect("anna")
+
+    def status():
+        idle.request("GET", "/v1/me")
+        response = idle.getresponse()
+        response.read()
+        return response.status
+
+    def has_ended(stream):
+        with suppress(http.client.IncompleteRead, ConnectionError):
+            return not stream.read1()
+        return True
+
+    assert status() == 200
+    c.cli("certificates", "revoke", "client/anna.pem")
+    c.cli("access", "revoke", "anna", token["id"])
+    assert status() == 401
+    for stream in streams:
+        wait_for(lambda stream=stream: has_ended(stream))
+    c.cli("certificates", "client", "anna", "--authority", "ca", "--to", "client/anna2")
+    c.cli("status", by="anna2")
+
+
+def test_revocation_ends_a_pkcs11_session(c):
+    sys.path.append(str(REPOSITORY / "Tests/differential"))
+    os.environ["HSMCLUSTER_PROVIDER_CONF"] = c.environment["HSMCLUSTER_PROVIDER_CONF"]
+    module = importlib.import_module("cryptoki").Module(c.provider)
+    session = module.connect(c.environment["PIN"].encode())
+    module.require("C_GenerateRandom", session, bytes(8))
+    serial = c.run("openssl", "x509", "-in", "client/application.pem", "-noout", "-serial").stdout.strip()[7:]
+    c.cli("certificates", "revoke", "--holder", "client application", "--serial", serial)
+    wait_for(lambda: module.call("C_GenerateRandom", session, bytes(8))[0] != "CKR_OK")
+    module.call("C_Finalize", None)
+    c.script("kill", "node", 2)
+    c.script("start", "node", 2)
+    c.pkcs11("-O", ok=False)
+
+
+def test_a_revoked_node_is_cut_off_until_it_has_a_new_certificate(c):
+    def has_quorum(node):
+        return c.call("/v1/policy", node=node)[0] == 200
+
+    wait_for(lambda: has_quorum(2))
+    node = c.json("status")["leader"]
+    c.cli("certificates", "revoke", f"node-{node}/node.pem", ok=False)
+    c.cli("certificates", "revoke", f"node-{node}/node.pem", "--yes")
+    wait_for(lambda: not has_quorum(node) and has_quorum(node % 3 + 1))
+    c.cli("certificates", "node", node, "127.0.0.1", "--authority", "ca", "--to", "new")
+    for suffix in ("pem", "key"):
+        c.write(f"node-{node}/node.{suffix}", c.read(f"new.{suffix}"))
+    wait_for(lambda: has_quorum(node))

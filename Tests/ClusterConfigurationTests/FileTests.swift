@@ -127,6 +127,13 @@ import Testing
         #expect(error?.key == key, "\(String(describing: error))")
     }
 
+    @Test func aClientConfigurationMayOmitAnIdentityThatComesFromElsewhere() throws {
+        let text = "{ cluster: local, nodes: ['https://127.0.0.1:7201'], tls: { authority: ca.pem } }"
+        #expect(throws: ConfigurationError.self) { try ClientConfiguration.parse(text, file: "/c/f") }
+        let client = try ClientConfiguration.parse(text, file: "/c/f", needsIdentity: false)
+        #expect(client.tls.authority == "/c/ca.pem")
+    }
+
     @Test func theDefaultFileIsTheNamedOneThenHomeThenEtc() throws {
         #expect(ClientConfiguration.defaultFile(environment: ["HSMCLUSTER_CONFIG": "/x"]) == "/x")
         try withFolder { folder in

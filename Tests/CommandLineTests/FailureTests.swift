@@ -144,7 +144,7 @@ import Testing
         defer { line.remove() }
         let result = try await line.run("status")
         #expect(result.status == 64)
-        #expect(result.standardError.contains("client.yaml:2: nodes[0]: this is not the address"))
+        #expect(result.standardError.contains("client.yaml:2: nodes[0]: invalid management API"))
     }
 }
 

@@ -23,7 +23,7 @@ import TransportSecurity
             recorder.lines[0]
                 == "warning: rejected the connection from 10.0.0.2:40000: certificateRejected (expired): renew the peer's certificate"
         )
-        #expect(recorder.lines[1].hasSuffix("certificate expired): renew the certificate of this side"))
+        #expect(recorder.lines[1].hasSuffix("certificate expired): renew the local certificate"))
         log.failed(NodeID(3), at: "10.0.0.3:7100", .connectTimedOut, at: seconds(601), recorder.logger)
         #expect(recorder.lines.count == 5, "another cause is news")
         log.linked(NodeID(3))

@@ -32,7 +32,7 @@ import Testing
         ("run-directory", 1, "key = value"), ("run-directory =", 1, "no value"),
         ("\ncolour = red", 2, "colour"),
         ("default-user = a\ndefault-user = b", 2, "twice"), ("hedge-milliseconds = 0", 1, "1 to 600000"),
-        ("#\n\ndeadline-milliseconds = fast", 3, "milliseconds"), ("= x", 1, "known are"),
+        ("#\n\ndeadline-milliseconds = fast", 3, "milliseconds"), ("= x", 1, "valid keys are"),
         ("failures.acme.0x31 = gone", 1, "primus"), ("failures.primus.0x31 = odd", 1, "bad-request"),
         ("failures.standard.CKR_PIN_INCORRECT = capacity", 1, "to prevent PIN retries"),
     ])
@@ -94,7 +94,7 @@ import Testing
             }
         }
         let lines = try String(contentsOf: log, encoding: .utf8).split(separator: "\n")
-        #expect(lines.count == 2 && lines.allSatisfy { $0.contains("line 1: 'colour' is no key") })
+        #expect(lines.count == 2 && lines.allSatisfy { $0.contains("line 1: unknown key 'colour'") })
         #expect(
             lines.first?.wholeMatch(of: /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ libhsmcluster-pkcs11: .*/) != nil)
     }

@@ -32,7 +32,7 @@ def run(browser, cluster, token, picture):
             sign_in(page, token)
             for name in VIEWS:
                 view(page, name)
-                page.until("an answer", "return !document.querySelector('main').innerText.includes('Asking the cluster')")
+                page.until("an answer", "return !document.querySelector('main').innerText.includes('Loading…')")
                 check(page, f"{name}, {scheme}, {width}", found)
                 if dialog := DIALOGS.get(name):
                     page.click(dialog)
@@ -54,10 +54,10 @@ def run(browser, cluster, token, picture):
 
 def check_connection(page):
     """What comes of a module that no node has."""
-    for field, text in (("Template name", "hsm-x"), ("PKCS#11 module", "/no/such.so"), ("Token", "pkcs11:token=x"), ("Its name", "/no/pin")):
+    for field, text in (("Template name", "hsm-x"), ("PKCS#11 module", "/no/such.so"), ("Token", "pkcs11:token=x"), ("Source path or name", "/no/pin")):
         page.fill(field, text)
     page.click("Check connection")
-    page.sees("The server connection is not as it should be.")
+    page.sees("The connection check failed.")
 
 
 def check(page, where, found):

@@ -81,7 +81,7 @@ def link_that_works_once(browser, cluster):
     view(first, "Accounts")
     first.until("the fresh token", "return document.body.innerText.includes('console')")
     second = browser.open(link)
-    second.sees("The token is not valid")
+    second.sees("The token is invalid")
 
 
 def wrong_pin(page, cluster):

@@ -1,4 +1,4 @@
-# Alerts for an HSM cluster. `severity: page` is for what stops work or soon will, `ticket` for what has time until tomorrow.
+# Alerts for an HSM cluster. `severity: page` marks a current or imminent outage; `ticket` can wait until the next day.
 groups:
   - name: hsmcluster
     rules:
@@ -7,15 +7,15 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "Node {{ $labels.instance }} does not answer"
-          description: "The others go on while they are a majority. See its journal and 'hsmcluster nodes list'."
+          summary: "Node {{ $labels.instance }} is down"
+          description: "The cluster stays available while it has a quorum. See the node's journal and 'hsmcluster nodes list'."
       - alert: HSMClusterNoLeader
         expr: sum(hsmcluster_is_leader) == 0 or absent(hsmcluster_is_leader)
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "No node leads"
-          description: "Signing and deriving go on; keys cannot be made and cards not be registered. A majority of the nodes has to run and reach one another."
+          summary: "The cluster has no leader"
+          description: "Signing and derivation continue, but keys cannot be created and cards cannot be registered. Restore a majority of the nodes."
       - alert: HSMClusterLeaderUnstable
         expr: max(increase(hsmcluster_leader_changes_total[15m])) > 5
         labels: { severity: ticket }
@@ -30,7 +30,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Endpoint {{ $labels.endpoint }} is out of service"
-          description: "'hsmcluster endpoints check {{ $labels.endpoint }}' says why."
+          description: "'hsmcluster endpoints check {{ $labels.endpoint }}' reports the cause."
       - alert: HSMClusterOneEndpointLeft
         expr: sum(max by (endpoint) (hsmcluster_endpoint_in_service)) <= 1
         for: 1m
@@ -50,8 +50,8 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "Member {{ $labels.member }} lacks {{ $value }} log entries"
-          description: "It is down, cut off, or its disk is slow."
+          summary: "Member {{ $labels.member }} is {{ $value }} log entries behind"
+          description: "The node is down, disconnected or has a slow disk."
       - alert: HSMClusterCallsFail
         expr: |
           sum by (endpoint) (rate(hsmcluster_endpoint_call_failures_total[5m]))
@@ -59,7 +59,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "More than one in twenty calls to {{ $labels.endpoint }} fails"
+          summary: "More than 5% of calls to {{ $labels.endpoint }} fail"
           description: "'hsmcluster sessions' on the node shows the last error, 'hsmcluster failures explain' what it means."
       - alert: HSMClusterCallsSlow
         expr: |
@@ -69,7 +69,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Signing or deriving at {{ $labels.endpoint }} takes longer than a second"
-          description: "The HSM has too much to do, or the way to it is slow."
+          description: "The HSM is overloaded, or its network connection is slow."
       - alert: HSMClusterRequestsFail
         expr: |
           sum by (instance) (rate(hsmcluster_http_requests_total{code=~"5..",route!~"/healthz/.*"}[5m]))
@@ -77,28 +77,28 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "Node {{ $labels.instance }} fails more than two in a hundred requests"
-          description: "Its journal names them."
+          summary: "Node {{ $labels.instance }} fails more than 2% of requests"
+          description: "See the node's journal for the failed requests."
       - alert: HSMClusterCertificateExpires
         expr: min by (instance, certificate) (hsmcluster_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: ticket }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "After that no node and no client connects to it any more. Renewed files are taken up without a restart: docs/operate/certificates.md."
+          description: "Nodes and clients cannot connect after it expires. Renewed files are reloaded without a restart: docs/operate/certificates.md."
       - alert: HSMClusterDiskFillsUp
         expr: hsmcluster_state_free_bytes < 1073741824
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "Node {{ $labels.instance }} has less than 1 GiB free for its state"
-          description: "A node with a full disk hands leadership over and refuses writes; a majority of them stops the cluster."
+          description: "A node with a full disk transfers leadership and rejects writes. If a majority is affected, the cluster is read-only."
       - alert: HSMClusterAuditUnsigned
         expr: time() - max(hsmcluster_audit_oldest_unsigned_timestamp_seconds) > 1800
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "The audit has not been signed for half an hour"
-          description: "Records since then could be changed by whoever can write into all nodes' databases. The leader's journal says why no endpoint signs."
+          summary: "The audit log has not been signed for half an hour"
+          description: "Anyone with write access to all nodes' databases could alter unsigned records. See the leader's journal for the cause."
       - alert: HSMClusterAuditUnexported
         expr: max(hsmcluster_audit_unexported_records) >= 40000
         labels: { severity: ticket }
@@ -109,5 +109,5 @@ groups:
         expr: sum by (instance) (increase(hsmcluster_refused_attempts_total[10m])) > 100
         labels: { severity: ticket }
         annotations:
-          summary: "Node {{ $labels.instance }} has refused {{ $value | humanize }} requests in ten minutes"
-          description: "Somebody guesses tokens, or a client has a wrong or ended one. 'hsmcluster audit list' says what was asked for, and by whom."
+          summary: "Node {{ $labels.instance }} has rejected {{ $value | humanize }} requests in ten minutes"
+          description: "A client has an invalid or expired token, or someone is guessing tokens. See 'hsmcluster audit list'."

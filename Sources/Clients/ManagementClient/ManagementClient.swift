@@ -64,7 +64,7 @@ package struct ManagementClient: Sendable {
         guard !configuration.nodes.isEmpty else {
             throw ManagementClientError(
                 .configuration, title: "No nodes are configured", detail: "The list of nodes is empty.",
-                whatToDo: "Name a node, such as https://127.0.0.1:7201.")
+                whatToDo: "Specify a node, such as https://127.0.0.1:7201.")
         }
         self.configuration = configuration
         let (tls, anchors) = try ClientCertificates.tls(configuration)
@@ -248,7 +248,8 @@ package struct ManagementClient: Sendable {
     package func carryOut(_ id: RequestID) async throws(ManagementClientError) -> Data {
         guard let approval = try await approvals().first(where: { $0.id == id }) else {
             throw ManagementClientError(
-                ManagementError(.approvalUnknown, detail: "\(id) is not among the approvals."), requestID: id)
+                ManagementError(.approvalUnknown, detail: "Approval request \(id) was not found."),
+                requestID: id)
         }
         if approval.requestedBy == "application" || approval.requestedBy.hasPrefix("application ") {
             throw ManagementClientError(
@@ -259,8 +260,8 @@ package struct ManagementClient: Sendable {
         guard let request = approval.request else {
             throw ManagementClientError(
                 ManagementError(
-                    .approvalUnknown, detail: "The cluster has not kept what \(id) asked for.",
-                    whatToDo: "Repeat the command itself with --request-id \(id)."), requestID: id)
+                    .approvalUnknown, detail: "The parameters of request \(id) are not stored.",
+                    whatToDo: "Run the original command again with --request-id \(id)."), requestID: id)
         }
         let body = request.body.isEmpty ? nil : Data(request.body.utf8)
         return try await answer(to: Call(method: .POST, path: request.path, body: body, requestID: id)).data
@@ -331,7 +332,7 @@ package struct ManagementClient: Sendable {
                 return .failure(
                     NodeFailure(
                         node: node, kind: .foreign,
-                        reason: "it answers with HTTP status \(response.status.code)",
+                        reason: "it returned HTTP status \(response.status.code)",
                         mayHaveArrived: true))
             }
             return .failure(NodeFailure(node: node, kind: .problem, reason: problem.detail, problem: problem))
@@ -352,8 +353,10 @@ package struct ManagementClient: Sendable {
 
     private func unreadable(_ path: String, _ requestID: RequestID?) -> ManagementClientError {
         ManagementClientError(
-            .unexpectedAnswer, title: "The answer cannot be read",
-            detail: "\(path) did not give what this version (\(SoftwareVersion.current)) knows.",
-            whatToDo: "Use a client of the nodes' version.", mayHaveArrived: true, requestID: requestID)
+            .unexpectedAnswer, title: "Invalid response",
+            detail:
+                "This client (version \(SoftwareVersion.current)) cannot decode the response from \(path).",
+            whatToDo: "Use a client of the same version as the nodes.", mayHaveArrived: true,
+            requestID: requestID)
     }
 }

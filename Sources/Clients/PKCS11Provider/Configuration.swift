@@ -34,7 +34,7 @@ struct ConfigurationProblem: Error, Hashable {
 private func absolute(_ path: String, line: Int) throws(ConfigurationProblem) -> String {
     guard HostSystem.isAbsolute(path) else {
         throw ConfigurationProblem(
-            line: line, what: "'\(path)' is no absolute path: applications run in many folders")
+            line: line, what: "'\(path)' is not an absolute path")
     }
     return path
 }
@@ -59,13 +59,13 @@ private struct RemoteKeys {
             guard let address = NodeAddress(text) else {
                 throw ConfigurationProblem(
                     line: line,
-                    what: "'\(text)' is no address: write host:port, host:port, with IPv6 in brackets")
+                    what: "'\(text)' is not a valid address: use host:port, host:port, with IPv6 in brackets")
             }
             nodes.append(address)
         }
         guard nodes.count <= NodeLinkLimits.nodes else {
             throw ConfigurationProblem(
-                line: line, what: "there are more than \(NodeLinkLimits.nodes) nodes: name fewer")
+                line: line, what: "more than \(NodeLinkLimits.nodes) nodes are listed: remove some")
         }
         return true
     }
@@ -74,13 +74,15 @@ private struct RemoteKeys {
         guard let firstLine else { return nil }
         for key in Self.fileKeys where files[key] == nil {
             throw ConfigurationProblem(
-                line: firstLine, what: "'\(key)' is missing: nodes, ca, certificate and key belong together")
+                line: firstLine,
+                what: "'\(key)' is missing: nodes, ca, certificate and key must be set together")
         }
         guard !nodes.isEmpty, let authority = files["ca"], let chain = files["certificate"],
             let privateKey = files["key"]
         else {
             throw ConfigurationProblem(
-                line: firstLine, what: "'nodes' is missing: nodes, ca, certificate and key belong together")
+                line: firstLine,
+                what: "'nodes' is missing: nodes, ca, certificate and key must be set together")
         }
         return NodeLinkConfiguration(
             nodes: nodes,
@@ -119,15 +121,15 @@ struct ProviderConfiguration: Hashable {
             let content = line.prefix { $0 != "#" }.trimmingSpaces()
             guard !content.isEmpty else { continue }
             guard let (key, value) = Self.setting(content) else {
-                throw ConfigurationProblem(line: number, what: "this is no setting: write 'key = value'")
+                throw ConfigurationProblem(line: number, what: "invalid setting: use 'key = value'")
             }
             guard !value.isEmpty else {
                 throw ConfigurationProblem(
-                    line: number, what: "'\(key)' has no value: write one, or remove the line")
+                    line: number, what: "'\(key)' has no value: set one, or remove the line")
             }
             guard seen.insert(key).inserted else {
                 throw ConfigurationProblem(
-                    line: number, what: "'\(key)' is there twice: remove one of the lines")
+                    line: number, what: "'\(key)' is set twice: remove one of the lines")
             }
             guard try !remote.take(key, value, line: number) else { continue }
             try set(key, value, line: number)
@@ -158,7 +160,7 @@ struct ProviderConfiguration: Hashable {
         case "hedge-milliseconds": settings.hedgeMilliseconds = try milliseconds(value, line)
         case _ where key.hasPrefix(Self.failurePrefix): try setFailure(key, value, line: line)
         default:
-            throw ConfigurationProblem(line: line, what: "'\(key)' is no key: known are \(Self.keys)")
+            throw ConfigurationProblem(line: line, what: "unknown key '\(key)': valid keys are \(Self.keys)")
         }
     }
 
@@ -169,7 +171,7 @@ struct ProviderConfiguration: Hashable {
         guard parts.count == 3, FailureTable.vendors.contains(String(parts[1])) else {
             throw ConfigurationProblem(
                 line: line,
-                what: "'\(key)' names no vendor: write failures.VENDOR.VALUE, VENDOR being one of "
+                what: "'\(key)' has no valid vendor: use failures.VENDOR.VALUE, where VENDOR is one of "
                     + FailureTable.vendors.joined(separator: ", "))
         }
         let (vendor, override) = (String(parts[1]), "\(parts[2]) = \(value)\n")
@@ -186,7 +188,8 @@ struct ProviderConfiguration: Hashable {
     private func milliseconds(_ text: String, _ line: Int) throws(ConfigurationProblem) -> UInt32 {
         guard let number = UInt32(text), (1...600_000).contains(number) else {
             throw ConfigurationProblem(
-                line: line, what: "'\(text)' is no time: write whole milliseconds from 1 to 600000")
+                line: line, what: "'\(text)' is not a valid duration: use whole milliseconds from 1 to 600000"
+            )
         }
         return number
     }

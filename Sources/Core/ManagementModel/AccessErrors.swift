@@ -44,31 +44,31 @@ extension ManagementError.Code {
         switch self {
         case .notAllowed:
             Facts(
-                httpStatus: 403, retryable: false, title: "The caller may not do this",
-                whatToDo: "Ask somebody who has the role, or have an administrator give it to the account.")
+                httpStatus: 403, retryable: false, title: "Permission denied",
+                whatToDo: "Use an account with the required role, or ask an administrator to grant it.")
         case .lockedOut:
             Facts(
-                httpStatus: 429, retryable: true, title: "Too many wrong tokens",
-                whatToDo: "Wait as long as Retry-After says, and use a valid token.")
+                httpStatus: 429, retryable: true, title: "Too many invalid tokens",
+                whatToDo: "Wait for the time given in Retry-After, and use a valid token.")
         case .rateLimited:
             Facts(
                 httpStatus: 429, retryable: true, title: "Too many requests",
                 whatToDo:
-                    "Wait as long as Retry-After says. Nodes say in 'limits' how many a client may send in a second."
+                    "Wait for the time given in Retry-After. The rate limit is set under 'limits' in node.yaml."
             )
         case .approvalNeeded:
             Facts(
                 httpStatus: 409, retryable: false, title: "Approval is required",
                 whatToDo:
-                    "Have somebody else run 'hsmcluster approvals approve ID', then repeat the request with the same "
-                    + "request id.")
+                    "Ask an approver to run 'hsmcluster approvals approve ID', then retry with the "
+                    + "same request id.")
         case .approvalRefused:
             Facts(
                 httpStatus: 409, retryable: false, title: "The request cannot be approved",
                 whatToDo: "See 'hsmcluster approvals list'.")
         case .approvalUnknown:
             Facts(
-                httpStatus: 404, retryable: false, title: "Nothing of this id waits for approval",
+                httpStatus: 404, retryable: false, title: "No such pending approval",
                 whatToDo: "See 'hsmcluster approvals list'.")
         case .accountUnknown:
             Facts(
@@ -76,27 +76,27 @@ extension ManagementError.Code {
                 whatToDo: "See 'hsmcluster access list'.")
         case .accountExists:
             Facts(
-                httpStatus: 409, retryable: false, title: "The account exists",
+                httpStatus: 409, retryable: false, title: "The account already exists",
                 whatToDo: "Change its roles with 'hsmcluster access change NAME --role ROLE'.")
         case .lastAdministrator:
             Facts(
-                httpStatus: 409, retryable: false, title: "Nobody would be an administrator",
-                whatToDo: "Make somebody else an administrator first.")
+                httpStatus: 409, retryable: false, title: "The last administrator cannot be removed",
+                whatToDo: "Grant the administrator role to another account first.")
         case .enrolmentRefused:
             Facts(
                 httpStatus: 403, retryable: false, title: "The enrolment token is not valid",
                 whatToDo:
-                    "The leader keeps a valid one in the file enrolment-token in its state directory, as long as there "
-                    + "is no administrator.")
+                    "Until an administrator exists, the file enrolment-token in the leader's state "
+                    + "directory contains a valid token.")
         case .secretShown:
             Facts(
-                httpStatus: 409, retryable: false, title: "The answer cannot be shown again",
+                httpStatus: 409, retryable: false, title: "The response cannot be shown again",
                 whatToDo:
-                    "Ask for another token or ticket, under a new request id. Take the first one back if nobody has it."
+                    "Request another token or ticket with a new request id. Revoke the first one if it was lost."
             )
         case .auditTampered:
             Facts(
-                httpStatus: 409, retryable: false, title: "The audit has been tampered with",
+                httpStatus: 409, retryable: false, title: "The audit log has been tampered with",
                 whatToDo: "Compare with an export and with other nodes.")
         case .confirmationNeeded:
             Facts(
@@ -104,8 +104,8 @@ extension ManagementError.Code {
                 whatToDo: "Repeat the command with --yes, or the request with ?confirm=true.")
         case .auditGap:
             Facts(
-                httpStatus: 409, retryable: false, title: "The audit has a gap",
-                whatToDo: "Begin a new file, and export more often.")
+                httpStatus: 409, retryable: false, title: "The audit log has a gap",
+                whatToDo: "Start a new file, and export more often.")
         default: nil
         }
     }

@@ -151,7 +151,7 @@ extension AccessPolicy: Codable {
     package static func action(named name: String) throws(ManagementError) -> ApprovalAction {
         guard let action = ApprovalAction(rawValue: name) else {
             let known = ApprovalAction.allCases.map(\.rawValue).joined(separator: ", ")
-            throw .invalid("'\(name.quotable)' is not a dual control rule", "Known are \(known).")
+            throw .invalid("'\(name.quotable)' is not a dual control rule", "Valid values: \(known).")
         }
         return action
     }

@@ -22,7 +22,7 @@ package enum AccessLimits {
         for name in names {
             guard let role = AccessRole(rawValue: name) else {
                 let known = AccessRole.allCases.map(\.rawValue).joined(separator: ", ")
-                throw .invalid("'\(name.quotable)' is no role", "Known are \(known).")
+                throw .invalid("'\(name.quotable)' is not a role", "Valid values: \(known).")
             }
             roles.insert(role)
         }
@@ -34,7 +34,7 @@ package enum AccessLimits {
     package static func validate(name: String) throws(ManagementError) {
         guard AccountName.isFit(name) else {
             throw .invalid(
-                "'\(name.quotable)' cannot name an account",
+                "'\(name.quotable)' is not a valid account name",
                 "Use 1 to \(AccountName.bytes) letters, digits, '.', '_', '-' and '@'.")
         }
     }
@@ -110,13 +110,13 @@ package struct IssueToken: Hashable, Sendable {
     /// Throws `invalid-request` when a value is out of bounds.
     package func validate() throws(ManagementError) {
         guard (60...AccessLimits.tokenSeconds).contains(seconds) else {
-            throw .invalid("seconds is \(seconds)", "Give 60 to \(AccessLimits.tokenSeconds).")
+            throw .invalid("seconds is \(seconds)", "Use a value from 60 to \(AccessLimits.tokenSeconds).")
         }
         guard comment.utf8.count <= ManagementLimits.commentBytes,
             comment.unicodeScalars.allSatisfy({ !$0.isControl })
         else {
             throw .invalid(
-                "comment is not one short line", "Write at most \(ManagementLimits.commentBytes) bytes.")
+                "comment must be one short line", "Use at most \(ManagementLimits.commentBytes) bytes.")
         }
     }
 }

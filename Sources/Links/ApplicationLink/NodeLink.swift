@@ -176,7 +176,7 @@ final class NodeLink: Sendable {
                 if case .rejected(let reason) = frame { rejection = reason } else { try take(frame, &state) }
             }
         } catch { throw .tlsFailed("the node sent an invalid frame") }
-        if let rejection { throw .refusedByPeer(rejection) }
+        if let rejection { throw .rejectedByNode(rejection) }
     }
 
     func checkSilence(_ state: inout State, _ now: Int64) throws(LinkFailure) {

@@ -68,6 +68,8 @@ package enum LinkFailure: Error, Hashable, Sendable {
     case tlsFailed(String)
     /// The other side refused us and said why: a TLS alert or the name of its failure.
     case refusedByPeer(String)
+    /// A node rejected an application's connection. The text is a complete message.
+    case rejectedByNode(String)
     /// The hello can't be read, or something else came in its place.
     case helloMalformed
     case helloContradictsCertificate
@@ -117,6 +119,7 @@ extension LinkFailure {
         case .wrongDialDirection: "wrongDialDirection"
         case .tlsFailed: "tlsFailed"
         case .refusedByPeer: "refusedByPeer"
+        case .rejectedByNode: "rejectedByNode"
         case .helloMalformed: "helloMalformed"
         case .helloContradictsCertificate: "helloContradictsCertificate"
         case .noCommonVersion: "noCommonVersion"
@@ -139,12 +142,12 @@ extension LinkFailure {
         switch self {
         case .addressUnresolvable: "check the peer's host name and the resolver"
         case .connectFailed, .connectTimedOut:
-            "check that the peer runs and that a firewall lets its port through"
-        case .notTLS: "something that isn't a node uses the node port; give it the right port"
-        case .tlsVersionTooOld: "the other side must speak TLS 1.3"
-        case .certificateMissing: "the other side must present its node certificate"
+            "check that the peer is running and that no firewall blocks its port"
+        case .notTLS: "a program other than a node connected to the peer port; correct its port"
+        case .tlsVersionTooOld: "the peer must use TLS 1.3"
+        case .certificateMissing: "the peer must present its node certificate"
         case .certificateRejected(.untrustedIssuer):
-            "issue the peer's certificate from this cluster's authority, or correct the authority file"
+            "issue the peer's certificate from this cluster's CA, or correct the CA file"
         case .certificateRejected(.expired): "renew the peer's certificate"
         case .certificateRejected(.notYetValid): "check the clocks of both machines"
         case .certificateRejected(.wrongPurpose):
@@ -156,19 +159,22 @@ extension LinkFailure {
         case .otherCluster: "the peer belongs to another cluster; correct its address or its cluster name"
         case .unexpectedNode: "the address belongs to another node; correct the peers in the configuration"
         case .unknownNode:
-            "a node that was just added is known in a moment; add any other with 'hsmcluster nodes add', or stop it"
+            "a newly added node is recognized shortly; otherwise add it with 'hsmcluster nodes add', or stop it"
         case .wrongDialDirection: "both nodes must have the same numbers in their configuration"
-        case .refusedByPeer("TLS alert: certificate expired"): "renew the certificate of this side"
+        case .refusedByPeer("TLS alert: certificate expired"): "renew the local certificate"
         case .refusedByPeer("TLS alert: unknown CA"):
-            "the other side does not know the authority of this side's certificate; correct one of the two"
-        case .refusedByPeer("unknownNode"): "it waits until 'hsmcluster nodes add' has added this node"
-        case .refusedByPeer: "look in the other node's log"
+            """
+            the peer does not trust the CA of the local certificate; correct the certificate or the peer's \
+            CA file
+            """
+        case .refusedByPeer("unknownNode"): "add this node with 'hsmcluster nodes add'"
+        case .refusedByPeer: "see the log of the node that rejected the connection"
         case .noCommonVersion: "upgrade the older of the two nodes"
         case .overtakenLineage, .abandonedLineage:
-            "stop the node that was left behind and run 'hsmclusterd rejoin --config FILE' there"
+            "stop the outdated node and run 'hsmclusterd rejoin --config FILE' on it"
         case .acceptFailed: "raise the limit of open files of this process"
         case .handshakeTimedOut, .helloTimedOut, .tlsFailed, .helloMalformed, .helloContradictsCertificate,
-            .frameTooLarge, .frameLayoutUnknown, .closedByPeer, .connectionLost,
+            .frameTooLarge, .frameLayoutUnknown, .closedByPeer, .connectionLost, .rejectedByNode,
             .replacedByNewerConnection, .tooManyUnauthenticated, .peerRemoved, .stopped:
             nil
         }
@@ -178,6 +184,7 @@ extension LinkFailure {
 extension LinkFailure: CustomStringConvertible {
     /// Name, detail and advice in one line.
     package var description: String {
+        if case .rejectedByNode(let reason) = self { return "connection rejected: \(reason)" }
         let detail: String? =
             switch self {
             case .addressUnresolvable(let host): host

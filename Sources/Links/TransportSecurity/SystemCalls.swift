@@ -15,6 +15,20 @@ package struct SocketAddress: Sendable {
         self.bytes = bytes
     }
 
+    /// True for 127.0.0.0/8 and ::1.
+    package var isLoopback: Bool {
+        bytes.withUnsafeBytes { raw in
+            if family == AF_INET {
+                return UInt32(bigEndian: raw.loadUnaligned(as: sockaddr_in.self).sin_addr.s_addr) >> 24 == 127
+            }
+            guard family == AF_INET6 else { return false }
+            let address = withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) {
+                [UInt8]($0)
+            }
+            return address == [UInt8](repeating: 0, count: 15) + [1]
+        }
+    }
+
     /// The address of a Unix socket; nil if the path is too long.
     package init?(path: String) {
         let bytes: [UInt8] = withUnsafeBytes(of: sa_family_t(AF_UNIX)) { Array($0) } + Array(path.utf8) + [0]

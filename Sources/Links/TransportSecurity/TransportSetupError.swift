@@ -77,22 +77,22 @@ extension TransportSetupError: CustomStringConvertible {
         case .certificateExpired(let path): "\(path) has expired: renew it"
         case .certificateNotYetValid(let path): "\(path) is not valid yet: check the clock of this machine"
         case .notIssuedByAuthority(let certificatePath, let authorityPath, let reason):
-            "\(certificatePath) does not chain to \(authorityPath) (\(reason)): "
-                + "issue it from this authority, or correct the path"
+            "\(certificatePath) does not chain to \(authorityPath) (\(reason)): issue it from this "
+                + "CA, or correct the path"
         case .nodeIdentityMissing(let path, let expected):
-            "\(path) names no node: issue it with exactly one hsmcluster URI among its "
+            "\(path) does not identify a node: issue it with exactly one hsmcluster URI among its "
                 + "subject alternative names, URI:\(expected)"
         case .clientNameMissing(let path):
-            "\(path) names no client: issue it with exactly one hsmcluster URI among its "
+            "\(path) does not identify a client: issue it with exactly one hsmcluster URI among its "
                 + "subject alternative names, such as URI:hsmcluster://CLUSTER/client/NAME"
         case .identityOfOtherNode(let path, let expected, let found):
             "\(path) belongs to \(found), but this node is \(expected): correct the path, the cluster's name "
                 + "or the node's number"
         case .purposeMissing(let path):
-            "\(path) may not be used by both sides of a link: issue it with the extended key usages "
-                + "serverAuth and clientAuth"
+            "\(path) is not valid for both server and client use: issue it with the extended key "
+                + "usages serverAuth and clientAuth"
         case .refusedByOpenSSL(let path, let reason):
-            "OpenSSL refuses \(path) (\(reason)): issue a stronger one"
+            "OpenSSL rejected \(path) (\(reason)): issue a stronger one"
         case .clusterNameInvalid(let name):
             "the cluster name \(name.debugDescription) is not 1 to \(CertificateName.maxClusterNameBytes) "
                 + "of A-Z a-z 0-9 . _ -: choose another"
@@ -104,7 +104,7 @@ extension TransportSetupError: CustomStringConvertible {
                 + "check that the address is this machine's and the port is free"
         case .descriptorNotListening(let descriptor):
             "descriptor \(descriptor) is not a listening TCP socket: check ListenStream= in the socket unit"
-        case .alreadyStarted: "a transport starts once: make a new one"
+        case .alreadyStarted: "the transport has already been started"
         }
     }
 }

@@ -14,15 +14,19 @@ package struct ClientConfiguration: Hashable, Sendable {
 
     /// Reads and checks a client's configuration file. Whether the PEM files exist is left to whoever opens
     /// them, since the command line may name others. Blocks on the file system.
-    package static func load(file: String) throws(ConfigurationError) -> ClientConfiguration {
-        try parse(try ConfigurationFile.text(of: file), file: file)
+    /// `needsIdentity` is false if the caller has a certificate or token from another source.
+    package static func load(
+        file: String, needsIdentity: Bool = true
+    ) throws(ConfigurationError) -> ClientConfiguration {
+        try parse(try ConfigurationFile.text(of: file), file: file, needsIdentity: needsIdentity)
     }
 
     /// Reads a configuration's text. `file` names it in errors; paths are relative to its folder. The configuration of
     /// a node does, too: it says where the cluster is. What the node itself may do, such as a backup, needs no token
     /// then.
-    package static func parse(_ text: String, file: String) throws(ConfigurationError) -> ClientConfiguration
-    {
+    package static func parse(
+        _ text: String, file: String, needsIdentity: Bool = true
+    ) throws(ConfigurationError) -> ClientConfiguration {
         let document = try YAMLDocument(file: file).parse(text)
         var root = try MappingReader(document, file: file, key: "", expected: "'cluster: NAME' and so on")
         if root.optional("stateDirectory") != nil { return try ClientConfiguration(ofNode: text, file: file) }
@@ -43,7 +47,7 @@ package struct ClientConfiguration: Hashable, Sendable {
         }
         let paths = PathResolver(file: file)
         let tokenFile = try root.optionalText("tokenFile", example: "cms.token").map(paths.absolute)
-        let tls = try SharedRules.tls(&root, paths, needsCertificate: tokenFile == nil)
+        let tls = try SharedRules.tls(&root, paths, needsCertificate: needsIdentity && tokenFile == nil)
         try root.finish()
         return ClientConfiguration(cluster: cluster, nodes: nodes, tls: tls, tokenFile: tokenFile)
     }

@@ -80,7 +80,7 @@ package struct InitialConfiguration: Hashable, Sendable {
             #   - name: hsm-a
             #     module: /usr/local/primus/lib/libprimusP11.so
             #     token: "pkcs11:token=PARTITION"  # RFC 7512, without a PIN
-            #     pin: { credential: hsmcluster_hsm-a.pin }  # or { file: PATH } or { environment: NAME }
+            #     pin: { credential: hsm-a.pin }  # or { file: PATH } or { environment: NAME }
             endpoints: []
 
             # The verified replicas that a key needs to become usable, and the replicas that remain wrappable.

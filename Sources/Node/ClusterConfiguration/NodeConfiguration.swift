@@ -301,8 +301,8 @@ extension NodeConfiguration {
         // Over the network no kernel says who it is: a certificate alone must not be enough to use keys.
         guard listen.applications == nil || !users.isEmpty else {
             throw root.failure(
-                "listen.applications", at: nil, "applications of other machines have to log in, as nobody",
-                "Name who may use keys: 'applications: { users: [{ name: payments, … }] }'.")
+                "listen.applications", at: nil, "remote applications must log in, but no users are defined",
+                "Define a user: 'applications: { users: [{ name: payments, … }] }'.")
         }
         let revealers = try UserRules.clients(&root, "revealDerivedKeys") ?? []
         let importers = try UserRules.clients(&root, "importMasterKeys")
@@ -343,8 +343,8 @@ extension NodeConfiguration {
         guard try flag("join", &root) else { return false }
         guard nodes > 1 else {
             throw root.failure(
-                "join", at: nil, "the list 'nodes' names no other node",
-                "Add at least one node of the cluster that is joined.")
+                "join", at: nil, "the list 'nodes' contains no other node",
+                "Add at least one member of the cluster to join.")
         }
         return true
     }
@@ -354,7 +354,7 @@ extension NodeConfiguration {
     ) throws(ConfigurationError) -> Bool {
         guard let value = try root.optionalText(name, example: "true") else { return false }
         guard ["true", "false"].contains(value) else {
-            throw root.failure(name, at: nil, "it is neither true nor false", "Write '\(name): true'.")
+            throw root.failure(name, at: nil, "expected true or false", "Write '\(name): true'.")
         }
         return value == "true"
     }
@@ -414,8 +414,8 @@ extension NodeConfiguration {
         let text = try members.optionalText("level", example: "info") ?? LogLevel.info.rawValue
         guard let level = LogLevel(rawValue: text) else {
             throw members.failure(
-                "level", at: value.line, "this is not a log level",
-                "Write one of \(LogLevel.allCases.map(\.rawValue).joined(separator: ", ")).")
+                "level", at: value.line, "invalid log level",
+                "Use one of \(LogLevel.allCases.map(\.rawValue).joined(separator: ", ")).")
         }
         try members.finish()
         return level

@@ -10,7 +10,7 @@ enum SharedRules {
         let name = try root.text(of: value, "cluster", example: "production")
         guard CertificateName.isCluster(name) else {
             throw root.failure(
-                "cluster", at: value.line, "this cannot be a cluster's name",
+                "cluster", at: value.line, "invalid cluster name",
                 "Use at most 63 letters, digits, '.', '_' and '-', as in the certificates.")
         }
         return name
@@ -48,7 +48,7 @@ enum SharedRules {
         guard applications != peers, applications != api else {
             throw root.failure(
                 "listen.applications", at: value.line, "another listener has the same address",
-                "Give each a port of its own.")
+                "Give each listener a different port.")
         }
         return (peers, api, applications)
     }
@@ -60,7 +60,7 @@ enum SharedRules {
         let text = try members.text(of: value, name, example: "\"\(example)\"")
         guard let address = NetworkAddress(text) else {
             throw members.failure(
-                name, at: value.line, "this is not an address with a port from 1 to 65535",
+                name, at: value.line, "expected an address with a port from 1 to 65535",
                 "Write 'host:port', such as \"\(example)\", with an IPv6 address in brackets.")
         }
         return address
@@ -72,7 +72,7 @@ enum SharedRules {
         let text = try members.text(of: value, name, example: "\"https://127.0.0.1:7201\"")
         guard let address = APIAddress(text) else {
             throw members.failure(
-                name, at: value.line, "this is not the address of a management API",
+                name, at: value.line, "invalid management API address",
                 "Write 'https://host:port', such as \"https://127.0.0.1:7201\".")
         }
         return address
@@ -115,12 +115,12 @@ enum SharedRules {
         let milliseconds: Int? = ["ms": 1, "s": 1_000, "m": 60_000][String(unit)]
         guard let milliseconds, (1...9).contains(digits.count), let number = Int(digits) else {
             throw members.failure(
-                name, at: value.line, "this is not a duration",
-                "Write a whole number with a unit: 250ms, \(example) or 2m.")
+                name, at: value.line, "invalid duration",
+                "Use an integer with a unit: 250ms, \(example) or 2m.")
         }
         guard (100...600_000).contains(number * milliseconds) else {
             throw members.failure(
-                name, at: value.line, "the duration is out of bounds", "Write a duration from 100ms to 10m.")
+                name, at: value.line, "the duration is out of range", "Use a duration from 100ms to 10m.")
         }
         return .milliseconds(number * milliseconds)
     }
@@ -147,12 +147,12 @@ enum VoterRules {
             try members.finish()
             guard !voters.contains(where: { $0.id == id }) else {
                 throw members.failure(
-                    "id", at: element.line, "two nodes have this id", "Give every node a number of its own.")
+                    "id", at: element.line, "two nodes have this id", "Give each node a unique number.")
             }
             guard !voters.contains(where: { $0.address == address || $0.api == api }) else {
                 throw members.failure(
                     "address", at: element.line, "two nodes have the same address",
-                    "Give every node addresses of its own.")
+                    "Give each node unique addresses.")
             }
             voters.append(NodeConfiguration.Voter(id: id, address: address, api: api))
         }

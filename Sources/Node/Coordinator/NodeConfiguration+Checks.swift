@@ -25,6 +25,19 @@ extension NodeConfiguration {
         try StoppedNode.requireInForce(stateDirectory)
     }
 
+    /// Warnings for listeners that are unreachable from other machines although their host name suggests otherwise.
+    /// Debian maps a machine's own name to 127.0.1.1. Blocks on the resolver.
+    package func loopbackWarnings() -> [String] {
+        let hosts = Set([peerListener, apiListener, applicationListener].compactMap { $0?.host })
+        return hosts.sorted().filter { host in
+            host != "localhost" && SystemCalls.numericAddresses(host: host, port: 0).isEmpty
+                && SystemCalls.addresses(host: host, port: 0, passive: true).first?.isLoopback == true
+        }.map { host in
+            "the listen address \(host) resolves to a loopback address, so other machines cannot connect: "
+                + "use this machine's IP address under 'listen', or correct /etc/hosts"
+        }
+    }
+
     /// The settings that should be equal on all nodes, because a client can choose its node and any node can lead.
     var sharedSettings: [String: String] {
         func list(_ names: [String]?) -> String {

@@ -113,7 +113,7 @@ final class NodeLoop: @unchecked Sendable {
         dispatchPrecondition(condition: .onQueue(queue))
         guard haltReason == nil else { return }
         haltReason = reason
-        logger.log(level: level, "this node stops taking part: \(reason)")
+        logger.log(level: level, "this node has halted: \(reason)")
         timer?.cancel()
         timer = nil
         lastTick.store(.max, ordering: .relaxed)
@@ -185,13 +185,13 @@ final class NodeLoop: @unchecked Sendable {
     private func take(_ frame: Frame, from peer: NodeID) {
         do {
             guard let message = try PeerMessage.decode(kind: frame.kind, payload: frame.payload) else {
-                return logger.debug("frame of an unknown kind skipped", metadata: ["peer": "\(peer)"])
+                return logger.debug("skipped a frame of an unknown kind", metadata: ["peer": "\(peer)"])
             }
             if case .request(let forwarded) = message { log(forwarded, from: peer) }
             take(.received(message, from: peer))
         } catch {
             logger.warning(
-                "frame that cannot be read skipped", metadata: ["peer": "\(peer)", "kind": "\(frame.kind)"])
+                "skipped an invalid frame", metadata: ["peer": "\(peer)", "kind": "\(frame.kind)"])
         }
     }
 
@@ -202,7 +202,7 @@ final class NodeLoop: @unchecked Sendable {
         let isOfCards = if case .credentials = forwarded.request { true } else { false }
         logger.log(
             level: forwarded.request.isWrite && !isOfCards ? .info : .debug,
-            "request passed on by node \(peer)",
+            "request forwarded by node \(peer)",
             metadata: [
                 "peer": "\(peer)", "request-id": "\(forwarded.origin?.requestID?.description ?? "-")",
                 "trace-id": "\(trace)",
@@ -290,7 +290,7 @@ final class NodeLoop: @unchecked Sendable {
             toldLineage = node.lineage
             try transport.updatePeers(PeerAddress.of(node.peerRecords), lineage: toldLineage)
         } catch {
-            logger.error("the links cannot follow the change of the members: \(error)")
+            logger.error("cannot update the peer connections after a membership change: \(error)")
         }
     }
 
@@ -342,7 +342,7 @@ final class NodeLoop: @unchecked Sendable {
     ) {
         dispatchPrecondition(condition: .onQueue(queue))
         guard let outside, haltReason == nil else {
-            let failure = EndpointFailure(.tokenHostLost, detail: "this node does not take part")
+            let failure = EndpointFailure(.tokenHostLost, detail: "this node has halted")
             return queue.async { completion(.failure(failure)) }
         }
         outside.hosts.call(endpoint, request, deadline: deadline, completion: completion)
@@ -419,10 +419,10 @@ package struct RoleSummary: Hashable, Sendable {
 
     /// One line, for sd_notify's STATUS.
     package var statusLine: String {
-        if let haltReason { return "stopped taking part: \(haltReason)" }
+        if let haltReason { return "halted: \(haltReason)" }
         if isRemoved { return "removed from the cluster: stop this node" }
         let following = leader.map { role == .leader ? "" : ", leader is node \($0)" } ?? ", no leader"
-        let storage = isStorageFull ? "; disk full: reads only until there is space" : ""
+        let storage = isStorageFull ? "; disk full: read-only until space is freed" : ""
         return "\(role.rawValue) in term \(term)\(following)\(storage)"
     }
 }

@@ -65,7 +65,7 @@ struct CallerFinder: Sendable {
         guard let identity = CallerIdentity(certificate: certificate, cluster: cluster) else {
             throw ManagementError(
                 .unauthorized,
-                detail: "The certificate has no single name hsmcluster://\(cluster)/client/NAME.")
+                detail: "The certificate must contain exactly one name hsmcluster://\(cluster)/client/NAME.")
         }
         let shown = ShownCertificate(
             identity: identity, id: CertificateID(holder: identity, serial: certificate.serialNumber),
@@ -90,12 +90,13 @@ struct CallerFinder: Sendable {
         }
         if let wait = lockOut.refused(address) {
             var error = ManagementError(
-                .lockedOut, detail: "Too many wrong tokens came from there; wait \(wait) seconds.")
+                .lockedOut,
+                detail: "Too many invalid tokens were sent from this address; wait \(wait) seconds.")
             error.retryAfter = wait
             throw error
         }
         throw ManagementError(
-            .unauthorized, detail: "The token is not valid: it is another one, has ended or was taken back.")
+            .unauthorized, detail: "The token is invalid, expired or revoked.")
     }
 }
 

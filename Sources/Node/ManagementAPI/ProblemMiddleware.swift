@@ -41,14 +41,15 @@ struct ProblemMiddleware: RouterMiddleware {
             try await identify(request, &context)
             if let origin = context.refusedOrigin {
                 throw ManagementError(
-                    .originRefused, detail: "A page of '\(origin.quotable)' may not change anything here.")
+                    .originRefused,
+                    detail: "Requests from origin '\(origin.quotable)' are not allowed to make changes.")
             }
             try demandPatience(of: context)
             response = try await next(request, context)
         } catch {
             let problem = Self.problem(error)
             if problem.code == .internalError {
-                logger.error("request failed by a defect", metadata: ["error": "\(error)"])
+                logger.error("request failed with an internal error", metadata: ["error": "\(error)"])
             }
             response = JSONResponse.problem(problem)
             refusals.count(problem.code)
@@ -101,7 +102,7 @@ struct ProblemMiddleware: RouterMiddleware {
             context.endpointPath?.hasPrefix("/healthz/") != true, let wait = rates.refuses(name)
         else { return }
         var error = ManagementError(
-            .rateLimited, detail: "\(caller.identity) sends more requests a second than one client may.")
+            .rateLimited, detail: "\(caller.identity) exceeded the request rate limit.")
         error.retryAfter = wait
         throw error
     }
@@ -111,11 +112,11 @@ struct ProblemMiddleware: RouterMiddleware {
         case let problem as ManagementError:
             problem
         case let error as any HTTPResponseError where error.status == .notFound:
-            ManagementError(.notFound, detail: "Nothing is at this path.")
+            ManagementError(.notFound, detail: "No resource exists at this path.")
         case let error as any HTTPResponseError where error.status.code < 500:
             .invalid("the HTTP request is malformed", "Correct it.")
         default:
-            ManagementError(.internalError, detail: "The request met a defect of this software.")
+            ManagementError(.internalError, detail: "The request failed with an internal error.")
         }
     }
 

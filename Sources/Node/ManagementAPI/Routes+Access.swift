@@ -23,7 +23,7 @@ extension Routes {
         let service = service
         let shown = request.headers[.authorization]?.split(separator: " ").last.flatMap { TokenValue($0) }
         guard context.caller?.kind == .token, let shown else {
-            throw ManagementError(.unauthorized, detail: "The request has no token that could be renewed.")
+            throw ManagementError(.unauthorized, detail: "The request has no token to renew.")
         }
         return try await change(request, status: .created) { id in
             let body = try await RequestReading.body(
@@ -169,19 +169,19 @@ extension Routes {
         var question = AuditQuestion()
         if let after = parameters["after"] {
             guard let after = UInt64(after) else {
-                throw .invalid("after is no number", "Give the number of a record.")
+                throw .invalid("after is not a number", "Specify a record number.")
             }
             question.after = after
         }
         if let limit = parameters["limit"] {
             guard let limit = Int(limit), (1...1_000).contains(limit) else {
-                throw .invalid("the limit is out of bounds", "Ask for 1 to 1000 at a time.")
+                throw .invalid("the limit is out of range", "Request 1 to 1000 items at a time.")
             }
             question.limit = limit
         }
         if let newest = parameters["newest"] {
             guard newest == "true" || newest == "false" else {
-                throw .invalid("newest is neither true nor false", "Write newest=true.")
+                throw .invalid("newest must be true or false", "Use newest=true.")
             }
             question.isNewest = newest == "true"
         }

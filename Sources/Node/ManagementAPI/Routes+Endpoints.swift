@@ -87,7 +87,7 @@ extension Routes {
         let name = EndpointName(context.parameters.get("name") ?? "")
         guard name.isAcceptable else {
             throw ManagementError(
-                .endpointUnknown, detail: "No endpoint is called '\(name.rawValue.quotable)'.")
+                .endpointUnknown, detail: "Endpoint '\(name.rawValue.quotable)' does not exist.")
         }
         return name
     }

@@ -34,7 +34,7 @@ extension Routes {
     /// 200 while the node leads.
     func leader(_ request: Request, _ context: ManagementContext) async throws -> Response {
         guard try await fitness().isLeader else {
-            throw ManagementError(.notLeader, detail: "This node does not lead the cluster.")
+            throw ManagementError(.notLeader, detail: "This node is not the leader.")
         }
         return try JSONResponse.make(["status": "leader"])
     }

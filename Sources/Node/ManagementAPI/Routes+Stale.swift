@@ -65,7 +65,7 @@ extension Routes {
         guard let text = request.uri.queryParameters["consistency"] else { return .linearizable }
         guard let consistency = ReadConsistency(rawValue: String(text)) else {
             let known = ReadConsistency.allCases.map(\.rawValue).joined(separator: " or ")
-            throw .invalid("the consistency '\(String(text).quotable)' is not known", "Ask for \(known).")
+            throw .invalid("unknown consistency '\(String(text).quotable)'", "Use \(known).")
         }
         return consistency
     }

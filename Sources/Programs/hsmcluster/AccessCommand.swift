@@ -45,7 +45,7 @@ struct Access: ParsableCommand {
                     token.comment.isEmpty ? "-" : token.comment)
             }
         }
-        return table.text(otherwise: "no accounts; make one with 'hsmcluster access add NAME --role ROLE'")
+        return table.text(otherwise: "no accounts; create one with 'hsmcluster access add NAME --role ROLE'")
     }
 
     /// Writes a token where only its owner can read it, or to standard output.
@@ -56,7 +56,7 @@ struct Access: ParsableCommand {
                 attributes: [.posixPermissions: 0o600])
             guard made else {
                 return try options.fail(
-                    .usage("'\(file.printable)' cannot be written. The token is void: make another one."))
+                    .usage("'\(file.printable)' cannot be written. The token is lost: create another one."))
             }
         }
         if file == nil {
@@ -65,11 +65,12 @@ struct Access: ParsableCommand {
                 ? String(decoding: Output.encoded(issued), as: UTF8.self) : issued.token
             Output.write(
                 text + "\n",
-                whenLost: "Nobody has the token: revoke it with 'hsmcluster access revoke \(issued.name) "
-                    + "\(issued.id)', and make another one.")
+                whenLost: "The token was not delivered. Revoke it with 'hsmcluster access revoke "
+                    + "\(issued.name) \(issued.id)', and create another one.")
         }
         Terminal.note(
-            "Token \(issued.id) of \(issued.name) ends at \(issued.expiresAt). It is not shown again.")
+            "Token \(issued.id) of \(issued.name) expires at \(issued.expiresAt). It will not be shown again."
+        )
     }
 }
 
@@ -226,7 +227,7 @@ extension Access {
         @OptionGroup var options: GlobalOptions
 
         func validate() throws {
-            guard (1...366).contains(days) else { throw ValidationError("--days is 1 to 366.") }
+            guard (1...366).contains(days) else { throw ValidationError("--days must be 1 to 366.") }
         }
 
         func run() async throws {
@@ -304,7 +305,7 @@ extension Access {
                 var failure = error
                 if failure.whatToDo.isEmpty {
                     failure.whatToDo =
-                        "It lies on the machine of the node that leads, where root can read it."
+                        "The file is on the leader's machine and is readable by root."
                 }
                 return try options.fail(failure)
             }

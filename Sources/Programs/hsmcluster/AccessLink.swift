@@ -34,7 +34,7 @@ extension Access {
         }
 
         func validate() throws {
-            guard (1...1_440).contains(minutes) else { throw ValidationError("--minutes is 1 to 1440.") }
+            guard (1...1_440).contains(minutes) else { throw ValidationError("--minutes must be 1 to 1440.") }
         }
 
         func run() async throws {
@@ -50,7 +50,7 @@ extension Access {
                     return Output.json(Answer(name: name, link: link, expiresAt: issued.expiresAt))
                 }
                 print(link)
-                Terminal.note("It signs \(name) in once, until \(issued.expiresAt).")
+                Terminal.note("The link signs in \(name) once and expires at \(issued.expiresAt).")
             }
         }
     }

@@ -23,13 +23,18 @@ struct ApplicationOptions: ParsableArguments {
     @Option(help: "The output format.")
     var output: OutputFormat = .text
 
-    private static let usualFolders = ["/usr/lib/hsmcluster", "/usr/lib/pkcs11", "/usr/local/lib"]
+    private static let usualFolders = [
+        "/usr/lib/hsmcluster", "/usr/lib/pkcs11", "/usr/local/lib", "/usr/lib/x86_64-linux-gnu/pkcs11",
+        "/usr/lib/aarch64-linux-gnu/pkcs11",
+    ]
     static let library = "libhsmcluster-pkcs11.so"
 
     /// The provider's absolute path.
     private func modulePath() throws(CommandFailure) -> String {
         let environment = ProcessInfo.processInfo.environment
-        if let named = module ?? environment["HSMCLUSTER_MODULE"] {
+        if let named = module ?? environment["HSMCLUSTER_MODULE"],
+            named != Self.library || FileManager.default.fileExists(atPath: named)
+        {
             return URL(filePath: named).standardizedFileURL.path
         }
         let beside = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()

@@ -50,7 +50,7 @@ struct Audit: ParsableCommand {
         @OptionGroup var options: GlobalOptions
 
         func validate() throws {
-            guard (1...1_000).contains(limit) else { throw ValidationError("--limit is 1 to 1000.") }
+            guard (1...1_000).contains(limit) else { throw ValidationError("--limit must be 1 to 1000.") }
         }
 
         func run() async throws {
@@ -66,7 +66,7 @@ struct Audit: ParsableCommand {
                         isSignature ? String(record.subject.prefix(while: { $0 != " " })) : record.subject,
                         isSignature ? "signed" : record.outcome)
                 }
-                print(table.text(otherwise: "nothing has been written yet"))
+                print(table.text(otherwise: "no audit records"))
             }
         }
     }
@@ -107,7 +107,7 @@ struct Audit: ParsableCommand {
             if let signer {
                 key = (try? TextFile.text(of: signer)).flatMap { SignatureKey(pem: $0) }
                 guard key != nil else {
-                    return try options.fail(.usage("'\(signer.printable)' is no public key in PEM."))
+                    return try options.fail(.usage("'\(signer.printable)' is not a PEM public key."))
                 }
             }
             if let file { return try report(try Audit.checked(file, key, options)) }
@@ -172,10 +172,10 @@ struct Audit: ParsableCommand {
                         restoredAfter: signed.restores))
             }
             let end = chain.last.map { ", the last is \($0) with hash \(Hex.encode(chain.hash))" } ?? ""
-            print("\(signed.count) records are as they were written\(end)")
+            print("\(signed.count) records are intact\(end)")
             print(
                 signed.signedUpTo.map { "signed by a key in the HSMs up to record \($0)" }
-                    ?? "no signature was checked: there is none yet, or no key")
+                    ?? "no signature was verified: the log is unsigned, or no key is available")
             if signed.unsignedCount > 0 { print("records that no signature covers: \(signed.unsignedCount)") }
             for fork in signed.restores {
                 print("a restore or recovery continued the log from record \(fork)")
@@ -202,7 +202,7 @@ struct Audit: ParsableCommand {
             }
             guard let key else {
                 return try options.fail(
-                    .usage("The audit has not been signed yet.", whatToDo: "Try again in ten minutes."))
+                    .usage("The audit log has not been signed yet.", whatToDo: "Try again in ten minutes."))
             }
             if options.output == .json { Output.json(["publicKey": key]) } else { print(key, terminator: "") }
         }

@@ -46,7 +46,7 @@ enum AuditFile {
         guard rest.isEmpty else {
             throw .usage(
                 "The last line of '\(path.printable)' is not complete.",
-                whatToDo: "An export was cut off: remove that line, then export again.")
+                whatToDo: "An export was interrupted. Remove that line, then export again.")
         }
         return chain
     }
@@ -56,7 +56,7 @@ enum AuditFile {
     ) throws(CommandFailure) {
         guard let record = try? JSONDecoder().decode(AuditList.Record.self, from: line),
             record.previousHash.flatMap({ Hex.decode($0) }) != nil
-        else { throw .usage("\(place) is no record.") }
+        else { throw .usage("\(place) is not an audit record.") }
         do throws(AuditChain.Fault) {
             try chain.take(record)
         } catch {
@@ -72,7 +72,7 @@ extension CommandFailure {
             local: ManagementError(
                 .auditTampered, detail: "\(fault)",
                 whatToDo:
-                    "Compare with an export, with other nodes and with backups, and find out who could write there."
+                    "Compare with an export, other nodes and backups, and investigate who had write access."
             ))
     }
 
@@ -80,7 +80,7 @@ extension CommandFailure {
     static func auditGap(from first: UInt64, to last: UInt64) -> CommandFailure {
         CommandFailure(
             local: ManagementError(
-                .auditGap, detail: "The cluster does not keep the records \(first) to \(last) any more.",
-                whatToDo: "Begin a new file, keep this one, and export more often."))
+                .auditGap, detail: "The cluster no longer stores records \(first) to \(last).",
+                whatToDo: "Keep this file, start a new one, and export more often."))
     }
 }

@@ -42,7 +42,7 @@ extension Certificates {
                 let effect =
                     "If \(body.certificate.holder) uses this certificate, it is disconnected until it has a new one."
                 guard Terminal.isInteractive else {
-                    return try options.fail(.usage(effect, whatToDo: "Repeat the command with --yes."))
+                    return try options.fail(.usage(effect, whatToDo: "Run the command again with --yes."))
                 }
                 guard Terminal.confirms("\(effect) Revoke it?") else { return try options.fail(.declined) }
             }

@@ -100,7 +100,7 @@ struct AuthorityOptions: ParsableArguments {
     func validate() throws { try Self.check(days) }
 
     static func check(_ days: Int) throws {
-        guard (1...36_500).contains(days) else { throw ValidationError("--days is 1 to 36500.") }
+        guard (1...36_500).contains(days) else { throw ValidationError("--days must be 1 to 36500.") }
     }
 
     /// Has the authority issue something.
@@ -171,9 +171,10 @@ extension Certificates {
                 }
                 if mkdir(to, 0o700) != 0, errno != EEXIST {
                     throw .usage(
-                        "The folder \(to.printable) cannot be made: \(String(cString: strerror(errno))).")
+                        "The directory \(to.printable) cannot be created: \(String(cString: strerror(errno)))."
+                    )
                 }
-                return [try Made(issued, named: "the authority of \(cluster)", to: to + "/ca")]
+                return [try Made(issued, named: "the CA of \(cluster)", to: to + "/ca")]
             }
         }
     }
@@ -198,21 +199,21 @@ extension Certificates {
 
         func run() throws {
             try options.perform { () throws(CommandFailure) in
-                guard node > 0 else { throw .usage("Nodes are counted from 1.") }
+                guard node > 0 else { throw .usage("Node numbers start at 1.") }
                 var names: [HostName] = []
                 for host in hosts {
                     guard let name = HostName(host) else {
                         throw .usage(
-                            "'\(host.printable)' is neither an address nor a name.",
-                            whatToDo: "Write it without a port, such as 10.0.0.1 or hsm1.example.org.")
+                            "'\(host.printable)' is not an IP address or host name.",
+                            whatToDo: "Omit the port, as in 10.0.0.1 or hsm1.example.org.")
                     }
                     names.append(name)
                 }
                 guard !names.isEmpty else {
                     throw .usage(
-                        "Clients could not tell that it is this node.",
-                        whatToDo: "Name the address or name under which they reach it: "
-                            + "hsmcluster certificates node \(node) 10.0.0.\(node)")
+                        "A node certificate requires an IP address or host name.",
+                        whatToDo: "Specify the address that clients connect to: hsmcluster certificates node "
+                            + "\(node) 10.0.0.\(node)")
                 }
                 let issued = try authority.issue { authority throws(CertificateProblem) in
                     let name = CertificateName(
@@ -245,7 +246,7 @@ extension Certificates {
         func run() throws {
             try options.perform { () throws(CommandFailure) in
                 guard AccountName.isFit(name) else {
-                    throw .usage("'\(name.printable)' cannot be a client's name.")
+                    throw .usage("'\(name.printable)' is not a valid client name.")
                 }
                 let issued = try authority.issue { authority throws(CertificateProblem) in
                     let name = CertificateName(clusterName: try new.cluster(of: authority), client: name)
@@ -298,28 +299,29 @@ extension CommandFailure {
             switch problem {
             case .clusterNameUnfit:
                 .usage(
-                    "There is no usable name of a cluster.",
+                    "The cluster name is missing or invalid.",
                     whatToDo:
-                        "Give one of at most \(CertificateName.maxClusterNameBytes) letters, digits, '.', '_' and '-'."
+                        "Use at most \(CertificateName.maxClusterNameBytes) letters, digits, '.', '_' and '-'."
                 )
             case .keyUnreadable:
                 .usage(
-                    "ca.key holds no private key that can be used.",
-                    whatToDo: "It has to be PEM, unencrypted.")
+                    "ca.key contains no usable private key.",
+                    whatToDo: "The key must be unencrypted PEM.")
             case .certificateUnreadable:
-                .usage("A file holds no readable certificate.", whatToDo: "Name a file in PEM.")
+                .usage("A file contains no readable certificate.", whatToDo: "Specify a PEM file.")
             case .keyOfAnother: .usage("ca.key is not the key of any certificate in ca.pem.")
-            case .noAuthority: .usage("ca.pem is no authority's certificate.")
+            case .noAuthority: .usage("ca.pem is not a CA certificate.")
             case .authorityEnded:
                 .usage(
-                    "The authority has expired.",
-                    whatToDo: "Make another one with 'hsmcluster certificates init NAME --to FOLDER'.")
-            case .nobody: .usage("The certificate names neither a node nor a client of a cluster.")
+                    "The CA certificate has expired.",
+                    whatToDo: "Create a new CA with 'hsmcluster certificates init NAME --to FOLDER'.")
+            case .nobody: .usage("The certificate does not identify a node or client of a cluster.")
             case .otherCluster:
                 .usage(
-                    "The authority belongs to another cluster.", whatToDo: "Name its folder with --authority."
+                    "The CA belongs to another cluster.",
+                    whatToDo: "Specify the CA directory with --authority."
                 )
-            case .refused(let reason): .usage("The certificate cannot be made: \(reason).")
+            case .refused(let reason): .usage("The certificate cannot be issued: \(reason).")
             }
     }
 }

@@ -25,13 +25,13 @@ enum ComponentFile {
         defer { for index in lines.indices { lines[index].zero() } }
         guard lines.count == 2 else {
             throw .usage(
-                "\(path.printable) does not hold two lines.",
+                "\(path.printable) must contain two lines.",
                 whatToDo:
                     "Write the component in hexadecimal on the first line and its check value on the second.")
         }
         guard var value = decode(lines[0]), let checkValue = decode(lines[1]) else {
             throw .usage(
-                "\(path.printable) holds something else than hexadecimal digits.",
+                "\(path.printable) contains characters other than hexadecimal digits.",
                 whatToDo:
                     "Write the component in hexadecimal on the first line and its check value on the second.")
         }
@@ -72,7 +72,7 @@ enum ComponentFile {
         guard file >= 0 else {
             throw .usage(
                 "\(path.printable) cannot be read: \(String(cString: strerror(errno))).",
-                whatToDo: "Name a file that you may read.")
+                whatToDo: "Specify a readable file.")
         }
         defer { close(file) }
         var status = stat()
@@ -80,7 +80,7 @@ enum ComponentFile {
             status.st_mode & 0o077 != 0
         {
             Terminal.note(
-                "warning: others may read \(path.printable); chmod 600 it, and delete it afterwards.")
+                "warning: other users can read \(path.printable); chmod 600 it, and delete it after use.")
         }
         var bytes = [UInt8](repeating: 0, count: bound + 1)
         var count = 0

@@ -21,17 +21,17 @@ struct VariableArgument: ExpressibleByArgument {
 struct PINOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The PIN is the first line of this file, an absolute path, on every node.", valueName: "path"),
+            "Read the PIN from the first line of this file on each node (absolute path).", valueName: "path"),
         completion: .file())
     var pinFile: String?
 
     @Option(
         help: ArgumentHelp(
-            "The PIN is the value of this environment variable of every node.", valueName: "name"))
+            "Read the PIN from this environment variable on each node.", valueName: "name"))
     var pinEnvironment: String?
 
     @Option(
-        help: ArgumentHelp("The PIN is this systemd credential of every node.", valueName: "name"))
+        help: ArgumentHelp("Read the PIN from this systemd credential on each node.", valueName: "name"))
     var pinCredential: String?
 
     /// The one that was given; a usage failure says otherwise.
@@ -42,8 +42,8 @@ struct PINOptions: ParsableArguments {
         let given = references.compactMap { $0 }
         guard given.count == 1 else {
             throw CommandFailure.usage(
-                "There is not exactly one source of the PIN.",
-                whatToDo: "Give one of --pin-file, --pin-environment and --pin-credential.")
+                "Exactly one PIN source is required.",
+                whatToDo: "Use one of --pin-file, --pin-environment and --pin-credential.")
         }
         return given[0]
     }
@@ -51,13 +51,13 @@ struct PINOptions: ParsableArguments {
 
 /// Which share of the work an endpoint gets.
 struct ShareOptions: ParsableArguments {
-    @Option(help: "The share of work among endpoints of the same priority, 1 to 1000.")
+    @Option(help: "The relative share of load among endpoints of the same priority, 1 to 1000.")
     var weight = 1
 
-    @Option(help: "Lower is used first, 0 to 127.")
+    @Option(help: "The priority, 0 to 127; lower values are preferred.")
     var priority = 0
 
-    @Option(help: "How many sessions each node works with, 1 to 64.")
+    @Option(help: "The number of sessions per node, 1 to 64.")
     var sessions: Int?
 }
 
@@ -92,7 +92,7 @@ struct DefinitionOptions: ParsableArguments {
     var module: String
 
     @Option(
-        help: ArgumentHelp("Which token: a PKCS#11 URI (RFC 7512) without a PIN.", valueName: "uri"))
+        help: ArgumentHelp("The token, as a PKCS#11 URI (RFC 7512) without a PIN.", valueName: "uri"))
     var token: String
 
     @OptionGroup var pin: PINOptions
@@ -112,7 +112,7 @@ struct DefinitionOptions: ParsableArguments {
         var variables: [String: String] = [:]
         for variable in environment {
             guard variables.updateValue(variable.value, forKey: variable.name) == nil else {
-                throw CommandFailure.usage("--environment names the same variable twice.")
+                throw CommandFailure.usage("--environment sets the same variable twice.")
             }
         }
         return EndpointDefinition(
@@ -125,7 +125,7 @@ struct DefinitionOptions: ParsableArguments {
 extension Endpoints {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds an endpoint to the running cluster, without a restart.",
+            abstract: "Add an endpoint to the running cluster.",
             discussion: """
                 Install the vendor's module and put the PIN in its place on each of its nodes first. The PIN itself is \
                 never given to the cluster, only where to find it. The new endpoint receives all master keys and \
@@ -139,7 +139,7 @@ extension Endpoints {
         @Argument(help: "The new endpoint's name: lower-case letters, digits and '-'.")
         var name: String
 
-        @OptionGroup(title: "How the nodes open it") var opening: DefinitionOptions
+        @OptionGroup(title: "Connection options") var opening: DefinitionOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
@@ -169,9 +169,9 @@ extension Endpoints {
 
     struct Drain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes an endpoint out of service, for maintenance; its keys stay.",
+            abstract: "Take an endpoint out of service for maintenance, keeping its keys.",
             discussion: """
-                It serves nobody and gets no new keys until 'endpoints enable', whatever happens to it meanwhile.
+                The endpoint receives no requests or new keys until you run 'endpoints enable'.
 
                 Example:
                   hsmcluster endpoints drain hsm-b
@@ -203,10 +203,10 @@ extension Endpoints {
 
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets an endpoint take part again that was drained or removed.",
+            abstract: "Return a drained or removed endpoint to service.",
             discussion: """
-                It receives the keys that were made meanwhile. One that was removed is enrolled anew, and receives \
-                all keys before it serves.
+                Keys created in the meantime are replicated to the endpoint. A removed endpoint is enrolled \
+                again and receives all keys before it serves requests.
 
                 Example:
                   hsmcluster endpoints enable hsm-b
@@ -225,10 +225,10 @@ extension Endpoints {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes an endpoint out of the cluster. Its replicas do not count any more.",
+            abstract: "Remove an endpoint from the cluster.",
             discussion: """
-                Refused while a usable key would be left with fewer replicas than its minimum, or with none that \
-                further copies can be made from. What lies on the token is not touched.
+                The command fails if a usable key would fall below its minimum number of replicas or lose \
+                its last source. Objects on the token are not deleted.
 
                 Examples:
                   hsmcluster endpoints remove hsm-b
@@ -238,10 +238,10 @@ extension Endpoints {
         @Argument(help: "The endpoint's name.")
         var name: String
 
-        @Flag(help: "Do not ask; needed where there is no terminal.")
+        @Flag(help: "Skip the confirmation prompt; required without a terminal.")
         var yes = false
 
-        @Flag(help: "Remove it even though keys need it.")
+        @Flag(help: "Remove the endpoint even if keys depend on it.")
         var force = false
 
         @OptionGroup var request: RequestOptions
@@ -259,12 +259,12 @@ extension Endpoints {
             guard Terminal.isInteractive else {
                 return try options.fail(
                     .usage(
-                        "Removing an endpoint gives its replicas up, and there is no terminal to ask on.",
-                        whatToDo: "Repeat the command with --yes."))
+                        "Removing an endpoint requires confirmation, but no terminal is available.",
+                        whatToDo: "Run the command again with --yes."))
             }
             Terminal.note(
-                "Endpoint \(name.printable) will be no part of the cluster any more, and its replicas will not "
-                    + "count. The keys' other replicas stay."
+                "Endpoint \(name.printable) will be removed from the cluster, and its replicas will "
+                    + "no longer count. Other replicas are not affected."
                     + (force ? " Keys may be left with fewer replicas than their minimum." : ""))
             guard Terminal.confirms("Remove it?") else { return try options.fail(.declined) }
         }

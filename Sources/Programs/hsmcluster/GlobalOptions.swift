@@ -123,7 +123,7 @@ struct GlobalOptions: ParsableArguments {
         } catch {
             throw .usage(
                 "The token file: \(error.detail)",
-                whatToDo: "Name the file that 'hsmcluster access token NAME --to FILE' has written.")
+                whatToDo: "Specify a file created by 'hsmcluster access token NAME --to FILE'.")
         }
     }
 
@@ -155,14 +155,15 @@ struct GlobalOptions: ParsableArguments {
         var configured: ClientConfiguration?
         if let file, config != nil || !isComplete {
             do throws(ConfigurationError) {
-                configured = try ClientConfiguration.load(file: file)
+                configured = try ClientConfiguration.load(file: file, needsIdentity: !hasIdentity)
             } catch {
                 throw CommandFailure(configuration: error)
             }
         }
         guard configured != nil || isComplete else { throw CommandFailure.noConfiguration }
         for url in node where APIAddress(url) == nil {
-            throw CommandFailure.usage("'\(url.printable)' is not a node's address. Write https://host:port.")
+            throw CommandFailure.usage(
+                "'\(url.printable)' is not a valid node address. Use https://host:port.")
         }
         let nodes = node.isEmpty ? configured?.nodes ?? [] : node.compactMap { APIAddress($0) }
         var client = ManagementClientConfiguration(

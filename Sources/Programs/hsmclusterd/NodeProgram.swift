@@ -17,10 +17,11 @@ import SystemdNotify
 struct NodeProgram: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs the node; the command when none is named.",
+        abstract: "Run the node.",
         discussion: """
-            Keeps, with the other nodes, one agreed view of several HSMs; starts one hsmtokend per endpoint; serves \
-            the management API over HTTPS. Runs in the foreground; logs to the journal under systemd, else to stderr.
+            The node replicates the catalog, starts one hsmtokend per endpoint and serves the management \
+            API over HTTPS. It runs in the foreground and logs to the journal under systemd, or otherwise \
+            to stderr.
 
             Examples:
               hsmclusterd --init --config node.yaml --cluster production --node 1 --hosts 10.0.0.1 10.0.0.2 10.0.0.3
@@ -31,19 +32,22 @@ struct NodeProgram: AsyncParsableCommand {
     @Option(name: .customLong("config"), help: "The node's configuration file (YAML).")
     var configurationFile: String
 
-    @Option(help: "The program that serves an endpoint; by default hsmtokend beside this program.")
+    @Option(help: "The token host program (default: hsmtokend next to this program).")
     var tokenHostProgram: String?
 
     @Option(
         help: ArgumentHelp(
-            "Where a service manager starts an hsmtokend for each connection; by default they are children.",
+            """
+            The socket through which a service manager starts token hosts (default: run them as child \
+            processes).
+            """,
             valueName: "socket"))
     var tokenHostSocket: String?
 
     @Flag(help: "Check the configuration, certificates and key, then exit.")
     var check = false
 
-    @OptionGroup(title: "A first configuration") var first: InitialOptions
+    @OptionGroup(title: "Initial configuration") var first: InitialOptions
 
     func run() async throws {
         if first.initialize { return try first.write(to: configurationFile) }
@@ -60,7 +64,8 @@ struct NodeProgram: AsyncParsableCommand {
             } catch {
                 throw Self.fail("\(error)", code: EX_CONFIG)
             }
-            print("\(configurationFile): in order")
+            for warning in configuration.loopbackWarnings() { print("warning: \(warning)") }
+            print("\(configurationFile): valid")
             return
         }
         // Half of the processors are left to consensus, disks and token hosts.
@@ -71,6 +76,7 @@ struct NodeProgram: AsyncParsableCommand {
         LogOutput.bootstrap(level: configuration.logLevel.logging, identifier: "hsmclusterd")
         var logger = Logger(label: "hsmclusterd")
         logger[metadataKey: "node"] = "\(configuration.node)"
+        for warning in configuration.loopbackWarnings() { logger.warning("\(warning)") }
         do {
             try await serve(configuration, logger)
         } catch let error as CoordinatorError {

@@ -75,7 +75,9 @@ struct PINReader {
                 throw unavailable(
                     "CREDENTIALS_DIRECTORY isn't set: add the credential to LoadCredential= in the unit")
             }
-            return String(cString: directory) + "/" + name
+            // The packaged units load /etc/hsmcluster/credentials/NAME as the credential hsmcluster_NAME.
+            let paths = [name, "hsmcluster_" + name].map { String(cString: directory) + "/" + $0 }
+            return paths.first { access($0, F_OK) == 0 } ?? paths[0]
         }
     }
 

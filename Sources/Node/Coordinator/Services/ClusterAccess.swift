@@ -23,8 +23,9 @@ struct ClusterAccess: AccessService, ServicePart {
         guard loop.access.knowsAnybody else {
             throw ManagementError(
                 .noLeader,
-                detail: "Node \(configuration.node) knows no accounts yet, and reaches no leader to ask.",
-                whatToDo: "Ask another node. A node that joins has to be added: 'hsmcluster nodes add'.")
+                detail:
+                    "Node \(configuration.node) has not received any accounts yet and cannot reach a leader.",
+                whatToDo: "Try another node. Add a joining node with 'hsmcluster nodes add'.")
         }
         return nil
     }
@@ -83,7 +84,7 @@ struct ClusterAccess: AccessService, ServicePart {
     ) async throws(ManagementError) -> IssuedToken {
         guard let account = try await accessView(.token(hash)).accounts.first,
             let former = account.tokens.first(where: { $0.hash == hash })
-        else { throw ManagementError(.unauthorized, detail: "The token has been renewed or taken back.") }
+        else { throw ManagementError(.unauthorized, detail: "The token has been renewed or revoked.") }
         let comment = [request.comment, former.comment].first {
             !$0.isEmpty && $0 != AccessLimits.signInLinkComment
         }
@@ -113,7 +114,7 @@ struct ClusterAccess: AccessService, ServicePart {
         guard let shown = TokenValue(request.token),
             loop.access.isEnrolment(shown.hash) || loop.access.mayAsk(at: Clock.moment.wallClock)
         else {
-            throw ManagementError(.enrolmentRefused, detail: "What was shown is no enrolment token.")
+            throw ManagementError(.enrolmentRefused, detail: "The value is not an enrolment token.")
         }
         let (value, token) = Self.newToken(
             requestID, comment: "enrolment", seconds: AccessLimits.usualTokenSeconds)
@@ -165,7 +166,7 @@ struct ClusterAccess: AccessService, ServicePart {
     ) async throws(ManagementError) -> ApprovalInfo {
         try await change(approves ? .approve(id) : .refuse(id), requestID)
         guard let approval = try await approvals().first(where: { $0.id == id }) else {
-            throw ManagementError(.approvalUnknown, detail: "\(id) is not remembered any more.")
+            throw ManagementError(.approvalUnknown, detail: "Request \(id) is no longer stored.")
         }
         return approval
     }
@@ -220,7 +221,7 @@ struct ClusterAccess: AccessService, ServicePart {
 
     func account(_ name: String) async throws(ManagementError) -> AccountInfo {
         guard let account = try await accessView(.account(name)).accounts.first else {
-            throw ManagementError(.accountUnknown, detail: "No account is called '\(name.quotable)'.")
+            throw ManagementError(.accountUnknown, detail: "Account '\(name.quotable)' does not exist.")
         }
         return AccountInfo(account)
     }

@@ -194,7 +194,8 @@ struct ClusterCards: CredentialService, ServicePart {
 extension CredentialListQuery {
     init(_ list: ListCredentials) throws(ManagementError) {
         guard (1...CredentialLimits.page).contains(list.limit) else {
-            throw .invalid("the limit is \(list.limit)", "Ask for 1 to \(CredentialLimits.page) at a time.")
+            throw .invalid(
+                "the limit is \(list.limit)", "Request 1 to \(CredentialLimits.page) items at a time.")
         }
         var words: [String] = []
         self.init(type: list.type, masterKey: list.masterKey, limit: list.limit)

@@ -29,7 +29,7 @@ extension ClusterEndpoints {
         }
         // Each one is a process and a thread for up to the deadline.
         guard !isScanning.exchange(true, ordering: .acquiring) else {
-            throw ManagementError(.busy, detail: "Another module is being looked at.")
+            throw ManagementError(.busy, detail: "Another module scan is in progress.")
         }
         defer { isScanning.store(false, ordering: .releasing) }
         let program = tokenHostProgram

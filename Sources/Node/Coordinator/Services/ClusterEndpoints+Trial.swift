@@ -10,6 +10,8 @@ import NodeCore
 extension EndpointCheckLimits {
     /// How long the nodes may take to open an endpoint that is tried out.
     static let trialPatience = Duration.seconds(20)
+    /// How long to wait for a login attempt that prevents a trial from ending.
+    static let trialCleanup = Duration.seconds(2)
     /// What other nodes say may still be about an earlier trial.
     static let newsAge = Duration.milliseconds(2_500)
 }
@@ -25,11 +27,37 @@ extension ClusterEndpoints {
         }
         try await checkNodes(of: definition, requestID)
         let trial = definition.trialName
+        // The nodes would report the results of an unfinished earlier trial instead of trying again.
+        try await endTrial(trial, requestID)
         _ = try await ask(.change(.tryEndpoint(trial, definition)), requestID: requestID)
-        // Whatever becomes of the caller.
-        defer { Task { _ = try? await ask(.change(.tryEndpoint(trial, nil)), requestID: requestID) } }
+        let result = await Result.catching { () async throws(ManagementError) in
+            try await observe(trial, request, requestID)
+        }
+        // A separate task, so that the trial also ends if the request was cancelled.
+        _ = await Task { try? await endTrial(trial, requestID) }.value
+        return try result.get()
+    }
+
+    /// The catalog keeps a trial while a node holds its login claim, so this can take several attempts.
+    private func endTrial(_ trial: EndpointName, _ requestID: RequestID) async throws(ManagementError) {
+        let deadline = ContinuousClock.now + EndpointCheckLimits.trialCleanup
+        while let record = try await catalogView().endpoints.first(where: { $0.name == trial }),
+            record.withdrawal == .trial, ContinuousClock.now < deadline
+        {
+            if record.loginClaim == nil {
+                _ = try await ask(.change(.tryEndpoint(trial, nil)), requestID: requestID)
+            }
+            try? await Task.sleep(for: EndpointCheckLimits.pause)
+        }
+    }
+
+    private func observe(
+        _ trial: EndpointName, _ request: TryEndpoint, _ requestID: RequestID
+    ) async throws(ManagementError) -> EndpointCheck {
         if request.pinCorrected { _ = try await ask(.retryLogin(trial), requestID: requestID) }
-        let begin = ContinuousClock.now
+        // After this read, a follower's catalog contains the commands above.
+        _ = try await catalogView()
+        let (name, begin) = (request.endpoint.name, ContinuousClock.now)
         while true {
             let node = await onLoop { $0.snapshot }
             let age = ContinuousClock.now - begin

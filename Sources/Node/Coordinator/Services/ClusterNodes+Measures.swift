@@ -92,7 +92,7 @@ extension NodeLoop {
     var fitness: NodeFitness {
         let isLeader = haltReason == nil && isLeading
         if let haltReason {
-            return NodeFitness(obstacle: "it does not take part: \(haltReason)", isLeader: isLeader)
+            return NodeFitness(obstacle: "it has halted: \(haltReason)", isLeader: isLeader)
         }
         if isRemoved { return NodeFitness(obstacle: "it was removed from the cluster", isLeader: isLeader) }
         let node = snapshot

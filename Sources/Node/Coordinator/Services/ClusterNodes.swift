@@ -34,8 +34,8 @@ struct ClusterNodes: NodeService, ServicePart {
     ) async throws(ManagementError) -> [NodeStatus] {
         guard let address = NetworkAddress(request.address), let api = APIAddress(request.api) else {
             throw .invalid(
-                "address or api cannot be read",
-                "Give an address such as 10.0.0.4:7100 and an api such as https://10.0.0.4:7200.")
+                "address or api is invalid",
+                "Use an address such as 10.0.0.4:7100 and an api such as https://10.0.0.4:7200.")
         }
         let record = NodeRecord(id: request.id, peerAddress: "\(address)", apiAddress: "\(api)")
         try await demandApproval(

@@ -19,7 +19,7 @@ const roles = {
   custodian: 'key stores and master keys',
   'front-end': 'cards, updates, diversification, signatures',
   'help-desk': 'find cards, unblock PINs, issue update tickets',
-  auditor: 'the audit, and reading everything',
+  auditor: 'the audit log and read access to everything',
 }
 
 async function load() {
@@ -40,7 +40,7 @@ export const accounts = {
   tools: () => h('button', { class: 'main', onclick: add, disabled: !may(...changers) || !known.accounts }, 'Add account'),
   draw: () => {
     if (known.problem instanceof Problem && known.problem.status === 404) {
-      return notice('warn', 'This node knows no accounts yet. Upgrade all nodes to use them.')
+      return notice('warn', 'This node does not support accounts. Upgrade all nodes to use them.')
     }
     return [
       refusal(known.problem),
@@ -52,9 +52,9 @@ export const accounts = {
         { title: 'Tokens', kind: 'wide', cell: tokens },
         { title: 'Actions', kind: 'actions', cell: actions },
       ], known.accounts, {
-        key: (account) => account.name, empty: 'No accounts yet. Those whom the nodes’ files name have every role.',
+        key: (account) => account.name, empty: 'No accounts yet. The bootstrap clients in node.yaml have all roles.',
       })
-        : h('p', { class: 'empty' }, 'Asking the cluster…')),
+        : h('p', { class: 'empty' }, 'Loading…')),
     ]
   },
 }
@@ -124,14 +124,14 @@ function suspend(account) {
 function remove(account) {
   requestDialog({
     title: `Remove ${account.name}`, path: path(account, 'remove'), answer: 'Remove', kind: 'danger',
-    content: [h('p', {}, 'Its tokens end at once.'), warnings(account)], done: saying(`${account.name} has been removed.`),
+    content: [h('p', {}, 'Its tokens are revoked immediately.'), warnings(account)], done: saying(`${account.name} has been removed.`),
   })
 }
 
 function revoke(account, token) {
   requestDialog({
     title: 'Revoke the token', path: path(account, `tokens/${encodeURIComponent(token.id)}/revoke`), answer: 'Revoke', kind: 'danger',
-    content: h('p', {}, `Whoever uses ${token.comment || token.id} is signed out at once.`), done: saying('The token has been revoked.'),
+    content: h('p', {}, `Anyone using ${token.comment || token.id} is signed out immediately.`), done: saying('The token has been revoked.'),
   })
 }
 
@@ -140,14 +140,14 @@ function issue(account) {
     title: `New token for ${account.name}`, path: path(account, 'tokens'), answer: 'Issue',
     content: [
       field('Comment', 'comment', { maxlength: 64, hint: 'Where it will be used.' }),
-      field('It ends after', 'seconds', {
+      field('Expires after', 'seconds', {
         control: 'select', options: [[43_200, '12 hours'], [2_592_000, '30 days'], [7_776_000, '90 days'], [31_536_000, 'a year']],
       }),
     ],
     body: ({ comment, seconds }) => ({ comment, seconds: Number(seconds) }), isSecret: true,
     done: saying((answer) => [
-      'This is shown once. Keep it where the program or person finds it: ', secret('new-token', answer?.token ?? '–'),
-      answer?.expiresAt && [' It ends ', time(answer.expiresAt), '.'],
+      'This is shown once. Store it securely: ', secret('new-token', answer?.token ?? '–'),
+      answer?.expiresAt && [' It expires ', time(answer.expiresAt), '.'],
     ]),
   })
 }

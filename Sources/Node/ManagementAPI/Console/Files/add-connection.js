@@ -22,8 +22,8 @@ export function addConnection() {
   requestDialog({
     title: 'Add connection', path: '/v1/endpoints', answer: 'Add', large: true, content: () => form(found), body,
     done: (endpoint) => `${endpoint?.name ?? 'The endpoint'} has been added. ${found.check?.passed
-      ? 'It receives the master keys, and then serves.' : 'Connections shows whether it can be used.'}`,
-    follow: () => 'The nodes open the token…',
+      ? 'It enters service after the master keys are replicated to it.' : 'See Connections for its status.'}`,
+    follow: () => 'Opening the token on the nodes…',
   })
 }
 
@@ -41,31 +41,31 @@ function form(found) {
   const template = found.template
   return [
     field('HSM', 'vendor', {
-      control: 'select', options: [['', 'Another one'], ...(found.templates ?? []).map((each) =>
+      control: 'select', options: [['', 'Other'], ...(found.templates ?? []).map((each) =>
         [each.name, each.title + (each.found ? '' : ' – its module is not on this node')])],
-      onchange: (event) => choose(found, event.target.value), hint: template?.note ?? 'A template knows what the module is called.',
+      onchange: (event) => choose(found, event.target.value), hint: template?.note ?? 'A template fills in the module path.',
     }),
     h('div', { class: 'pair', key: 'names' },
       field('Template name', 'name', {
-        required: true, pattern: '[a-z0-9\\-]{1,32}', placeholder: 'hsm-d', hint: 'Small letters, digits and -; the endpoint’s name.',
+        required: true, pattern: '[a-z0-9\\-]{1,32}', placeholder: 'hsm-d', hint: 'The endpoint name: lower-case letters, digits and hyphens.',
       }),
       field('PKCS#11 module', 'module', {
         required: true, value: found.module, placeholder: '/usr/lib/…/lib….so', hint: 'The same path on every node.',
       })),
     h('div', { class: 'pair', key: 'variables' },
-      field('Variable of the module', 'variable', { value: template?.configurationVariable ?? '', placeholder: 'SOFTHSM2_CONF' }),
-      field('Its value', 'value', { placeholder: '/etc/softhsm2.conf' })),
+      field('Environment variable', 'variable', { value: template?.configurationVariable ?? '', placeholder: 'SOFTHSM2_CONF' }),
+      field('Variable value', 'value', { placeholder: '/etc/softhsm2.conf' })),
     h('div', { key: 'slots', class: 'slots' }, h('button', { type: 'button', onclick: (event) => scan(found, event.target.form) },
-      found.isScanning ? 'Looking…' : 'List the slots'), refusal(found.problem), slots(found)),
+      found.isScanning ? 'Scanning…' : 'List the slots'), refusal(found.problem), slots(found)),
     field('Token', 'token', {
-      required: true, value: found.token, placeholder: 'pkcs11:token=…', hint: 'Chosen from the list, or a PKCS#11 URI.',
+      required: true, value: found.token, placeholder: 'pkcs11:token=…', hint: 'Select a token from the list, or enter a PKCS#11 URI.',
     }),
     h('div', { class: 'pair', key: 'pin' },
-      field('The PIN is in', 'pinKind', {
+      field('PIN source', 'pinKind', {
         control: 'select',
-        options: [['file', 'a file'], ['credential', 'a systemd credential'], ['environment', 'a variable of the node']],
+        options: [['file', 'a file'], ['credential', 'a systemd credential'], ['environment', 'an environment variable']],
       }),
-      field('Its name', 'pin', {
+      field('Source path or name', 'pin', {
         required: true, placeholder: '/etc/hsmcluster/hsm-d.pin', hint: 'On every node. The PIN itself is never sent.',
       })),
     h('div', { class: 'pair', key: 'placement' },
@@ -73,7 +73,7 @@ function form(found) {
       field('Site', 'site', { hint: 'Empty: the site of its nodes.' })),
     h('div', { class: 'pair', key: 'share' },
       field('Weight', 'weight', { type: 'number', min: 1, max: 1000, value: '1' }),
-      field('Priority', 'priority', { type: 'number', min: 0, max: 127, value: '0', hint: 'Lower ones are used first.' })),
+      field('Priority', 'priority', { type: 'number', min: 0, max: 127, value: '0', hint: 'Lower values are preferred.' })),
     checking(found),
   ]
 }
@@ -82,12 +82,12 @@ function form(found) {
 function checking(found) {
   const isPINWrong = found.check?.steps.some((step) => step.name === 'login' && step.outcome === 'failed')
   return h('div', { key: 'check' },
-    isPINWrong && choice('checkbox', 'corrected', 'yes', 'The PIN has been corrected on every node: it may be tried once more'),
+    isPINWrong && choice('checkbox', 'corrected', 'yes', 'The PIN has been corrected on every node: allow one more attempt'),
     h('button', { type: 'button', disabled: found.isChecking, onclick: (event) => check(found, event.target.form) },
       found.isChecking ? 'Checking…' : 'Check connection'),
     h('div', { 'aria-live': 'polite', id: 'checked' }, refusal(found.refused), found.check && [
       found.check.passed ? notice('good', 'Server connection successfully established.')
-        : notice('bad', 'The server connection is not as it should be.'),
+        : notice('bad', 'The connection check failed.'),
       steps(found.check),
     ]))
 }
@@ -141,7 +141,7 @@ async function scan(found, form) {
 function slots(found) {
   if (!found.slots) return null
   const usable = found.slots.filter((slot) => slot.uri)
-  if (usable.length === 0) return notice('warn', 'The module shows no initialized token.')
+  if (usable.length === 0) return notice('warn', 'The module has no initialized token.')
   return table('Slots', [
     { title: 'Slot', cell: (slot) => h('code', {}, `[${slot.id.toString(16).padStart(8, '0')}]`) },
     { title: 'Token', kind: 'wide', cell: (slot) => explained(slot.label, slot.serialNumber) },

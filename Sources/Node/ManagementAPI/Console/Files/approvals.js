@@ -80,15 +80,15 @@ export const approvals = {
     loadPolicy()
   },
   draw: () => {
-    if (!known.isThere) return notice('warn', 'This node knows no approvals yet. Upgrade all nodes to use them.')
+    if (!known.isThere) return notice('warn', 'This node does not support approvals. Upgrade all nodes to use them.')
     return [
       h('p', { class: 'lead' }, known.policy?.approvals?.length
         ? `Approvals per request: ${known.policy.requiredApprovals ?? 1}. Required for: ${Object.keys(actions).filter(isRequired).map((action) => actions[action]).join('; ')}.`
         : 'Dual control is off.'),
       refusal(known.problem),
       panel('Requests for approval', null, table('Requests for approval', [
-        { title: 'What', kind: 'wide', cell: (each) => explained(h('strong', {}, title(each)), each.subject) },
-        { title: 'Asked by', cell: (each) => explained(each.requestedBy, time(each.requestedAt)) },
+        { title: 'Action', kind: 'wide', cell: (each) => explained(h('strong', {}, title(each)), each.subject) },
+        { title: 'Requested by', cell: (each) => explained(each.requestedBy, time(each.requestedAt)) },
         { title: 'State', cell: (each) => explained(mark(each.state), each.approvedBy?.length > 0 && `${tally(each)}, by ${each.approvedBy.join(', ')}`) },
         { title: 'Id', kind: 'wide', cell: (each) => h('code', {}, each.id) },
         { title: 'Actions', kind: 'actions', cell: answers },
@@ -123,8 +123,8 @@ function changePolicy() {
 function carryOut(approval) {
   const { path, body } = approval.request
   requestDialog({
-    title: title(approval), path, id: approval.id, answer: 'Carry out', body: () => (body ? JSON.parse(body) : undefined),
-    content: h('p', {}, 'It has been approved, and is carried out as it was asked for: ', h('strong', {}, approval.subject ?? ''),
+    title: title(approval), path, id: approval.id, answer: 'Execute', body: () => (body ? JSON.parse(body) : undefined),
+    content: h('p', {}, 'The approved request will be executed unchanged: ', h('strong', {}, approval.subject ?? ''),
       ' ', body && h('code', {}, body)),
     isSecret: path.endsWith('/tokens'),
     done: (answer) => {
@@ -138,13 +138,13 @@ function carryOut(approval) {
 
 function answers(approval) {
   if (approval.state === 'approved' && approval.requestedBy === state.me.name) {
-    if (isUnderWay(approval.id)) return h('span', { class: 'quiet' }, 'is being carried out')
-    return approval.request ? rowButton('Carry out', title(approval), () => carryOut(approval), { kind: 'main' })
-      : h('span', { class: 'quiet' }, 'Ask for it once more: it held a secret, which the cluster has not kept.')
+    if (isUnderWay(approval.id)) return h('span', { class: 'quiet' }, 'executing')
+    return approval.request ? rowButton('Execute', title(approval), () => carryOut(approval), { kind: 'main' })
+      : h('span', { class: 'quiet' }, 'Submit the request again. It contained a secret and was not stored.')
   }
   if (approval.state !== 'waiting') return null
   if (!may('administrator', 'custodian')) return null
-  if (approval.requestedBy === state.me.name) return h('span', { class: 'quiet' }, 'for somebody else to answer')
+  if (approval.requestedBy === state.me.name) return h('span', { class: 'quiet' }, 'awaiting another approver')
   if (approval.approvedBy.includes(state.me.name)) return h('span', { class: 'quiet' }, 'waits for more approvals')
   const answer = (verb, text, kind) => rowButton(text, `${title(approval)} ${approval.subject ?? ''}`, () => requestDialog({
     title: `${text} this?`, path: `/v1/approvals/${approval.id}/${verb}`, answer: text, kind,
@@ -155,7 +155,7 @@ function answers(approval) {
     done: (decided) => {
       load()
       if (decided.state === 'waiting') return `Approved. It has ${tally(decided)} approvals.`
-      return verb === 'approve' ? `Approved. ${approval.requestedBy} can carry it out now.` : 'Refused.'
+      return verb === 'approve' ? `Approved. ${approval.requestedBy} can now execute the request.` : 'Refused.'
     },
   }), { kind })
   return [answer('approve', 'Approve', 'main'), answer('refuse', 'Refuse', 'danger')]

@@ -51,7 +51,7 @@ function filters() {
       list.first()
     },
   },
-  field('Who or what', 'words', { type: 'search', placeholder: 'alice endpoint' }),
+  field('User or action', 'words', { type: 'search', placeholder: 'alice endpoint' }),
   field('Outcome', 'outcome', { control: 'select', options: [['', 'All'], ['done', 'Done'], ['refused', 'Refused']] }),
   h('button', {}, list.isBusy ? 'Searching…' : 'Search'))
 }
@@ -63,19 +63,19 @@ export const audit = {
   refresh: () => list.before.length === 0 && filter.words.length === 0 && list.refresh(),
   draw: () => {
     if (list.problem instanceof Problem && list.problem.status === 404) {
-      return notice('warn', 'This node keeps no audit yet. Upgrade all nodes to have one.')
+      return notice('warn', 'This node has no audit log. Upgrade all nodes to enable it.')
     }
     return [
       refusal(list.problem),
-      panel('Records, the newest first', turning(list, 'records'), filters(), list.answer ? table('Audit records', [
+      panel('Records, newest first', turning(list, 'records'), filters(), list.answer ? table('Audit records', [
         { title: 'Number', kind: 'end', cell: (record) => h('span', { class: 'number' }, count(record.number)) },
         { title: 'When', cell: (record) => time(record.at, { seconds: true }) },
         { title: 'Who', kind: 'wide', cell: (record) => record.actor },
-        { title: 'What', kind: 'wide', cell: (record) => explained(record.action, record.subject) },
+        { title: 'Action', kind: 'wide', cell: (record) => explained(record.action, record.subject) },
         { title: 'Outcome', cell: (record) => mark(record.outcome, record.outcome.startsWith('done') ? 'good' : 'bad') },
         { title: 'Hash', cell: (record) => h('code', { title: record.hash }, `${record.hash?.slice(0, 12) ?? '–'}…`) },
-      ], list.answer.records, { key: (record) => record.number, empty: 'No record is like that.' })
-        : h('p', { class: 'empty' }, 'Asking the cluster…')),
+      ], list.answer.records, { key: (record) => record.number, empty: 'No matching records.' })
+        : h('p', { class: 'empty' }, 'Loading…')),
       h('p', { class: 'quiet' }, 'hsmcluster audit verify checks the whole chain and its signatures.'),
     ]
   },

@@ -14,8 +14,8 @@ export const connections = {
   title: 'Connections',
   tools: () => h('button', { class: 'main', onclick: addConnection, disabled: !may('administrator') }, 'Add connection'),
   draw: () => [
-    h('p', { class: 'lead' }, 'Each connection leads from its nodes to one HSM token, an endpoint. '
-      + 'A check asks all nodes, and finds out whether the token has every master key.'),
+    h('p', { class: 'lead' }, 'Each connection links its nodes to one HSM token (an endpoint). '
+      + 'A check runs on all nodes and verifies that the token has every master key.'),
     panel('Hardware security modules', null, table('Hardware security modules', [
       { title: 'Endpoint', cell: (endpoint) => h('strong', {}, endpoint.name) },
       { title: 'State', kind: 'wide reason', cell: (endpoint) => explained(mark(endpoint.state), endpoint.error) },
@@ -23,7 +23,7 @@ export const connections = {
         ? explained(endpoint.tokenLabel, 'serial number ', h('code', {}, endpoint.serialNumber)) : '–' },
       { title: 'Profile', cell: (endpoint) => endpoint.profile ? explained(endpoint.profile, endpoint.abilities) : '–' },
       { title: 'Nodes', cell: (endpoint) => explained(endpoint.nodes?.join(', ') || '–', endpoint.site && `site ${endpoint.site}`) },
-      { title: 'Comes from', cell: (endpoint) => endpoint.addedAtRunTime ? 'added here' : 'the nodes’ files' },
+      { title: 'Source', cell: (endpoint) => endpoint.addedAtRunTime ? 'added here' : 'node.yaml' },
       { title: 'Actions', kind: 'actions', cell: actions },
     ], state.status.endpoints, { key: (endpoint) => endpoint.name, empty: 'No connections yet. Add the first one.' })),
   ],
@@ -45,7 +45,7 @@ const path = (endpoint, verb) => `/v1/endpoints/${encodeURIComponent(endpoint.na
 function enable(endpoint) {
   requestDialog({
     title: `Enable ${endpoint.name}`, path: path(endpoint, 'enable'), answer: 'Enable',
-    content: h('p', {}, 'It is checked, receives the master keys that it lacks, and then serves again.'),
+    content: h('p', {}, 'The endpoint is checked, receives any missing master keys and returns to service.'),
     done: () => `${endpoint.name} is enabled.`,
   })
 }
@@ -58,17 +58,17 @@ function drain(endpoint) {
       title: 'This is the last HSM in service', answer: 'Yes, drain it',
       content: h('p', {}, 'Draining it stops all cryptographic operations.'),
     }) : undefined,
-    content: h('p', {}, 'It gets no more work and no new keys. Its replicas stay and still count.'),
+    content: h('p', {}, 'The endpoint receives no requests or new keys. Its replicas are kept and still count.'),
     done: () => `${endpoint.name} is drained.`,
   })
 }
 
 function tryPIN(endpoint) {
   requestDialog({
-    title: `Try the PIN of ${endpoint.name} again`, path: path(endpoint, 'retry-login'), answer: 'Try once',
-    content: h('p', {}, 'The token refused the PIN. Correct the file or credential that holds it first: '
-      + 'tokens lock themselves after some wrong PINs, so it is tried once.'),
-    done: () => 'The PIN is being tried.',
+    title: `Retry the login to ${endpoint.name}`, path: path(endpoint, 'retry-login'), answer: 'Try once',
+    content: h('p', {}, 'The token rejected the PIN. Correct the PIN file or credential first: '
+      + 'repeated failures lock the token, so only one attempt is made.'),
+    done: () => 'Retrying the login.',
   })
 }
 
@@ -76,8 +76,8 @@ function remove(endpoint) {
   requestDialog({
     title: `Remove ${endpoint.name}`, path: path(endpoint, 'remove'), answer: 'Remove', kind: 'danger',
     content: [
-      h('p', {}, 'The cluster forgets this endpoint. Key objects on its token are left as they are.'),
-      choice('checkbox', 'force', 'yes', 'Even if master keys are left with fewer replicas than they need'),
+      h('p', {}, 'The endpoint is removed from the cluster. Keys on its token are not deleted.'),
+      choice('checkbox', 'force', 'yes', 'Remove even if master keys fall below their minimum number of replicas'),
     ],
     body: (form) => ({ force: form.force === 'yes' }), done: () => `${endpoint.name} is removed.`,
   })

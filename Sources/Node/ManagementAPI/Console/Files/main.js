@@ -58,7 +58,7 @@ function draw() {
   entered = name
   document.title = `${views[name].title} – ${state.status?.cluster ?? 'HSMCluster'}`
   show(document.body, h('div', { class: 'frame', key: 'frame' },
-    h('a', { class: 'skip', href: '#main', onclick: toContent }, 'To the content'),
+    h('a', { class: 'skip', href: '#main', onclick: toContent }, 'Skip to content'),
     bar(waitingApprovals()), ways(name),
     h('main', { id: 'main', tabindex: '-1', key: 'main', class: isOld() && 'old' }, h('div', { key: name },
       h('div', { class: 'head', key: 'head' }, h('h1', { tabindex: '-1' }, views[name].title), isAllowed && views[name].tools?.()),
@@ -70,7 +70,7 @@ function draw() {
 }
 
 function content(view) {
-  return state.status ? view.draw() : h('p', { class: 'quiet' }, 'Asking the cluster…')
+  return state.status ? view.draw() : h('p', { class: 'quiet' }, 'Loading…')
 }
 
 function ways(current) {

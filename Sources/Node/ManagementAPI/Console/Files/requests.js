@@ -73,8 +73,8 @@ async function carryOut(entry) {
 
 function tell(entry, error) {
   entry.note = error.code === 'generation-pending'
-    ? 'It goes on; the answer is being waited for.'
-    : `${error.title ?? 'A node was lost'}: the same request goes to the next node.`
+    ? 'Waiting for the response.'
+    : `${error.title ?? 'Connection lost'}: retrying on the next node.`
   changed()
 }
 

@@ -9,7 +9,7 @@ import { door, signIn } from './session.js'
 export function signInPage() {
   return h('main', { class: 'door', key: 'door' }, h('div', { class: 'panel' },
     h('h1', {}, 'HSMCluster'),
-    door.isBusy ? h('p', { role: 'status' }, 'Asking the cluster who you are…') : h('form', {
+    door.isBusy ? h('p', { role: 'status' }, 'Signing in…') : h('form', {
       key: 'form',
       onsubmit: (event) => {
         event.preventDefault()
@@ -17,10 +17,10 @@ export function signInPage() {
       },
     },
     refusal(door.problem),
-    h('p', {}, 'This browser showed no certificate that the cluster knows. Sign in with a token instead.'),
+    h('p', {}, 'The browser presented no valid client certificate. Sign in with a token instead.'),
     field('Token', 'token', {
       type: 'password', required: true, once: (element) => element.focus(),
-      hint: 'An administrator makes one under Accounts, or with: hsmcluster access token NAME. '
+      hint: 'An administrator can issue one under Accounts, or with: hsmcluster access token NAME. '
         + 'This tab keeps it until you sign out or close the tab.',
     }),
     h('button', { class: 'main' }, 'Sign in')),

@@ -114,6 +114,7 @@ let package = Package(
             name: "CSystemd", path: "Sources/C/CSystemd", pkgConfig: "libsystemd",
             providers: [.apt(["libsystemd-dev"])]),
         .systemLibrary(name: "CCrypt", path: "Sources/C/CCrypt", providers: [.apt(["libcrypt-dev"])]),
+        .systemLibrary(name: "CGFShare", path: "Sources/C/CGFShare", providers: [.apt(["libgfshare-dev"])]),
         .systemLibrary(name: "CProcess", path: "Sources/C/CProcess"),
         .systemLibrary(name: "CSharedMemory", path: "Sources/C/CSharedMemory"),
         .systemLibrary(name: "CPCSC", path: "Sources/C/CPCSC"),
@@ -130,6 +131,10 @@ let package = Package(
         .target(
             name: "SoftwareVault", dependencies: ["ClusterModel", "Diversification", "COpenSSL", "PKCS11"],
             path: "Sources/Token/SoftwareVault"),
+        .target(
+            name: "RecoveryKit",
+            dependencies: ["CGFShare", "COpenSSL", "ClusterModel", "PKCS11", "SoftwareVault"],
+            path: "Sources/Token/RecoveryKit"),
         .target(
             name: "Storage",
             dependencies: [
@@ -179,6 +184,7 @@ let package = Package(
                 "ClusterModel", "NodeCore", "Raft", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
                 "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
                 "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
+                "WireFormat",
                 logging,
             ], path: "Sources/Node/Coordinator"),
         // Floor 3, interfaces.
@@ -235,7 +241,8 @@ let package = Package(
                 "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
                 "Failover",
                 "ManagementModel",
-                "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RingLink", "TokenHostLink",
+                "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RecoveryKit", "RingLink",
+                "TokenHostLink",
                 "TransportSecurity",
                 arguments,
             ], path: "Sources/Programs/hsmcluster"),

@@ -9,6 +9,9 @@ def promises($name):
     (if .isRepeating then $name + "..." else empty end);
 def command($path):
     ($path + [.commandName]) as $here
+    # A command also accepts the arguments of its default subcommand.
+    | .defaultSubcommand as $default
+    | .arguments += [.subcommands[]? | select(.commandName == $default) | .arguments[]?]
     | [.arguments[]? | select(.kind == "positional")] as $positional
     | [range($positional | length) as $place | $positional[$place] | promises("<\($place + 1)>")] as $places
     | [.arguments[]? | select(.kind != "positional") | . as $option | .names[]

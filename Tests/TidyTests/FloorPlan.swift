@@ -25,8 +25,9 @@ enum FloorPlan {
     static let soleImporters: [String: Set<String>] = [
         "CP11Kit": ["PKCS11"],
         "CCryptoki": ["PKCS11Provider"],
-        // TLS for the one, ciphers for the other.
-        "COpenSSL": ["TransportSecurity", "SoftwareVault"],
+        // TLS for the one, ciphers for the others.
+        "COpenSSL": ["TransportSecurity", "SoftwareVault", "RecoveryKit"],
+        "CGFShare": ["RecoveryKit"],
         "CCrypt": ["PasswordHash"],
         "CSharedMemory": ["RingLink"],
         "CPCSC": ["CardReaders"],

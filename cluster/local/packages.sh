@@ -16,6 +16,7 @@ libp11-kit-dev|=|loading of PKCS#11 modules
 libsystemd-dev|=|readiness, watchdog and journal
 libssl-dev|=|TLS between the nodes
 libcrypt-dev|=|hashes for the record of failed logins
+libgfshare-dev|=|shares of a recovery key
 libsqlite3-dev|=|the durable log and catalog
 libzip-dev|=|unpacks .xlsx card lists
 libexpat1-dev|=|parses their XML

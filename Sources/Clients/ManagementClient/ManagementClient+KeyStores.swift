@@ -58,11 +58,6 @@ extension ManagementClient {
         try await change("/v1/master-keys/adopt", body: request, requestID)
     }
 
-    /// Takes keys over that the catalog does not know, since it comes from a backup that is older than they are.
-    package func recoverKeys(requestID: RequestID) async throws(ManagementClientError) -> KeyRecovery {
-        try await change("/v1/keys/recover", body: String?.none, requestID)
-    }
-
     /// Decides how the labels on the tokens are to be read, for good.
     package func decideNumbering(
         _ request: DecideNumbering, requestID: RequestID

@@ -7,18 +7,22 @@ package enum BackupEnvelope {
     private static let hashBytes = 32
 
     /// The content as a file.
-    package static func seal(_ content: [UInt8]) -> [UInt8] {
-        let bytes = title + content
+    package static func seal(_ content: [UInt8], manifest: [UInt8] = []) -> [UInt8] {
+        let bytes = title + (manifest.isEmpty ? [] : manifest + [0x0A]) + content
         return bytes + SHA256.hash(bytes)
     }
 
-    /// The content of a file.
-    package static func open(_ file: [UInt8]) throws(BackupProblem) -> [UInt8] {
+    /// The parts of a file. The manifest is one line of JSON, and is empty in files from older versions.
+    package static func open(_ file: [UInt8]) throws(BackupProblem) -> (manifest: [UInt8], content: [UInt8]) {
         guard file.starts(with: title) else { throw .foreign }
         guard file.count >= title.count + hashBytes else { throw .damaged }
         let end = file.count - hashBytes
         guard SHA256.hash(Array(file[..<end])).elementsEqual(file[end...]) else { throw .damaged }
-        return Array(file[title.count..<end])
+        let body = file[title.count..<end]
+        guard body.first == UInt8(ascii: "{"), let newline = body.firstIndex(of: 0x0A) else {
+            return ([], Array(body))
+        }
+        return (Array(body[..<newline]), Array(body[newline...].dropFirst()))
     }
 }
 

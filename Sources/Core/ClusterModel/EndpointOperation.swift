@@ -53,6 +53,12 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
     case packageObject(ObjectPackaging)
     /// Wrap a key on the token that the cluster made and its catalog no longer knows.
     case packageForgotten(ForeignKey, challenge: [UInt8], destinations: [TransportPublicKey])
+    /// Mark the token as this cluster's if the claim allows it, and report its owner.
+    case claim(TokenClaim, pinned: TransportPublicKey?)
+    /// Carry out a request only if the claimant owns the token.
+    indirect case asOwner(TokenClaim, EndpointRequest)
+    /// Replace a restricted replica with an extractable one that repeats `proof`.
+    case promote(ReplicaSpecification, WrappedKey, challenge: [UInt8], proof: KeyProof)
     case hsm(HSMRequest)
 
     /// True when the endpoint may have changed although no answer came: such a request is reconciled,
@@ -64,7 +70,8 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
             .signObject, .computeForCard, .vault, .examine, .importWrapped,
             .packageObject, .packageForgotten:
             false
-        case .generate, .transportKey, .importKey, .restrict, .destroy, .removeDuplicates, .adoptKey:
+        case .generate, .transportKey, .claim, .asOwner, .promote, .importKey, .restrict, .destroy,
+            .removeDuplicates, .adoptKey:
             true
         }
     }
@@ -95,6 +102,9 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
         case .importWrapped: "import wrapped"
         case .packageObject: "take over an object"
         case .packageForgotten: "recover"
+        case .claim: "claim"
+        case .asOwner(_, let request): request.name
+        case .promote: "promote"
         }
     }
 }
@@ -199,6 +209,7 @@ package enum EndpointReply: Hashable, Sendable, Codable {
     case computed([UInt8])
     case examined(ForeignKeyReport)
     case packaged(PackagedObject)
+    case ownership(TokenOwnership)
     case hsm(HSMReply)
     /// To `logIn`, `forgetRejectedPIN` and `restrict`, and to a vault's `opens`.
     case done
@@ -318,6 +329,8 @@ package struct EndpointFailure: Error, Hashable, Sendable, Codable {
         case componentRefused
         /// The session is not logged in.
         case notLoggedIn
+        /// Another cluster or incarnation manages the token.
+        case notOwner
     }
 
     /// What kind of failure it is.

@@ -127,7 +127,7 @@ package struct FailureTable: Hashable, Sendable {
         case .notLoggedIn: Classification(returnValue: nil, failureClass: .staleSession)
         case .invalidRequest, .componentRefused:
             Classification(returnValue: nil, failureClass: .badRequest)
-        case .keyNotFound, .keyNotExtractable, .keyMismatch, .mechanismMissing, .vaultLocked: nil
+        case .keyNotFound, .keyNotExtractable, .keyMismatch, .mechanismMissing, .vaultLocked, .notOwner: nil
         }
     }
 

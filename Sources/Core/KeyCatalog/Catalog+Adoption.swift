@@ -74,7 +74,7 @@ extension Catalog {
         guard number < bound else { throw .outOfBounds("the label's number is too large") }
         let isTaken = masterKeysInOrder.contains { key in
             guard key.number == number || key.label == label else { return false }
-            return key.state == .usable || key.state == .pending
+            return key.reservesLabel
         }
         guard !isTaken else { throw .labelTaken(cut(label)) }
         if number < KeyLabel.firstBeyondCopied {

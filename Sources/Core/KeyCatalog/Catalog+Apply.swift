@@ -83,6 +83,8 @@ extension Catalog {
             case .hsm(let command): return try apply(command, &changes)
             case .topology(let command):
                 return try apply(command, &changes)
+            case .recovery(let command, let time):
+                return try apply(command, at: time, term: term, &changes)
             case .drainEndpoint(let name):
                 return try drain(name, &changes)
             case .enableEndpoint(let name):
@@ -127,6 +129,8 @@ extension Catalog {
             case .access(let order):
                 return try apply(order, &changes)
             case .audited(let command, let note):
+                recovery.cause = cause(note)
+                defer { recovery.cause = nil }
                 return applyAudited(command, note, term: term, index: index, &changes)
             case .controlled(let command, let note):
                 return applyControlled(command, note, term: term, index: index, &changes)
@@ -212,7 +216,9 @@ extension Catalog {
 
     /// True when the object `identity` belongs to a known operation and can never become usable.
     package func isOrphan(_ identity: KeyIdentity) -> Bool {
-        guard let key = keys[identity.operation] else { return false }
+        guard let key = keys[identity.operation], !isProtectedByRollback(identity, of: key) else {
+            return false
+        }
         if case .failed = key.state { return true }
         if key.attempts.contains(where: { $0.identity == identity && $0.isDiscarded }) { return true }
         guard let generated = key.generated else { return planted("pending-orphan") }
@@ -230,7 +236,7 @@ extension Catalog {
         return .done
     }
 
-    private mutating func moveOrphan(
+    mutating func moveOrphan(
         _ endpoint: EndpointName, _ identity: KeyIdentity, to state: Orphan.State,
         _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
@@ -263,13 +269,15 @@ extension Catalog {
     }
 
     mutating func store(_ record: ManagedKey, _ changes: inout [RowChange]) {
+        var record = record
+        track(&record, &changes)
         keys[record.operation] = record
         keyRequests[record.requestID] = record.operation
         noteWork(on: record)
         changes.append(row(Table.keys, record.operation.description, record))
     }
 
-    private mutating func store(_ record: Orphan, _ changes: inout [RowChange]) {
+    mutating func store(_ record: Orphan, _ changes: inout [RowChange]) {
         let rowKey = Orphan.rowKey(record.endpoint, record.identity)
         orphans[rowKey] = record
         if record.state == .destroyed {

@@ -11,6 +11,7 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try presentCredential(name)
         guard let active = activeMasterKey else { throw .noActiveKey }
+        guard active.keyState == .active else { throw .keyState(label: active.label, active.keyState) }
         let target = try binding(type, active.operation, &changes)
         var record = old
         if let next = old.next {
@@ -41,13 +42,16 @@ extension Catalog {
         // The answer got lost on its way: the card takes one answer to a challenge, so giving it again costs no try.
         if old.trial.isOpen(for: question, triesLeft: triesLeft) {
             let choice: KeyChoice = old.trial.flags.contains(.lastWasNext) ? .next : .current
+            try demandKeyState(for: old, choice)
             return .trial(try trial(old, type, choice, old.trial.challenge))
         }
         var record = old
         record.trial.learn(triesLeft: triesLeft)
+        if searchKey(&record, type, &changes) { _ = store(record, type, time, &changes) }
         let choice = try trial { () throws(TrialRefusal) in
-            try record.trial.choice(hasNext: old.next != nil, triesLeft: triesLeft)
+            try record.trial.choice(hasNext: record.next != nil, triesLeft: triesLeft)
         }
+        try demandKeyState(for: record, choice, isManual: isManual)
         record.trial.begin(choice, challenge: challenge, question: question, triesLeft: triesLeft)
         record.trial.isManual = isManual
         _ = store(record, type, time, &changes)
@@ -74,6 +78,7 @@ extension Catalog {
         } else {
             try trial { () throws(TrialRefusal) in try record.trial.refuse(number) }
         }
+        _ = searchKey(&record, type, &changes)
         return .credential(store(record, type, time, &changes))
     }
 
@@ -82,6 +87,7 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try updatableCredential(name)
         guard old.next != nil else { throw .noUpdate(name) }
+        try demandKeyState(for: old, .next, isNewKey: true)
         var record = old
         try trial { () throws(TrialRefusal) in try record.trial.handOut(number) }
         if record != old { _ = store(record, type, time, &changes) }
@@ -292,6 +298,7 @@ extension Catalog {
         if let known = credentials.campaigns.first(where: { $0.id == id }) { return .campaign(known) }
         if let running = runningCampaign { throw .campaignRunning(running.id) }
         guard let active = activeMasterKey else { throw .noActiveKey }
+        guard active.keyState == .active else { throw .keyState(label: active.label, active.keyState) }
         let type = try typeName.map { (name) throws(CredentialRefusal) in try credentialType(name) }
         for type in type.map({ [$0] }) ?? credentials.presentTypes {
             _ = try binding(type, active.operation, &changes)

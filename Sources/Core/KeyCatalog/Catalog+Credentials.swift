@@ -114,7 +114,7 @@ extension Catalog {
     }
 
     private func usableMasterKey(_ operation: OperationID) throws(CredentialRefusal) -> MasterKey {
-        guard let key = keys[operation]?.master, key.state == .usable else {
+        guard let key = keys[operation]?.master, key.state == .usable, !key.isDeleted else {
             throw .masterKeyUnusable
         }
         return key

@@ -17,6 +17,7 @@ package enum DualControl: Hashable, Sendable {
 extension Catalog {
     package func dualControl(of command: CatalogCommand) -> DualControl {
         switch command {
+        case .recovery(let command, _): dualControl(of: command)
         case .registerEndpoint, .enrolEndpoint, .profileEndpoint, .setService, .claimLogin, .reportLogin,
             .beginAttempt, .recordGenerated, .recordGeneratedObject, .discardGenerated, .recordReplica,
             .dropReplica,

@@ -31,7 +31,7 @@ extension Catalog {
                 "a supplier's key has a label of its own, of 1 to \(CatalogLimits.nameBytes) printable bytes")
         }
         let isTaken = masterKeysInOrder.contains { key in
-            key.label == label && (key.state == .usable || key.state == .pending)
+            key.label == label && key.reservesLabel
         }
         guard !isTaken else { throw .labelTaken(label) }
         return try takeNumbers(&changes)

@@ -91,6 +91,8 @@ extension Catalog {
                 try takeCredentials(row, value)
             case Table.accounts, Table.approvals, Table.access, Table.audit:
                 try takeAccess(row, value)
+            case Table.recovery, Table.escrow, Table.keyHistories, Table.cardSearches:
+                try takeRecovery(row, value)
             case Table.counters:
                 try expect(row, Table.counters)
                 counters = try CBORDecoder.decode(Counters.self, from: value)
@@ -106,6 +108,7 @@ extension Catalog {
 
     fileprivate mutating func complete() throws(CatalogRowError) {
         findUnfinished()
+        indexDeletedKeys()
         try completeCredentials()
         try completeAudit()
         // Counting on would end the process, and which of two active stores a key goes into would be chance.

@@ -46,7 +46,7 @@ extension ManagedKey {
     package var isDestroyed: Bool { state == .failed(reason: Self.destroyed) }
 
     /// True when applications may see the secret key or the private half.
-    package var isShown: Bool { application != nil && state == .usable && !isInternal }
+    package var isShown: Bool { application != nil && state == .usable && !isDeleted && !isInternal }
 
     /// True when applications may see the public half.
     package var isPublicHalfShown: Bool {
@@ -85,7 +85,7 @@ extension Catalog {
         case .generate(let key): return try beginObject(key, order, importedCheckValue: nil, &changes)
         case .create(let attributes): return try createObject(attributes, order, &changes)
         case .change(let number, let attributes): return try changeObject(number, attributes, &changes)
-        case .destroy(let number): return try destroyObject(number, &changes)
+        case .destroy(let number): return try destroyObject(number, at: order.createdAt, &changes)
         // The node that is asked turns it into a command with the wrapped key's check value.
         case .keep: throw .objectRefused(.secret)
         }
@@ -188,7 +188,7 @@ extension Catalog {
     }
 
     private mutating func destroyObject(
-        _ number: UInt64, _ changes: inout [RowChange]
+        _ number: UInt64, at time: Int64, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if objects.removeValue(forKey: number) != nil {
             changes.append(RowChange(table: Table.objects, key: "\(number)", value: nil))
@@ -197,7 +197,13 @@ extension Catalog {
         guard let (shown, isPublicHalf) = shownKey(number) else { throw .objectUnknown(number) }
         var key = shown
         if isPublicHalf {
+            if key.state == .usable, key.isDeleted || recovery.policy.deletionDelaySeconds > 0 {
+                key.updateLifecycle { $0.publicTemplate = shown.application?.publicTemplate }
+            }
             key.application?.publicTemplate = nil
+        } else if recovery.settings != nil {
+            try destroy(key, at: time, &changes)
+            return .done
         } else {
             key.giveUp(because: ManagedKey.destroyed)
         }

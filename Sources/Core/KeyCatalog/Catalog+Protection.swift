@@ -24,7 +24,7 @@ extension Sequence<ManagedKey> {
     ) -> String? {
         if checkValue == algorithm.checkValueOfZeroKey { return "The key consists of zeros" }
         let known = compactMap(\.master).first { key in
-            if case .failed = key.state { return false }
+            if case .failed = key.state, key.lifecycle?.state != .compromised { return false }
             // A two-key triple DES key can also be written with three keys.
             let isSameCipher =
                 key.algorithm == algorithm || key.algorithm.isTripleDES && algorithm.isTripleDES

@@ -32,6 +32,8 @@ package struct Catalog: Hashable, Sendable {
     package internal(set) var access = AccessRegistry()
     /// Who did what.
     package internal(set) var audit = AuditTrail()
+    /// Recovery keys, wrapped keys and key histories.
+    package internal(set) var recovery = RecoveryRegistry()
     package internal(set) var counters = Counters()
     /// The bug that the simulator has planted; none in a shipped program.
     package var planted = Planted()
@@ -198,6 +200,7 @@ extension Catalog {
         for object in objectsInOrder { rows.append(row(Table.objects, "\(object.number)", object)) }
         rows += credentialRows
         rows += accessRows
+        rows += recoveryRows
         if let membership { rows.append(row(Table.membership, "membership", membership)) }
         if !topology.isEmpty { rows.append(row(Table.topology, Table.topology, topology)) }
         if !transfers.notes.isEmpty { rows.append(row(Table.transfers, Table.transfers, transfers)) }

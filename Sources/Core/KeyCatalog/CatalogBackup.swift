@@ -1,11 +1,8 @@
 import ClusterModel
 import WireFormat
 
-// The catalog as it leaves the cluster to be kept, and how another cluster begins with it. It holds what only the
-// catalog
-// knows: numbers and labels, applications' names for their keys, cards, accounts, the audit. Secrets are in it as on
-// every node's disk: tokens as hashes, keys of the software key store sealed under its passphrase, keys of HSMs not at
-// all.
+// A copy of the catalog from which a cluster can be restored. It holds secrets as every node's disk does: bearer tokens
+// as hashes, software keys sealed under their passphrase, and HSM keys only if they are wrapped for a recovery key.
 
 /// The catalog at one log entry.
 package struct CatalogBackup: Hashable, Sendable, Codable {
@@ -31,11 +28,13 @@ package struct CatalogBackup: Hashable, Sendable, Codable {
     }
 
     /// As a file.
-    package func encoded() throws -> [UInt8] { BackupEnvelope.seal(try CBOREncoder.encode(self)) }
+    package func encoded(manifest: [UInt8] = []) throws -> [UInt8] {
+        BackupEnvelope.seal(try CBOREncoder.encode(self), manifest: manifest)
+    }
 
     /// Reads a file.
     package init(file: [UInt8]) throws(BackupProblem) {
-        let content = try BackupEnvelope.open(file)
+        let content = try BackupEnvelope.open(file).content
         guard let backup = try? CBORDecoder.decode(CatalogBackup.self, from: content) else { throw .damaged }
         self = backup
     }

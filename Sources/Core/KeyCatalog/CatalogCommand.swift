@@ -68,6 +68,8 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case forgetNode(NodeID)
     /// Record where nodes and HSMs are, or declare a site down.
     case topology(TopologyCommand)
+    /// Change token ownership, recovery keys or the state of a key.
+    case recovery(RecoveryCommand, at: Int64)
     case hsm(HSMCommand)
     /// An operator takes an endpoint out of service until `enableEndpoint`.
     case drainEndpoint(EndpointName)
@@ -144,6 +146,7 @@ extension CatalogCommand {
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
         case .topology: TopologyCommand.version
+        case .recovery: RecoveryCommand.version
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,
@@ -152,6 +155,7 @@ extension CatalogCommand {
         case .tryEndpoint: 9
         case .named(let command, _): max(9, command.version)
         case .credentials(let order): order.command.version
+        case .access(let order): order.command.version
         default: 6
         }
     }
@@ -189,28 +193,19 @@ extension Catalog {
         case .abandonKeyStore(let name): ("key-store.given-up", name)
         case .removeKeyStore(let name): ("key-store.remove", name)
         case .topology(let command): command.auditEntry
+        case .recovery(let command, _): description(of: command)
         case .hsm(let command): description(of: command)
         case .noteTransfer: ("leadership.transfer", "")
         case .registerNode(let record): ("node.register", "\(record.id)")
         case .forgetNode(let node): ("node.forget", "\(node)")
         case .keepObject(let key, _, let check): ("object.import", "\(key.summary), KCV \(check)")
         case .object(let request, _): description(of: request)
-        case .credentials(let order): description(of: order.command)
+        case .credentials(let order): auditEntry(of: order.command)
         case .access(let order): description(of: order.command)
         case .audited(let command, _), .controlled(let command, _), .named(let command, _):
             description(of: command.plain)
         default: keyDescription(of: command)
         }
-    }
-
-    /// With the master key, where a card's key is concerned.
-    private func description(of command: CredentialCommand) -> (action: String, subject: String) {
-        let entry = command.auditEntry
-        guard case .handOut(let name, _) = command, case .derived(let operation, _)? = nextKey(name)?.key
-        else {
-            return entry
-        }
-        return (entry.action, "\(entry.subject), \(label(operation))")
     }
 
     private func keyDescription(of command: CatalogCommand) -> (action: String, subject: String) {

@@ -87,6 +87,8 @@ package enum CatalogRefusal: Error, Hashable, Sendable, Codable {
     case credential(CredentialRefusal)
     /// Who asks may not, or not alone; or accounts cannot be changed like this.
     case access(AccessRefusal)
+    /// A key state or token ownership forbids it.
+    case recovery(RecoveryRefusal)
 }
 
 /// A key that a store lacks.

@@ -32,6 +32,7 @@ extension CatalogRefusal {
         case .objectUnknown: "object-unknown"
         case .objectRefused: "object-refused"
         case .tooManyObjects: "too-many-objects"
+        case .recovery(let refusal): refusal.kind.rawValue
         case .sealOutdated: "seal-outdated"
         case .credential(let refusal): refusal.code
         case .access(let refusal): refusal.code
@@ -48,6 +49,7 @@ extension CredentialRefusal {
         case .retired: "credential-retired"
         case .serialRefused: "serial-refused"
         case .noActiveKey: "no-active-key"
+        case .keyState: "key-state"
         case .masterKeyUnusable: "master-key-unusable"
         case .methodRecorded: "method-recorded"
         case .upToDate: "credential-up-to-date"

@@ -382,6 +382,8 @@ package enum CredentialRefusal: Error, Hashable, Sendable, Codable {
     case noActiveKey
     /// No usable master key is meant.
     case masterKeyUnusable
+    /// The state of the master key forbids this step.
+    case keyState(label: String, KeyState)
     /// Another method is recorded for this type and master key.
     case methodRecorded(DiversificationMethod)
     /// It has a key of the master key in use.

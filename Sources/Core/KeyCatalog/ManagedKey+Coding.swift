@@ -6,6 +6,7 @@ import ClusterModel
 extension ManagedKey: Codable {
     package enum CodingKeys: String, CodingKey {
         case keyStore, algorithm, usage, application
+        case lifecycle
         case operation, requestID, number, comment, createdAt, minimumReplicas, repairSources, state,
             attempts, generated, importedCheckValue, replicas, sealed, adopted, labelText, template, sequence,
             isFactoryKey
@@ -43,6 +44,7 @@ extension ManagedKey: Codable {
         template = try optional(.template)
         sequence = try optional(.sequence)
         isFactoryKey = try optional(.isFactoryKey)
+        lifecycle = try optional(.lifecycle)
     }
 
     package func encode(to encoder: any Encoder) throws {
@@ -70,5 +72,6 @@ extension ManagedKey: Codable {
         try row.encodeIfPresent(template, forKey: .template)
         try row.encodeIfPresent(sequence, forKey: .sequence)
         try row.encodeIfPresent(isFactoryKey, forKey: .isFactoryKey)
+        try row.encodeIfPresent(lifecycle, forKey: .lifecycle)
     }
 }

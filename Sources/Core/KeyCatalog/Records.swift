@@ -73,6 +73,8 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     package var mechanisms: [MechanismDescription]?
     /// The request that added it, so that one that comes again, late, does not add it again.
     package var addedBy: RequestID?
+    /// Who manages its token; nil until the leader has asked.
+    package var standing: TokenStanding?
     /// The vendor-replicated key store that an operator has declared it a path to.
     package var sharedStore: String?
     /// An endpoint whose key store it was found to share.

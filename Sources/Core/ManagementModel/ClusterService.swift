@@ -20,10 +20,12 @@ package struct ClusterService: Sendable {
     package var keyUse: any KeyService
     package var cards: any CredentialService
     package var access: any AccessService
+    package var recovery: any RecoveryService
 
     package init(
         nodes: any NodeService, endpoints: any EndpointService, keys: any KeyStoreService,
-        keyUse: any KeyService, cards: any CredentialService, access: any AccessService
+        keyUse: any KeyService, cards: any CredentialService, access: any AccessService,
+        recovery: any RecoveryService
     ) {
         self.nodes = nodes
         self.endpoints = endpoints
@@ -31,6 +33,7 @@ package struct ClusterService: Sendable {
         self.keyUse = keyUse
         self.cards = cards
         self.access = access
+        self.recovery = recovery
     }
 }
 

@@ -41,6 +41,8 @@ package struct ClusterStatus: Hashable, Sendable {
     package var machine: MachineStatus?
     /// The configured sites, by name; nil when there are none.
     package var sites: [SiteStatus]?
+    /// Nil from an older node.
+    package var recovery: RecoverySummary?
     /// The first data objects that can be read without login; nil when there are none.
     package var publicDataObjects: [PublicDataObject]?
 

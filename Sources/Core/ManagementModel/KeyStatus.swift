@@ -156,6 +156,8 @@ package struct ReplicaStatus: Hashable, Sendable, Codable {
     package var endpoint: EndpointName
     /// True when check value and probe derivation were computed there and agree.
     package var verified: Bool
+    /// True if further replicas can be copied from this one.
+    package var source: Bool?
     /// When it was last verified, RFC 3339.
     package var verifiedAt: String?
     /// Uses that the object has on this HSM in addition to those of the key.

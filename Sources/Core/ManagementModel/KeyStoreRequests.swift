@@ -74,10 +74,6 @@ package protocol KeyStoreService: Sendable {
         _ request: AdoptMasterKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus
 
-    /// Takes keys over that the cluster made and its catalog does not know, since it began anew from a backup.
-    /// Repeating it goes on where it stopped.
-    func recoverKeys(requestID: RequestID) async throws(ManagementError) -> KeyRecovery
-
     /// Decides how the labels on the tokens are to be read, for good. `numbering-decided` when it was decided
     /// otherwise.
     func decideNumbering(

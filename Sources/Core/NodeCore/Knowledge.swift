@@ -58,12 +58,12 @@ struct Knowledge: Sendable {
     /// True when keys can be made there now, and copies to and from it where it takes part in that.
     func isUsable(_ name: EndpointName) -> Bool {
         guard let endpoint = catalog.endpoints[name] else { return false }
-        return endpoint.isInService && endpoint.isEnrolled && isReachable(name)
+        return endpoint.isInService && endpoint.isEnrolled && isReachable(name) && catalog.isWritable(name)
     }
 
     /// True for an endpoint that this node can use, or is about to (it is being started, logged in, enrolled).
     func mayBecomeUsable(_ name: EndpointName) -> Bool {
-        guard !isReachable(name) else { return true }
+        guard !isReachable(name) else { return catalog.isWritable(name) }
         switch localEndpoints[name]?.state {
         case .starting: return true
         case .serving: return !isAnotherToken(name) && localEndpoints[name]?.loginFailure == nil
@@ -74,7 +74,8 @@ struct Knowledge: Sendable {
     /// True when copies can be made to an endpoint that is not in service yet, because it is new.
     func isFilling(_ name: EndpointName) -> Bool {
         guard let endpoint = catalog.endpoints[name], endpoint.withdrawal == nil else { return false }
-        return !endpoint.wasInService && endpoint.transportKey != nil && isReachable(name)
+        return !endpoint.wasInService && catalog.isWritable(name) && endpoint.transportKey != nil
+            && isReachable(name)
     }
 
     /// True when copies can be made from the endpoint now. One that is drained gives copies, so that it can be removed.

@@ -27,6 +27,8 @@ struct LeaderWork: Sendable {
     var continuedAt: Instant?
     /// When the recorded topology is next compared with what the nodes report.
     var topologyDue: Instant?
+    /// The cluster had no keys at some time in this term, so it is new rather than upgraded.
+    var sawEmptyCatalog = false
 
     /// Whether anything may have changed since.
     func isDue(at now: Instant, every period: Duration) -> Bool {
@@ -49,6 +51,7 @@ extension Node {
         careForMembers { $0.advance($1, &$2) }
         let hasOlderNodes = !members(olderThan: HSMCommand.version).isEmpty
         leading?.custody.hasOlderNodes = hasOlderNodes
+        establishIdentity()
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }
 

@@ -20,6 +20,8 @@ package struct NodeSettings: Sendable {
     package var endpointSites: [EndpointName: String] = [:]
     /// The site of this node.
     package var site: String?
+    /// The identity that this node gives the cluster if it leads one that has none.
+    package var proposedIdentity: TokenOwner?
     /// A witness votes and may lead, but opens no endpoint.
     package var isWitness = false
     /// Whether this node has the passphrase of the software key store.

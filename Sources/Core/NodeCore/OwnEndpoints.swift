@@ -330,7 +330,7 @@ struct OwnEndpoints: Sendable {
         case .serving(let token, let pin):
             if known.isAnotherToken(name) {
                 health = .unreachable
-                error = "another token answers: serial number \(token.serialNumber)"
+                error = "\(EndpointFailure.anotherToken): serial number \(token.serialNumber)"
             } else if let owner = known.ownerOfToken(at: name) {
                 health = .unreachable
                 error = "its token is that of endpoint \(owner) already"

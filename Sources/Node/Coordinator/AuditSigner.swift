@@ -85,7 +85,7 @@ final class AuditSigner: Sendable {
 
 extension ClusterAccess {
     /// How long an endpoint may take to sign.
-    private static let signingDeadline = Duration.seconds(10)
+    fileprivate static let signingDeadline = Duration.seconds(10)
 
     /// Signs the last record, unless it is a signature.
     func signAudit() async {
@@ -94,29 +94,42 @@ extension ClusterAccess {
         guard let last = trail.line(trail.next - 1), last.record.action != AuditChain.signingAction else {
             return
         }
-        var key = node.catalog.auditKey
-        if key == nil {
-            let request = ClientRequest.objects(
-                .generate(AuditSigner.pair), requestID: node.catalog.auditKeyRequest)
-            do {
-                if case .key(let made) = try await ask(request, requestID: nil) { key = made }
-            } catch {
-                logger.info("the key that signs the audit cannot be made yet: \(error.detail)")
+        let key: ManagedKey
+        do {
+            key = try await auditKey(of: node)
+        } catch {
+            return logger.info("the key that signs the audit cannot be made yet: \(error.detail)")
+        }
+        guard let signature = await sign(ByteOrder.bigEndian(last.record.number) + last.hash, with: key, node)
+        else {
+            return logger.warning("no endpoint signs the audit now")
+        }
+        _ = try? await change(
+            .noteSignature(record: last.record.number, hash: last.hash, signature: signature),
+            Identifier128.fresh())
+    }
+}
+
+extension ServicePart {
+    /// The audit key, which is generated on first use.
+    func auditKey(of node: Node) async throws(ManagementError) -> ManagedKey {
+        if let key = node.catalog.auditKey { return key }
+        let request = ClientRequest.objects(
+            .generate(AuditSigner.pair), requestID: node.catalog.auditKeyRequest)
+        guard case .key(let key) = try await ask(request, requestID: nil) else { throw unexpected(nil) }
+        return key
+    }
+
+    /// Signs on the first HSM that can.
+    func sign(_ message: [UInt8], with key: ManagedKey, _ node: Node) async -> [UInt8]? {
+        guard let request = key.signing(message) else { return nil }
+        for name in reachable(node) where key.replicas[name]?.isVerified == true {
+            if case .success(.computed(let signature)) = await call(
+                name, request, within: ClusterAccess.signingDeadline)
+            {
+                return signature
             }
         }
-        guard let key else { return }
-        let message = ByteOrder.bigEndian(last.record.number) + last.hash
-        guard let request = key.signing(message) else { return }
-        for name in reachable(node) where key.replicas[name]?.isVerified == true {
-            guard
-                case .success(.computed(let signature)) = await call(
-                    name, request, within: Self.signingDeadline)
-            else { continue }
-            _ = try? await change(
-                .noteSignature(record: last.record.number, hash: last.hash, signature: signature),
-                Identifier128.fresh())
-            return
-        }
-        logger.warning("no endpoint signs the audit now")
+        return nil
     }
 }

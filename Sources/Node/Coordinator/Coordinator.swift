@@ -144,7 +144,7 @@ package final class Coordinator: Sendable {
             nodes: ClusterNodes(
                 handle: handle, elections: elections, rings: ownRings, auditReader: auditReader),
             endpoints: ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys: keys,
-            keyUse: cards.keyUse, cards: cards, access: access)
+            keyUse: cards.keyUse, cards: cards, access: access, recovery: ClusterRecovery(handle: handle))
     }
 
     /// Opens the stores; on a full disk, once more with the room of the reserve.
@@ -169,6 +169,9 @@ package final class Coordinator: Sendable {
             id: configuration.node, voters: voters, endpoints: configuration.endpoints.map(\.name))
         settings.nodes = records(of: configuration)
         settings.site = configuration.site
+        settings.proposedIdentity = TokenOwner(
+            cluster: configuration.cluster, clusterID: .random(in: 1 ... .max),
+            incarnation: Clock.wallClockMilliseconds)
         settings.isWitness = configuration.isWitness
         settings.hasVault = configuration.softwareStore != nil
         for endpoint in configuration.endpoints {

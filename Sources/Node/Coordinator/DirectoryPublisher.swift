@@ -84,9 +84,10 @@ final class DirectoryPublisher: @unchecked Sendable {
         if directory.mechanisms.isEmpty, directory.offers.isEmpty {
             directory.mechanisms = published?.mechanisms ?? []
         }
+        // Key states are not part of the directory.
+        board.publish(directory, node)
         guard directory != published else { return }
         published = directory
-        board.publish(directory, node)
         let applied = node.appliedIndex
         writing.async { [directory] in self.write(directory, applied: applied) }
     }
@@ -283,7 +284,7 @@ extension DirectoryPublisher {
 
     /// A usable key with its verified replicas; nil for others.
     private static func key(_ key: MasterKey, _ positions: [EndpointName: UInt32]) -> Directory.Key? {
-        guard case .usable = key.state, let generated = key.generated,
+        guard case .usable = key.state, !key.isDeleted, let generated = key.generated,
             (1...DirectoryLimits.keyNumber).contains(key.handle)
         else { return nil }
         let identifier = generated.identity.bytes

@@ -83,7 +83,7 @@ extension KeyPolicy {
     fileprivate init(_ catalog: Catalog, _ settings: KeyProtection) {
         self.init()
         for key in catalog.keys.values
-        where key.state == .usable && !key.isInternal && key.isFactoryKey != true {
+        where key.state == .usable && !key.isDeleted && !key.isInternal && key.isFactoryKey != true {
             guard let identity = key.generated?.identity else { continue }
             var rules: [ObjectAttribute] = []
             // A copy of a master key would escape the master key list and its rules.
@@ -91,6 +91,9 @@ extension KeyPolicy {
             for attribute in key.requestedAttributes
             where Self.enforced.contains(attribute.type) && rules.value(attribute.type) == nil {
                 rules.append(attribute)
+            }
+            rules.removeAll {
+                (ObjectNumbers.encrypt...ObjectNumbers.derive).contains($0.type) && !key.permits($0.type)
             }
             // Only private keys have CKA_ALWAYS_AUTHENTICATE; the provider never asks for a login for other keys.
             if key.application?.kind?.isPair != true {

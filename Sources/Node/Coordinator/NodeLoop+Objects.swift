@@ -213,6 +213,8 @@ extension ObjectOutcome {
         case .objectRefused(let problem): problem.returnValue
         // Whoever numbers master keys looks again, and takes the next number.
         case .labelTaken, .labelAmbiguous: ReturnValue.attributeValueInvalid
+        case .recovery(let refusal):
+            refusal.kind == .readOnly ? ReturnValue.tokenWriteProtected : ReturnValue.actionProhibited
         case .keyStoreUnfit: ReturnValue.tokenWriteProtected
         case .access: ReturnValue.actionProhibited
         default: ReturnValue.functionFailed

@@ -1,6 +1,7 @@
 import ClusterConfiguration
 import ClusterModel
 import KeyCatalog
+import ManagementModel
 import Raft
 import Storage
 import TokenHostLink
@@ -27,6 +28,8 @@ package struct StoppedNode {
         package var masterKeys: Int
         /// Who is to follow this node: each needs an empty disk, or `rejoin`.
         package var others: [NodeID]
+        /// What a restore has rolled back.
+        package var rollback: (to: String, findings: [String])?
     }
 
     static let overtakenText =
@@ -88,13 +91,19 @@ package struct StoppedNode {
         var catalog = try Catalog(rows: backup.rows)
         let (index, lineage) = (backup.index.next, Self.nextLineage(after: catalog.membership?.lineage))
         catalog.beginLineage(lineage, founder: configuration.node, records: records, at: index)
+        catalog.beginIncarnation(
+            cluster: configuration.cluster, from: backup, on: configuration.node, at: Clock.wallClockSeconds)
         let others = records.map(\.id).filter { $0 != configuration.node }
         let voters = VoterConfiguration(voters: [configuration.node], learners: others, lineage: lineage)
         try StateDirectory.make(directory)
         try StoredLineage.begin(
             in: directory, cluster: configuration.cluster, node: configuration.node, rows: catalog.allRows,
             snapshot: SnapshotMetadata(lastIndex: index, lastTerm: backup.term, configuration: voters))
-        return Outcome(index: backup.index, masterKeys: catalog.masterKeysInOrder.count, others: others)
+        return Outcome(
+            index: backup.index, masterKeys: catalog.masterKeysInOrder.count, others: others,
+            rollback: catalog.recovery.settings?.rollback.map {
+                (Timestamp.text(secondsSince1970: backup.madeAt), $0.findings)
+            })
     }
 
     /// Gives up what the node has stored, which stays beside the new state, and lets it get everything from the others.

@@ -89,14 +89,6 @@ extension Routes {
         }
     }
 
-    func recoverKeys(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok, expired: .generationPending) { id in
-            try demandImport(context.caller)
-            return { () async throws(ManagementError) in try await service.keys.recoverKeys(requestID: id) }
-        }
-    }
-
     func decideNumbering(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try await change(request, status: .ok) { id in

@@ -33,6 +33,10 @@ struct Routes: Sendable {
 
     /// Every resource with its methods, who may use them, and what answers.
     var resources: [(path: RouterPath, methods: [(HTTPRequest.Method, Permission, Handler)])] {
+        generalResources + recoveryResources
+    }
+
+    private var generalResources: [(path: RouterPath, methods: [(HTTPRequest.Method, Permission, Handler)])] {
         [
             ("/healthz/live", [(.get, .everybody, { _, _ in try JSONResponse.make(["status": "alive"]) })]),
             ("/healthz/ready", [(.get, .everybody, ready)]),

@@ -9,12 +9,12 @@ import ManagementModel
 /// `hsmcluster backup`.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup",
-        abstract: "Back up the catalog to a file. No quorum is required.",
+        commandName: "create",
+        abstract: "Back up the catalog and the wrapped keys. No quorum is required.",
         discussion: """
             The backup contains master key labels and numbers, the names of application keys, cards, \
-            accounts and the audit log. It contains no HSM keys or plaintext secrets; back up the HSMs with \
-            the vendor's tools. Restore it with 'hsmclusterd restore'.
+            accounts and the audit log. If a recovery key is enrolled, it also contains every exportable \
+            key, wrapped. Restore the catalog with 'hsmclusterd restore' and keys with 'backup restore'.
 
             If the target is a directory, each backup gets a unique name, and --keep deletes the oldest \
             ones.
@@ -41,6 +41,8 @@ struct BackupCommand: AsyncParsableCommand {
         var bytes: Int
         var appliedIndex: UInt64
         var ageMilliseconds: UInt64?
+        var keys: Int
+        var excluded: [ExcludedKey]?
     }
 
     /// Above this age, the leader's heartbeats do not reach the node.
@@ -58,22 +60,21 @@ struct BackupCommand: AsyncParsableCommand {
         try await options.perform { client throws(ManagementClientError) in backup = try await client.backup()
         }
         guard let backup else { return }
-        try options.reading { () throws(CommandFailure) in
-            do throws(BackupProblem) {
-                _ = try BackupEnvelope.open(backup.file)
-            } catch {
-                throw .usage("What the node has sent is no backup: \(error).", whatToDo: "Try again.")
-            }
+        let manifest = try options.reading { () throws(CommandFailure) in
+            let manifest = try BackupFile.manifest(of: backup.file, named: "The node's response")
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)
+            return manifest
         }
         if let keep { try removeOldest(but: keep) }
         if options.output == .json {
             return Output.json(
                 Result(
                     file: file, bytes: backup.file.count, appliedIndex: backup.index.rawValue,
-                    ageMilliseconds: backup.ageMilliseconds))
+                    ageMilliseconds: backup.ageMilliseconds, keys: manifest?.keys.count ?? 0,
+                    excluded: manifest?.excluded))
         }
         print("\(file.printable): the catalog up to entry \(backup.index), \(backup.file.count) bytes")
+        if let manifest { print(manifest.coverage) }
         if backup.ageMilliseconds ?? .max > Self.longestAge {
             let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
             Terminal.note("The node has heard of no leader \(age): later changes are missing.")

@@ -34,6 +34,13 @@ struct Doctor: AsyncParsableCommand {
             findings = Self.judge(answers, now: Int64(Date().timeIntervalSince1970))
             findings += await Self.laggingNodes(answers, access)
             findings += await Self.securityFindings(answers, access)
+            if let recovery = view.recovery, recovery.recoveryKeys == 0 {
+                notes.append(
+                    "note: no recovery key is enrolled, so backups contain no HSM keys; see 'hsmcluster recovery-keys --help'"
+                )
+            } else if let count = view.recovery?.keysNotInBackups, count > 0 {
+                notes.append("note: backups lack \(count) of the keys; see 'hsmcluster backup status'")
+            }
             for object in view.publicDataObjects ?? [] {
                 let subject = "data object '\(object.label)'"
                 let text = "it is readable without login and stored unencrypted on nodes and in backups"

@@ -12,6 +12,7 @@ struct Endpoints: AsyncParsableCommand {
         abstract: "Shows the HSM endpoints, adds and removes them, and sees to their logins.",
         subcommands: [
             List.self, Add.self, Drain.self, Enable.self, Remove.self, Check.self, RetryLogin.self,
+            TakeOverEndpoints.self, RefillEndpoints.self,
             Share.self,
         ], defaultSubcommand: List.self)
 

@@ -183,6 +183,16 @@ extension MasterKey {
                   hsmcluster masterkey recover --yes
                 """)
 
+        @Flag(help: "Only list the quarantined keys.")
+        var check = false
+
+        @Option(
+            help: ArgumentHelp(
+                "Also recover keys from HSMs that this other cluster has managed.", valueName: "name"))
+        var fromCluster: String?
+
+        @OptionGroup var request: RequestOptions
+
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
@@ -191,16 +201,17 @@ extension MasterKey {
         func run() async throws {
             let access = try options.resolved()
             try options.confirm(
-                yes,
-                "Every key of the cluster on the tokens that its catalog does not know will be taken over.",
-                "Take them over?")
+                yes || check,
+                "All quarantined keys will be added to the catalog. The newest master key becomes the current one.",
+                "Recover them?")
+            let (body, id) = (RecoverKeys(fromCluster: fromCluster, check: check), request.idOrNew)
             try await options.perform(access: access) { client throws(ManagementClientError) in
                 var all = KeyRecovery()
                 repeat {
                     let next = try await Terminal.showingProgress(
                         "Taking keys over, \(all.recovered.count) done"
                     ) { () async throws(ManagementClientError) in
-                        try await client.recoverKeys(requestID: RequestOptions.fresh)
+                        try await client.recoverKeys(body, requestID: id)
                     }
                     let isStuck = next.recovered.isEmpty
                     all = KeyRecovery(

@@ -42,7 +42,7 @@ struct HSMCluster: AsyncParsableCommand {
             MasterKey.self,
             Credentials.self, Cards.self, Diversify.self, Certificates.self, Access.self, Approvals.self,
             Policy.self, CeremonyCommand.self,
-            Audit.self, BackupCommand.self, Doctor.self,
+            Audit.self, BackupCommands.self, RecoveryKeys.self, Doctor.self,
             Failures.self, Sign.self, Verify.self, Derive.self, Random.self, Sessions.self, Users.self,
             Completion.self,
         ])

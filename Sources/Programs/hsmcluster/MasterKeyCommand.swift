@@ -13,7 +13,7 @@ struct MasterKey: AsyncParsableCommand {
         abstract: "Generate, rotate, import and list master keys.",
         subcommands: [
             Generate.self, Import.self, List.self, Comment.self, Activate.self, Discover.self, Adopt.self,
-            Recover.self,
+            Recover.self, KeyLifecycleCommands.DestroyMasterKey.self,
             Numbering.self,
         ], defaultSubcommand: List.self)
 

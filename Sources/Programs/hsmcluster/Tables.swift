@@ -109,7 +109,8 @@ enum Tables {
         return replicas.map { replica in
             let reason = replica.error.map { ": \($0)" } ?? ""
             return replica.verified
-                ? replica.endpoint.rawValue : "\(replica.endpoint) (not verified\(reason))"
+                ? replica.endpoint.rawValue + (replica.source == true ? " (source)" : "")
+                : "\(replica.endpoint) (not verified\(reason))"
         }.joined(separator: ", ")
     }
 

@@ -37,6 +37,15 @@ extension StoppedNode.Outcome {
     /// What is there now, and how the others come back.
     fileprivate func report(_ start: String) {
         print("\(start): \(masterKeys) master keys, up to log entry \(index). Start it.")
+        if let rollback {
+            print("Every change after \(rollback.to) is rolled back. Review the following:")
+            for finding in rollback.findings {
+                print("- " + String(finding.unicodeScalars.filter { !$0.isControl }))
+            }
+            print(
+                "The HSMs are read-only until you run 'hsmcluster endpoints take-over --all'. Do not run it in a drill."
+            )
+        }
         guard !others.isEmpty else { return }
         let names = others.map(\.description).joined(separator: ", ")
         print(
@@ -52,8 +61,8 @@ struct Restore: ParsableCommand {
         abstract: "Begins a new cluster with a backup, on one node; the others follow it.",
         discussion: """
             The configuration may name other machines, addresses, certificates and another cluster name than those of the \
-            backup. Run it on one node only. Master keys that are newer than the backup stand on the HSMs: \
-            'hsmcluster masterkey recover' takes them over.
+            backup. Run it on one node only. The HSMs are read-only until 'hsmcluster endpoints take-over'. \
+            Keys that are newer than the backup are quarantined until 'hsmcluster masterkey recover'.
 
             Example:
               hsmclusterd restore cluster.backup --config /etc/hsmcluster/node.yaml

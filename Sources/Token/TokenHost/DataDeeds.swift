@@ -21,7 +21,8 @@ extension EndpointRequest {
         case .diversify, .computeForCard: .derive
         case .generate, .importKey, .combine, .importWrapped, .adoptKey:
             .generate
-        case .inspect, .logIn, .forgetRejectedPIN: nil
+        case .asOwner(_, let request): request.kind
+        case .inspect, .logIn, .forgetRejectedPIN, .claim: nil
         default: .other
         }
     }

@@ -106,7 +106,7 @@ extension TokenOperator {
     }
 
     /// The key on this token: where it could only be proved by deriving and the token does not derive, it encrypts.
-    private func template(of specification: ObjectSpecification) throws -> Template {
+    func template(of specification: ObjectSpecification) throws -> Template {
         var template = try specification.template()
         let kind = try specification.kind()
         if [.aes, .tripleDES, .twoKeyTripleDES].contains(kind), template[.derive] == true,

@@ -6,7 +6,7 @@ import PKCS11
 extension TokenOperator {
     /// Sets CKA_EXTRACTABLE to false on the key `identity`, and reads it back.
     func restrict(identity: [UInt8]) throws {
-        let keys = try keys(identity: identity)
+        let keys = try keys(identity: identity) + keys(.privateKey, identity: identity)
         guard !keys.isEmpty else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token bears the identity \(Hex.encode(identity))")

@@ -33,12 +33,18 @@ extension EndpointRequest {
             try demand(KeyIdentity(bytes: key.identity) != nil, "the CKA_ID is none of the cluster's")
             try demand(
                 challenge.count == ProbeLimits.objectChallengeBytes, "the challenge must have 32 bytes")
-            try validate(destinations)
+            if !destinations.isEmpty { try validate(destinations) }
         case .packageObject(let packaging):
             try validate(packaging)
         case .signObject(let specification, let message):
             try validate(specification)
             try demand(message.count <= ProbeLimits.messageBytes, "the message is too long")
+        case .claim(let claim, _), .asOwner(let claim, _):
+            try demand(
+                (1...256).contains(claim.owner.cluster.utf8.count), "the cluster name has an invalid length")
+        case .promote(let replica, let wrapped, _, _):
+            try validate(replica)
+            try validate(wrapped)
         case .restrict(let identity):
             try validate(identity)
         case .destroy(let identity, let label):

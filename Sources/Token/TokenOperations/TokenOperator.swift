@@ -130,6 +130,14 @@ package final class TokenOperator {
                 throw EndpointFailure(.invalidRequest, detail: "verify: the algorithm is missing")
             }
             return .proof(try proof(identity: identity, algorithm: algorithm, challenge: challenge))
+        case .claim(let request, let pinned):
+            return .ownership(try claim(request, pinned: pinned))
+        case .asOwner(let claim, let request):
+            try demandOwner(claim)
+            return try carryOut(request)
+        case .promote(let replica, let wrapped, let challenge, let proof):
+            try promote(replica, wrapped, challenge: challenge, proof: proof)
+            return .done
         case .restrict(let identity):
             try restrict(identity: identity)
             return .done

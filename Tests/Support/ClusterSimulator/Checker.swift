@@ -27,6 +27,8 @@ struct Checker {
 
     /// All votes that were ever sent.
     var votes = VoteRegister()
+    /// In a restored cluster, the objects that it found on the tokens. Its log has no history to compare with.
+    var protectedAfterRestore: Set<[UInt8]>?
     /// The last term that a leader was elected in.
     private(set) var latestLeader = Term.zero
 
@@ -76,6 +78,7 @@ struct Checker {
     // MARK: Consensus
 
     mutating func restarted(_ number: Int, _ simulation: Simulation) {
+        guard protectedAfterRestore == nil else { return }
         guard let node = simulation.nodes[number].node else { return }
         commits[number] = node.raft.commitIndex
         appliedIndices[number] = node.appliedIndex
@@ -86,6 +89,7 @@ struct Checker {
     }
 
     mutating func stepped(_ number: Int, _ effects: NodeEffects, _ simulation: Simulation) {
+        guard protectedAfterRestore == nil else { return }
         // Most steps change nothing of interest; a copy of the node would cost more than the step.
         guard let commit = simulation.nodes[number].node?.raft.commitIndex else { return }
         if commit < commits[number] {
@@ -254,6 +258,7 @@ struct Checker {
                 voters: configuration.voters, learners: configuration.learners, index: entry.index)
             catalog.apply(membership, changes: &changes)
         }
+        simulation.backups.offer(catalog, entry.index, entry.term)
         if changes != entry.changes {
             simulation.fail("node \(raft.id) made another change of entry \(entry.index) than it should")
         }
@@ -345,6 +350,12 @@ struct Checker {
     {
         guard count > 0 else { return }
         simulation.count("object destroyed")
+        if let protected = protectedAfterRestore {
+            if protected.contains(identity) {
+                simulation.fail("an object on \(name) from before the restore was destroyed")
+            }
+            return
+        }
         if let operation = usableIdentities[identity] {
             let label = catalog.keys[operation]?.label ?? "?"
             simulation.fail("the replica of the usable key \(label) on \(name) was destroyed")

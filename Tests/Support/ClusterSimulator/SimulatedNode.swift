@@ -62,7 +62,12 @@ extension Simulation {
         if swarm.races.inflightAppends > 0 {
             settings.raft.maxInflightAppends = swarm.races.inflightAppends
         }
-        if nodes[number].isOld { settings.commandVersion = OlderVersion.commandVersion }
+        if nodes[number].isOld {
+            settings.commandVersion = OlderVersion.commandVersion
+        } else {
+            settings.proposedIdentity = TokenOwner(
+                cluster: "simulated", clusterID: settings.id.rawValue, incarnation: 1)
+        }
         settings.planted = planted
         settings.gossip.planted = planted
         settings.raft.entriesKeptBehindSnapshot = swarm.entriesKept

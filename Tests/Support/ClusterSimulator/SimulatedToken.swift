@@ -30,6 +30,9 @@ struct SimulatedToken {
     var isReplaced = false
     /// What it can do for keys; nil for everything, as token hosts of earlier versions have it.
     var profile: EndpointProfile?
+    var marker: OwnerMarker?
+    /// Counts zeroizations, each of which leads to a new transport key.
+    var generation: UInt8 = 0
 
     init(number: Int) {
         self.number = number
@@ -37,7 +40,7 @@ struct SimulatedToken {
     }
 
     var serialNumber: String { isReplaced ? "stranger" : "serial-\(name)" }
-    var modulus: [UInt8] { Array(name.rawValue.utf8) }
+    var modulus: [UInt8] { Array(name.rawValue.utf8) + [generation] }
 
     /// An operator has spoken: from now on one try is fair, besides those that are on their way.
     mutating func forgetTries() {
@@ -141,11 +144,11 @@ extension Simulation {
             dice.between(swarm.callTime.lowerBound, swarm.callTime.upperBound), deadline - 1)
         let faults = swarm.callFaults
         var fault = isFaulty && !faults.isEmpty && dice.chance(swarm.callFault) ? dice.pick(faults) : nil
-        if isFaulty, call.request.isGenerate, dice.chance(swarm.races.generateFault) {
+        if isFaulty, call.request.unguarded.isGenerate, dice.chance(swarm.races.generateFault) {
             fault = dice.pick([.hang, .replyLost, .lateEffect, .errorAfterEffect])
         }
-        fault = destroyFault(call.request) ?? fault
-        loseMaker(endpoint, call.request, madeAfter: length / 2 + 1)
+        fault = destroyFault(call.request.unguarded) ?? fault
+        loseMaker(endpoint, call.request.unguarded, madeAfter: length / 2 + 1)
         count("call \(call.request.name)")
         if let fault {
             count("call \(call.request.name): \(fault)")
@@ -266,7 +269,7 @@ extension Simulation {
             return .failure(EndpointFailure(.keyMismatch, detail: "\(seen.count) objects bear the identity"))
         }
         if seen.count > 1 { count("object doubled") }
-        return .success(seen.first)
+        return .success(seen.first(where: \.specification.isExtractable) ?? seen.first)
     }
 
     private func add(_ specification: KeySpecification, _ secret: UInt64, _ endpoint: Int, _ number: Int) {
@@ -336,6 +339,15 @@ extension Simulation {
                 let secret = options.bug == .skippedProof ? 0 : object.secret
                 return .success(.proof(Self.proof(of: secret, challenge)))
             }
+        case .claim(let claim, let pinned):
+            return .success(.ownership(tokens[endpoint].claim(claim, pinned: pinned)))
+        case .asOwner(let claim, let request):
+            guard claim.covers(tokens[endpoint].marker) else {
+                return .failure(.notOwner(tokens[endpoint].marker))
+            }
+            return performLoggedIn(request, on: endpoint, by: number, isLate)
+        case .promote(let replica, let wrapped, _, _):
+            return tokens[endpoint].promote(replica.identity, wrapped)
         case .restrict(let identity):
             return find(identity, endpoint, number).flatMap { object in
                 guard object != nil else { return .failure(.noKey) }

@@ -69,6 +69,7 @@ package final class Simulation {
     var applicationDice: Dice
     /// For cut routes and rolled-back disks.
     var availabilityDice: Dice
+    var backups: BackupSample
     var applications: [SimulatedApplication] = []
     /// Which request was given which label.
     var givenLabels: [String: RequestID] = [:]
@@ -114,6 +115,7 @@ package final class Simulation {
     /// Prepares a run.
     package init(_ options: SimulationOptions) {
         self.options = options
+        backups = BackupSample(dice: Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 33))
         dice = Dice(seed: options.seed &* 0x2545_F491_4F6C_DD1D &+ 1)
         swarm = Swarm(&dice)
         var faultDice = Dice(seed: options.seed &* 0x9E37_79B9_7F4A_7C15 &+ 2)
@@ -152,6 +154,7 @@ package final class Simulation {
         if violation == nil { converge() }
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { judgeHistory() }
+        if violation == nil { endWithRestore() }
         return SimulationReport(
             seed: options.seed, violation: violation, traceHash: traceHash,
             virtualTime: .microseconds(now), happenings: happenings, coverage: coverage,

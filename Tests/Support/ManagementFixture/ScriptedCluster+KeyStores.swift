@@ -88,14 +88,6 @@ extension ScriptedCluster {
             requestID: requestID)
     }
 
-    /// One key, of two.
-    package func recoverKeys(requestID: RequestID) async throws(ManagementError) -> KeyRecovery {
-        try await note(requestID)
-        return KeyRecovery(
-            recovered: ["CMS MK 4101"],
-            left: [.init(label: "HSMCluster key 7", endpoint: EndpointName("hsm-a"), reason: "scripted")])
-    }
-
     /// Says it back.
     package func decideNumbering(
         _ request: DecideNumbering, requestID: RequestID

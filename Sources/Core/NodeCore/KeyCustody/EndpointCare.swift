@@ -25,7 +25,7 @@ struct EndpointCare: Sendable {
     var failingSince: Instant?
     /// Since when a login claim has stood.
     var claim: (index: LogIndex, since: Instant)?
-    /// Up to which label number it gets its keys before it serves, as long as it is new.
+    /// A new endpoint receives the application keys below this number before it serves.
     var fillMark: UInt64?
     /// When enrolment may be tried again.
     var enrolRetryAt: Instant?

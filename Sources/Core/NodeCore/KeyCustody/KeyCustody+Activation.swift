@@ -12,6 +12,7 @@ extension KeyCustody {
         let verified = key.verifiedEndpoints
         var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas stand"]
         parts += missingSites(of: key).map { "no verified replica in site \($0)" }
+        if catalog.awaitsEscrow(key) { parts.append("not wrapped for the recovery key") }
         if let missing = missingImport(key) { parts.append(missing) }
         for name in catalog.endpoints.keys.sorted() where catalog.lacks(key, on: name) {
             let copy = copies[.init(operation: key.operation, endpoint: name)]
@@ -83,6 +84,7 @@ extension KeyCustody {
         guard let generated = key.generated else { return }
         let verified = key.verifiedEndpoints
         if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty
+            && !catalog.awaitsEscrow(key)
             || settings.planted("early-activation")
         {
             let since = work.minimumAt ?? moment.now

@@ -64,6 +64,7 @@ extension KeyCustody {
         case proveGenerated(OperationID, ManagedKey.Attempt)
         case copy(CopyKey)
         case destroyOrphan(String)
+        case recovery(RecoveryErrand)
         case removeDuplicates(String)
     }
 

@@ -42,7 +42,9 @@ extension KeyCustody {
                 endpoints[name, default: EndpointCare()].qualification.repeatedAt = moment.now
             }
             // Where deleted keys keep their space, or the token is full or read-only, nothing is stored for a trial.
-            let stores = !profile.has(.invalidation) && !profile.has(.noDestroy) && state.failures < 2
+            let stores =
+                !profile.has(.invalidation) && !profile.has(.noDestroy) && state.failures < 2
+                && catalog.isWritable(name)
             call(name, .hsm(.qualify(usesTokenObjects: stores)), for: .qualify(name))
         }
     }

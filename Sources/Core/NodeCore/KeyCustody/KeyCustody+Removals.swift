@@ -17,7 +17,9 @@ extension KeyCustody {
 
     mutating func advanceOrphans() {
         for rowKey in catalog.openOrphans {
-            guard let orphan = catalog.orphans[rowKey], known.isReachable(orphan.endpoint) else { continue }
+            guard let orphan = catalog.orphans[rowKey], known.isReachable(orphan.endpoint),
+                catalog.isWritable(orphan.endpoint)
+            else { continue }
             switch orphan.state {
             case .reported:
                 proposeUpkeep(
@@ -44,6 +46,12 @@ extension KeyCustody {
         switch result {
         case .success:
             orphans[rowKey]?.retryAt = moment.now
+            if let key = catalog.keys[orphan.identity.operation], key.generated?.identity == orphan.identity,
+                catalog.awaitsErasure(key, on: orphan.endpoint)
+            {
+                return proposeRecovery(
+                    "orphan \(rowKey)", .confirmDestruction(orphan.identity, orphan.endpoint))
+            }
             proposeUpkeep(
                 "orphan \(rowKey)", .orphanDestroyed(endpoint: orphan.endpoint, identity: orphan.identity))
         case .failure(let failure):
@@ -81,7 +89,9 @@ extension KeyCustody {
 
     mutating func advanceDuplicates() {
         for rowKey in catalog.openDuplicates {
-            guard let duplicate = catalog.duplicates[rowKey], known.isReachable(duplicate.endpoint) else {
+            guard let duplicate = catalog.duplicates[rowKey], known.isReachable(duplicate.endpoint),
+                catalog.isWritable(duplicate.endpoint)
+            else {
                 continue
             }
             let (name, identity) = (duplicate.endpoint, duplicate.identity)

@@ -179,6 +179,10 @@ extension KeyCustody {
     /// Answers when the key is finished, now or later.
     mutating func awaitKey(_ key: ManagedKey, for ticket: Ticket) {
         switch key.state {
+        // A software key is activated without the leader's help, so its acknowledgement waits instead.
+        case .usable where key.sealed != nil && catalog.awaitsEscrow(key):
+            recovery.unacknowledged.insert(key.operation)
+            waiters[key.operation, default: []].append(ticket)
         case .usable: answer(ticket, .key(key))
         case .failed(let reason):
             answer(ticket, .refused(.generationFailed(label: key.label, reason: reason)))

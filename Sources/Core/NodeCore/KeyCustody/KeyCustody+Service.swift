@@ -100,7 +100,7 @@ extension KeyCustody {
             guard let endpoint = catalog.endpoints[name], known.isReachable(name) else { continue }
             if let retryAt = endpoints[name]?.enrolRetryAt, moment.now < retryAt { continue }
             guard !noteProfile(of: endpoint), !endpoint.isEnrolled else { continue }
-            guard !isEnrollingSameToken(as: name) else { continue }
+            guard !isEnrollingSameToken(as: name), !awaitsClaim(endpoint) else { continue }
             guard upkeep.insert("enrol \(name)").inserted else { continue }
             call(
                 name, .transportKey,
@@ -158,18 +158,18 @@ extension KeyCustody {
 
     // MARK: Filling a new endpoint
 
-    /// True while a new endpoint lacks keys that it can still get. Keys that are made meanwhile do not count, lest
-    /// it never comes to an end; they follow while it serves.
+    /// True while a new endpoint lacks keys that it can still get. Application keys that are created meanwhile do not
+    /// count, so that filling ends under load.
     private mutating func awaitsKeys(_ endpoint: EndpointRecord) -> Bool {
         let name = endpoint.name
         guard !endpoint.wasInService else { return false }
-        let mark = endpoints[name]?.fillMark ?? catalog.counters.lastLabelNumber
+        let mark = endpoints[name]?.fillMark ?? (catalog.counters.nextObjectNumber ?? 0)
         endpoints[name, default: EndpointCare()].fillMark = mark
         return catalog.keysLacking(on: name).contains { key in
             let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
             // Whatever the profile promised: this one cannot come.
             guard copy?.isRefused != true else { return false }
-            return key.number <= mark && key.sources.contains { mayGiveCopies($0) }
+            return (key.application == nil || key.number < mark) && key.sources.contains { mayGiveCopies($0) }
         }
     }
 

@@ -30,13 +30,14 @@ extension KeyCustody {
                 && copy.isUnderWay
                 && key.replicas[copyKey.endpoint]?.isVerified != true
         }.map(\.key.endpoint)
-        if let site = known.endpointSites[target], !sites(of: key.sources).contains(site) {
+        if let site = known.endpointSites[target], !sites(of: catalog.lastingSources(of: key)).contains(site)
+        {
             // Restricting a replica cannot be undone, and the site's first copy may still fail.
             return sites(of: coming).contains(site) ? nil : true
         }
         let waiting = known.endpointSites.keys.filter { known.isUsable($0) && catalog.lacks(key, on: $0) }
-        let reserved = sites(of: waiting).subtracting(sites(of: key.sources + coming))
-        return key.sources.count + coming.count + reserved.count < key.repairSources
+        let reserved = sites(of: waiting).subtracting(sites(of: catalog.lastingSources(of: key) + coming))
+        return catalog.lastingSources(of: key).count + coming.count + reserved.count < key.repairSources
     }
 
     private func sites(of names: [EndpointName]) -> Set<String> {

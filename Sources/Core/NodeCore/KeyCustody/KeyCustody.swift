@@ -54,6 +54,7 @@ struct KeyCustody: Sendable {
     /// The destruction of orphans and of surplus objects, by `Orphan.rowKey`.
     var orphans: [String: Removal] = [:]
     var duplicates: [String: Removal] = [:]
+    var recovery = RecoveryWork()
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -86,18 +87,23 @@ struct KeyCustody: Sendable {
     private mutating func advance(_ view: ObservedView) {
         isDirty = false
         advanceView(view)
+        guard !catalog.hasUnnotedRecovery else { return proposeRecovery("recovery", .noteRecovery) }
         advanceEnrolment()
         advanceQualification()
         advanceScans()
         advanceWaitingGenerations()
         advanceKeys()
         advanceCopies()
+        advanceRecovery()
         advanceKeyStores()
         advanceOrphans()
         advanceDuplicates()
     }
 
     private mutating func take(_ request: ClientRequest, _ asking: Asking) {
+        if let refusal = ownershipRefusal(of: request) {
+            return answer(asking.ticket, .refused(.catalog(refusal)))
+        }
         switch request {
         case .generateKey(let generate): startGeneration(generate, asking)
         case .importKey(let imported), .importFactoryKey(let imported): startImport(imported, asking)
@@ -112,6 +118,7 @@ struct KeyCustody: Sendable {
 
     private mutating func applied(_ command: CatalogCommand, _ outcome: CatalogOutcome) {
         isDirty = true
+        noteForRecovery(command, outcome)
         switch (command, outcome) {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
@@ -132,6 +139,7 @@ struct KeyCustody: Sendable {
 
     private mutating func answered(_ errand: Errand, _ result: Result<EndpointReply, EndpointFailure>) {
         isDirty = true
+        if case .failure(let failure) = result, failure.kind == .notOwner { recovery.ownershipDue = [:] }
         switch errand {
         case .enrol(let name, let serialNumber): enrolAnswered(name, serialNumber, result)
         case .scan(let name, let askedAt, let query): scanAnswered(name, askedAt, query, result)
@@ -139,13 +147,15 @@ struct KeyCustody: Sendable {
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
         case .copy(let key): copyAnswered(key, result)
+        case .recovery(let errand): recoveryAnswered(errand, result)
         case .destroyOrphan(let rowKey): orphanAnswered(rowKey, result)
         case .removeDuplicates(let rowKey): duplicatesAnswered(rowKey, result)
         }
     }
 
     /// An endpoint became usable, or ceased to be: failures of before say nothing about now.
-    private mutating func endpointChanged(_ name: EndpointName) {
+    mutating func endpointChanged(_ name: EndpointName) {
+        recovery.ownershipDue[name] = nil
         isDirty = true
         endpoints[name]?.forgetFailures()
         guard known.isReachable(name) else { return }

@@ -16,7 +16,8 @@ extension Node {
         routed.calls[id] = RoutedCalls.Call(
             caller: caller, endpoint: endpoint,
             serialNumber: known.reachableToken(at: endpoint)?.serialNumber,
-            request: request, scope: scope, deadline: moment.now + deadline, reportedAt: moment.now)
+            request: known.guarded(request, at: endpoint), scope: scope, deadline: moment.now + deadline,
+            reportedAt: moment.now)
         startAttempt(of: id)
         return id
     }

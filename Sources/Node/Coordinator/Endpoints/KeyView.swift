@@ -1,6 +1,7 @@
 import ClusterModel
 import Failover
 import KeyCatalog
+import ManagementModel
 import NodeCore
 import OperationWire
 import RingLink
@@ -89,17 +90,29 @@ final class KeyBoard: Sendable {
     private struct State {
         var published: PublishedKeys?
         var view: KeyView?
+        /// The keys that are not active, by their number in the directory.
+        var inactive: [UInt64: ManagedKey] = [:]
     }
     private let state = Mutex(State())
 
     /// Takes a new directory over; its indexes are made when somebody asks.
     func publish(_ directory: Directory, _ node: Node) {
         var masters: [String: PublishedMaster] = [:]
-        for key in node.catalog.masterKeys where key.state == .usable {
+        for key in node.catalog.masterKeys where key.state == .usable && key.keyState == .active {
             masters[key.label] = PublishedMaster(number: key.number, algorithm: key.algorithm)
         }
         let published = PublishedKeys(directory: directory, masters: masters)
-        state.withLock { $0.published = published }
+        let inactive = node.catalog.keys.values.filter { $0.state == .usable && $0.keyState != .active }
+        state.withLock {
+            $0.published = published
+            $0.inactive = Dictionary(inactive.map { ($0.handle, $0) }) { first, _ in first }
+        }
+    }
+
+    /// Names the state as the cause. The token host enforces it, but can report only a CKR_ value.
+    func demandState(of key: Directory.Key, permits use: UInt64) throws(ManagementError) {
+        guard let record = state.withLock({ $0.inactive[key.number] }), !record.permits(use) else { return }
+        throw .keyState(key.label, record.keyState)
     }
 
     /// The latest view; nil before the node has looked at its catalog.

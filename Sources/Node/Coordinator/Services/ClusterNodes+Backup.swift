@@ -1,4 +1,5 @@
 import ClusterModel
+import Foundation
 import KeyCatalog
 import ManagementModel
 
@@ -7,7 +8,12 @@ import ManagementModel
 extension ClusterNodes {
     /// This node's catalog as a backup file.
     package func backup() async throws(ManagementError) -> Backup {
-        let node = await onLoop { $0.snapshot }
+        var latest = await onLoop { $0.snapshot }
+        // A follower may not have applied a key that has just been acknowledged.
+        if !latest.isLeader, latest.raft.leader != nil, let current = try? await currentNode() {
+            latest = current
+        }
+        let node = latest
         guard node.appliedIndex > .zero else {
             throw ManagementError(
                 .notReady, detail: "This node has no catalog yet.", whatToDo: "Ask another node, or wait.")
@@ -17,7 +23,13 @@ extension ClusterNodes {
                 cluster: configuration.cluster, node: node.settings.id, madeAt: Clock.wallClockSeconds,
                 index: node.appliedIndex, term: node.raft.term(at: node.appliedIndex) ?? node.raft.term,
                 rows: node.catalog.allRows)
-            guard let file = try? backup.encoded() else { return nil }
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            guard
+                let manifest = try? encoder.encode(
+                    RecoveryReport(node).manifest(cluster: backup.cluster, at: backup.madeAt)),
+                let file = try? backup.encoded(manifest: Array(manifest))
+            else { return nil }
             StateDirectory.noteBackup(configuration.stateDirectory)
             return file
         }

@@ -59,7 +59,9 @@ extension MasterKeyStatus {
         var error: String?
         switch key.state {
         case .pending: state = .pending
-        case .usable: state = .active
+        case .usable,
+            .failed where key.isDestroyed:
+            state = MasterKeyState(rawValue: key.keyState.rawValue)
         case .failed(let reason):
             state = .failed
             error = reason
@@ -76,6 +78,9 @@ extension MasterKeyStatus {
                     verifiedAt: Timestamp.text(secondsSince1970: replica.verifiedAt), error: replica.problem)
             })
         self.credentials = credentials
+        for position in replicas.indices {
+            replicas[position].source = key.sources.contains(replicas[position].endpoint)
+        }
         factoryKey = key.isFactoryKey
         use = (key.template.map { KeyUsage(permittedBy: $0) } ?? key.usage).words
         source = key.importedCheckValue == nil ? "generated" : key.adopted == nil ? "imported" : "adopted"

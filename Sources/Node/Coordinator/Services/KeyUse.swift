@@ -18,6 +18,7 @@ struct KeyUse: KeyService, ServicePart {
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
+        try handle.keyBoard.demandState(of: key, permits: ObjectNumbers.sign)
         guard key.number >= ApplicationObjectLimits.firstNumber || request.mayRevealDerivedKeys else {
             throw ManagementError(
                 .revealNotAllowed,
@@ -45,6 +46,7 @@ struct KeyUse: KeyService, ServicePart {
         let view = try keyView()
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
+        try handle.keyBoard.demandState(of: key, permits: ObjectNumbers.verify)
         func check(_ reference: ObjectReference) -> OperationWire.Operation {
             .data(
                 .verify, key: reference, signed.mechanism.wire, input: signed.data,
@@ -114,6 +116,7 @@ struct KeyUse: KeyService, ServicePart {
         let patience = max(end - Clock.moment.now, Self.leastTime)
         let node = await onLoop { $0.snapshot }
         let usable = try await usableKey(labelled: request.master, node.catalog)
+        guard usable.key.keyState == .active else { throw .keyState(request.master, usable.key.keyState) }
         do {
             _ = try DiversificationPlan(request.request, master: usable.key.algorithm)
         } catch {

@@ -73,6 +73,7 @@ extension ManagementError {
                 make(
                     .credentialState, "No master key is in use yet.",
                     "Make one with 'hsmcluster masterkey generate'.")
+            case .keyState(let label, let state): .keyState(label, state, requestID: requestID)
             case .masterKeyUnusable: make(.masterKeyUnknown, "That master key cannot be used.")
             case .methodRecorded(let method):
                 make(

@@ -105,6 +105,10 @@ extension ManagementError {
             self.init(.noKeyStore, detail: detail, requestID: requestID)
         case .keyStoreIncomplete(let name, let missing, let count):
             self.init(.incomplete(name, missing, count), requestID: requestID)
+        case .recovery(let refusal):
+            self.init(
+                .init(rawValue: refusal.kind.rawValue), detail: refusal.detail, whatToDo: refusal.advice,
+                requestID: requestID)
         case .keyStoreActive(let name):
             self.init(
                 .keyStoreActive, detail: "The key store \(name) is the one in use.", requestID: requestID)

@@ -37,6 +37,9 @@ struct StatusReport {
                 backupAt: StateDirectory.lastBackup(configuration.stateDirectory)))
         let (sites, objects) = (sites, publicDataObjects)
         status.sites = sites.isEmpty ? nil : sites
+        let recovery = RecoveryReport(node)
+        status.recovery = recovery.summary
+        status.warnings += recovery.warnings(at: Clock.wallClockSeconds)
         status.publicDataObjects = objects.isEmpty ? nil : objects
         return status
     }
@@ -189,6 +192,7 @@ struct StatusReport {
         case .drained: return .drained
         case nil: break
         }
+        if let damage = record.flatMap({ node.damage(of: $0.name) }) { return damage }
         let states = observations.map { Self.state($0.health) }
         if record?.isInService == true { return .inService }
         if let record, node.catalog.undeclaredTwin(of: record.name) != nil { return .outOfService }
@@ -224,6 +228,7 @@ struct StatusReport {
                 "the token rejected the PIN of node \(rejectedBy); it is not tried again. Correct the PIN, then run "
                 + "'hsmcluster endpoints retry-login \(name)'"
         }
+        if let problem = node.ownershipProblem(of: name) { return problem }
         if record.isInService { return nil }
         if state == .receivingKeys {
             let copied = node.catalog.keys.values.count {

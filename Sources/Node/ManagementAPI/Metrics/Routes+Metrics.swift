@@ -74,6 +74,7 @@ extension Routes {
         text.write(
             "hsmcluster_master_keys_lacking_replicas", .gauge,
             "Usable master keys with fewer verified replicas than their key store demands.", Double(lacking))
+        (status.recovery ?? RecoverySummary()).write(into: &text)
         text.write(
             "hsmcluster_orphaned_objects", .gauge, "Objects of abandoned attempts that lie on endpoints.",
             Double(status.orphans))

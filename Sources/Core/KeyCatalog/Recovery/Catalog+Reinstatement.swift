@@ -1,0 +1,121 @@
+import ClusterModel
+
+// The two ways in which a key returns to the catalog: it is found on the HSMs, or it is taken from a backup file.
+
+extension ManagedKey {
+    /// The record of a key that only the HSMs know. The catalog assigns its number and key store.
+    package init(found identity: KeyIdentity, label: String, _ description: ApplicationKey, at time: Int64) {
+        let kind: Kind =
+            description.masterAlgorithm.map {
+                .master(keyStore: "", algorithm: $0, usage: description.masterUsage)
+            }
+            ?? .application(description)
+        self.init(
+            operation: identity.operation, requestID: identity.operation, number: 0, kind: kind, comment: "",
+            createdAt: time, minimumReplicas: 1, repairSources: 1, state: .usable, attempts: [], replicas: [:]
+        )
+        labelText = label
+    }
+
+    /// Adds a replica that was found on an HSM. Returns false if its proof differs from that of the others.
+    package mutating func addFound(
+        _ identity: KeyIdentity, on name: EndpointName, _ proof: KeyProof, isExtractable: Bool, at time: Int64
+    ) -> Bool {
+        if generated?.identity != identity {
+            generated = Generated(identity: identity, endpoint: name, proof: proof)
+        }
+        // Some HSMs cannot compute the check value.
+        if generated?.proof.matches(proof) == true { generated?.proof = proof }
+        guard let expected = generated?.proof, proof.matches(expected) else { return false }
+        replicas[name] = Replica(isVerified: true, isExtractable: isExtractable, verifiedAt: time)
+        return true
+    }
+}
+
+extension Catalog {
+    mutating func recover(_ found: ManagedKey, _ changes: inout [RowChange]) throws(CatalogRefusal) {
+        let known = keys[found.operation]
+        guard known?.state != .usable else { return }
+        guard known == nil || known?.isQuarantined == true else { throw .keyNotPending(found.operation) }
+        var key = found
+        key.replicas = key.replicas.filter { endpoints[$0.key]?.takesPart == true }
+        recovery.cause?.reason = "found on the HSMs"
+        try admit(key, known: known, becomesCurrent: true, &changes)
+    }
+
+    mutating func reinstate(_ saved: ManagedKey, term: Term, _ changes: inout [RowChange])
+        throws(CatalogRefusal)
+    {
+        let known = keys[saved.operation]
+        guard known == nil || known?.generated?.proof == saved.generated?.proof, known?.state != .pending
+        else {
+            throw .rule(
+                .conflict, "The backup holds a different key than the cluster's '\(saved.displayName)'.",
+                "Use another backup.")
+        }
+        guard known?.state != .usable else { return }
+        guard !saved.isInternal else {
+            throw .outOfBounds("an internal key is restored only with its catalog")
+        }
+        if let refusal = readOnlyRefusal(needing: 1, of: presentEndpoints) { throw refusal }
+        var key = saved
+        key.undelete()
+        (key.replicas, key.sealed, key.adopted) = ([:], nil, nil)
+        if let known {
+            key.updateLifecycle { $0.state = known.lifecycle?.state ?? .active }
+            key.updateLifecycle { $0.purgedSince = known.lifecycle?.purgedSince }
+        }
+        // A new CKA_ID keeps pending and late destructions of the old objects away from the new ones.
+        let attempt =
+            ((known ?? saved).generated?.identity.attempt ?? 0) &+ UInt16(CatalogLimits.attempts + 1)
+        key.generated?.identity = KeyIdentity(operation: key.operation, term: term, attempt: attempt)
+        recovery.cause?.reason = "restored from a backup"
+        try admit(key, known: known, becomesCurrent: false, &changes)
+    }
+
+    private mutating func admit(
+        _ record: ManagedKey, known: ManagedKey?, becomesCurrent: Bool, _ changes: inout [RowChange]
+    ) throws(CatalogRefusal) {
+        var key = record
+        guard key.generated?.identity.operation == key.operation, key.keyState != .destroyed,
+            key.label.utf8.count <= EndpointLimits.attributeBytes,
+            known.map({ ($0.label, $0.number, $0.requestID) == (key.label, key.number, key.requestID) })
+                ?? (keyRequests[key.requestID] == nil)
+        else { throw .outOfBounds("the key's record is inconsistent") }
+        try checkBounds(key.application?.template ?? key.template ?? [])
+        key.state = .usable
+        if known == nil { try assignPlace(to: &key, &changes) }
+        store(key, &changes)
+        guard key.application == nil, key.isFactoryKey != true, var keyStore = activeKeyStore,
+            activeMasterKey.map({ becomesCurrent && key.order > $0.order }) ?? true
+        else { return }
+        keyStore.activeKey = key.operation
+        store(keyStore, &changes)
+    }
+
+    private mutating func assignPlace(to key: inout ManagedKey, _ changes: inout [RowChange])
+        throws(CatalogRefusal)
+    {
+        let label = key.label
+        key.labelText = label
+        guard let master = key.master else {
+            key.number = try takeNumbers(&changes)
+            return
+        }
+        guard let keyStore = activeKeyStore else { throw .keyStoreUnknown(nil) }
+        guard !keyStore.isSoftware else { throw .keyStoreUnfit(keyStore.name) }
+        let holders = masterKeysInOrder.filter { $0.label == label && $0.reservesLabel }
+        guard holders.allSatisfy(\.isQuarantined) else { throw .labelTaken(label) }
+        // The label was free for this key, so the quarantined one must have failed.
+        for var holder in holders {
+            holder.state = .failed(reason: "its creation did not complete")
+            store(holder, &changes)
+        }
+        key.number = try key.isFactoryKey == true ? takeNumbers(&changes) : claim(label)
+        key.kind = .master(keyStore: keyStore.name, algorithm: master.algorithm, usage: master.usage)
+        (key.minimumReplicas, key.repairSources) = (keyStore.minimumReplicas, keyStore.repairSources)
+        let isNewest = key.number == counters.lastLabelNumber
+        key.sequence = counters.lastSequence != nil && isNewest ? nextSequence() : nil
+        storeCounters(&changes)
+    }
+}

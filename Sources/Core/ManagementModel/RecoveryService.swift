@@ -1,0 +1,170 @@
+import ClusterModel
+
+// Requests about recovery keys, token ownership and the key lifecycle.
+
+package protocol RecoveryService: Sendable {
+    func recoveryStatus() async throws(ManagementError) -> RecoveryStatus
+    func change(_ change: RecoveryChange, requestID: RequestID) async throws(ManagementError)
+        -> RecoveryStatus
+    /// Adds the keys that are on the HSMs but not in the catalog. It changes nothing on the HSMs.
+    func recoverKeys(_ request: RecoverKeys, requestID: RequestID) async throws(ManagementError)
+        -> KeyRecovery
+    /// Unwraps a key from a backup on the HSMs and verifies each replica.
+    func restoreKey(_ request: RestoreKey, requestID: RequestID) async throws(ManagementError)
+        -> KeyLifecycleInfo
+    func keyStates() async throws(ManagementError) -> [KeyLifecycleInfo]
+    func changeState(_ request: ChangeKeyState, requestID: RequestID) async throws(ManagementError)
+        -> KeyLifecycleInfo
+    func history(ofKey name: String) async throws(ManagementError) -> SignedKeyHistory
+}
+
+package enum RecoveryChange: Sendable {
+    case addKey(AddRecoveryKey)
+    case removeKey(RemoveRecoveryKey)
+    case takeOver(EndpointSelection)
+    case refill(EndpointSelection)
+    case policy(ChangeLifecyclePolicy)
+}
+
+/// A request body with a synthesized decoder. `Strict` rejects the members that it does not list.
+package protocol StrictBody: Hashable, Sendable, Codable {
+    static var members: [String] { get }
+}
+
+package struct Strict<Body: StrictBody>: Decodable, Sendable {
+    package let body: Body
+
+    package init(from decoder: any Decoder) throws {
+        try AnyKey.refuseUnknown(in: decoder, known: Body.members)
+        body = try Body(from: decoder)
+    }
+}
+
+extension Strict: SecretBody where Body == RestoreKey {}
+
+package struct AddRecoveryKey: StrictBody {
+    package var name: String
+    /// The RSA modulus in hexadecimal. The exponent is 65537.
+    package var modulus: String
+
+    package static let members = ["name", "modulus"]
+
+    package init(name: String, modulus: String) {
+        self.name = name
+        self.modulus = modulus
+    }
+}
+
+package struct RemoveRecoveryKey: StrictBody {
+    package var name: String
+    package var force: Bool?
+
+    package static let members = ["name", "force"]
+
+    package init(name: String, force: Bool?) {
+        self.name = name
+        self.force = force
+    }
+}
+
+package struct EndpointSelection: StrictBody {
+    package var endpoints: [EndpointName]
+
+    package static let members = ["endpoints"]
+
+    package init(endpoints: [EndpointName]) {
+        self.endpoints = endpoints
+    }
+}
+
+/// Absent members keep their values.
+package struct ChangeLifecyclePolicy: StrictBody {
+    package var deletionDelaySeconds: Int64?
+    package var deletedKeyLimit: Int?
+    package var rotationPeriodSeconds: Int64?
+
+    package static let members = ["deletionDelaySeconds", "deletedKeyLimit", "rotationPeriodSeconds"]
+
+    package init(deletionDelaySeconds: Int64?, deletedKeyLimit: Int?, rotationPeriodSeconds: Int64?) {
+        self.deletionDelaySeconds = deletionDelaySeconds
+        self.deletedKeyLimit = deletedKeyLimit
+        self.rotationPeriodSeconds = rotationPeriodSeconds
+    }
+}
+
+package struct RecoverKeys: StrictBody {
+    /// Also accepts keys from HSMs that the cluster with this name has managed.
+    package var fromCluster: String?
+    /// Only lists the quarantined keys.
+    package var check: Bool?
+
+    package static let members = ["fromCluster", "check"]
+
+    package init(fromCluster: String?, check: Bool?) {
+        self.fromCluster = fromCluster
+        self.check = check
+    }
+}
+
+package struct RestoreKey: StrictBody {
+    /// `BackupKey.record`.
+    package var record: String
+    /// The key, wrapped for the transport key of each endpoint.
+    package var copies: [String: WrappedCopy]
+
+    package static let members = ["record", "copies"]
+
+    package init(record: String, copies: [String: WrappedCopy]) {
+        self.record = record
+        self.copies = copies
+    }
+}
+
+package struct ChangeKeyState: StrictBody {
+    /// A label or a key number.
+    package var key: String
+    package var action: KeyTransition
+    package var reason: String?
+    /// Allows a transition that SP 800-57 does not, to correct a mistake.
+    package var force: Bool?
+
+    package static let members = ["key", "action", "reason", "force"]
+
+    package init(key: String, action: KeyTransition, reason: String?, force: Bool?) {
+        self.key = key
+        self.action = action
+        self.reason = reason
+        self.force = force
+    }
+
+    package static let unknownCardsWarning =
+        "A CMS that uses PKCS#11 may have issued cards that are not registered here. "
+        + "It cannot manage them without this master key."
+}
+
+extension ManagementError.Code {
+    package static let keyState = Self(rawValue: "key-state")
+    package static let endpointReadOnly = Self(rawValue: "endpoint-read-only")
+    package static let recoveryConflict = Self(rawValue: "recovery-conflict")
+
+    static let recoveryCodes: [Self] = [.keyState, .endpointReadOnly, .recoveryConflict]
+
+    var recoveryFacts: Facts? {
+        func conflict(_ title: String, _ command: String) -> Facts {
+            Facts(httpStatus: 409, retryable: false, title: title, whatToDo: "See 'hsmcluster \(command)'.")
+        }
+        switch self {
+        case .keyState: return conflict("The key's state does not allow this", "keys states")
+        case .endpointReadOnly: return conflict("The HSM is read-only", "endpoints take-over --help")
+        case .recoveryConflict: return conflict("The request cannot be carried out", "backup status")
+        default: return nil
+        }
+    }
+}
+
+extension EndpointState {
+    /// The enrolled token has lost its contents.
+    package static let zeroized = EndpointState(rawValue: "zeroized")
+    /// A token with another serial number answers.
+    package static let swapped = EndpointState(rawValue: "swapped")
+}

@@ -1,0 +1,220 @@
+import ClusterModel
+import KeyCatalog
+
+// Schedules the leader's work that keeps keys recoverable: wrapping for recovery keys, maintenance of sources, and
+// purging. A key is examined when its record changes, and all keys when the endpoints or recovery keys do.
+
+/// The leader's volatile state for this work.
+struct RecoveryWork: Sendable {
+    var ownershipDue: [EndpointName: Instant] = [:]
+    var claiming: Set<EndpointName> = []
+    /// Keys to examine; the last comes first.
+    var queue: [OperationID] = []
+    var calling: Set<OperationID> = []
+    var retries: [OperationID: (count: Int, at: Instant?)] = [:]
+    /// The inputs of the last examination of all keys.
+    var examined: (endpoints: [EndpointName: EndpointRecord], reachable: [EndpointName], keys: [RecoveryKey])?
+    var timersDue: Instant?
+    /// Keys whose acknowledgement waits for their wrapped copies.
+    var unacknowledged: Set<OperationID> = []
+}
+
+/// What a call is for.
+enum RecoveryErrand: Sendable {
+    case claim(EndpointName, serialNumber: String, TokenClaim)
+    case key(KeyIdentity, KeyMaintenance)
+}
+
+enum KeyMaintenance: Sendable {
+    case escrow(fingerprint: String)
+    case exportForPromotion(EndpointName)
+    case promote(EndpointName)
+    /// The sources that remain must show that they can export before another is restricted.
+    case confirmSources([EndpointName], demoting: EndpointName)
+    case restrict(EndpointName)
+}
+
+extension KeyCustody {
+    private static let concurrentMaintenance = 4
+    private static let longestMaintenancePause = Duration.seconds(3_600)
+
+    mutating func advanceRecovery() {
+        guard catalog.recovery.settings != nil else { return }
+        advanceOwnership()
+        if recovery.timersDue.map({ moment.now >= $0 }) ?? true {
+            recovery.timersDue = moment.now + settings.retryPause
+            queueDueKeys()
+            expireDeletedKeys()
+        }
+        // New keys do not wait behind the queue, because clients wait for them.
+        if !catalog.recovery.recoveryKeys.isEmpty {
+            for key in catalog.pendingKeys { maintain(key.operation) }
+        }
+        for key in recovery.unacknowledged.sorted().compactMap({ catalog.keys[$0] }) {
+            maintain(key.operation)
+            guard !catalog.awaitsEscrow(key) else { continue }
+            recovery.unacknowledged.remove(key.operation)
+            keyFinished(key)
+        }
+        while recovery.calling.count < Self.concurrentMaintenance, let operation = recovery.queue.popLast() {
+            maintain(operation)
+        }
+    }
+
+    mutating func noteForRecovery(_ command: CatalogCommand, _ outcome: CatalogOutcome) {
+        guard catalog.recovery.settings != nil else { return }
+        var changed: OperationID?
+        if case .key(let key) = outcome { changed = key.operation }
+        switch command {
+        // The loss of a replica is often the first sign of zeroization.
+        case .dropReplica(_, let name, _):
+            recovery.ownershipDue[name] = recovery.ownershipDue[name].map {
+                min($0, moment.now + .seconds(1))
+            }
+        case .recovery(.takeOver(let names), _):
+            for name in names { recovery.ownershipDue[name] = nil }
+        case .recovery(.refill(let names), _):
+            for name in names { endpointChanged(name) }
+        case .recovery(.recover(let key), _): changed = key.operation
+        case .recovery(.recordRestored(let identity, _, _, _), _): changed = identity.operation
+        default: break
+        }
+        guard let changed else { return }
+        recovery.retries[changed]?.at = nil
+        recovery.queue.append(changed)
+    }
+
+    mutating func proposeRecovery(_ name: String, _ command: RecoveryCommand) {
+        proposeUpkeep(name, .recovery(command, at: moment.wallClock))
+    }
+
+    private mutating func queueDueKeys() {
+        let inputs = (
+            catalog.endpoints, known.allEndpointNames.filter(known.isReachable), catalog.recovery.recoveryKeys
+        )
+        if recovery.examined.map({ $0 != inputs }) ?? true {
+            recovery.examined = inputs
+            recovery.retries = [:]
+            recovery.queue = catalog.keysInOrder.reversed().map(\.operation)
+        }
+        for operation in recovery.retries.filter({ $0.value.at.map { moment.now >= $0 } ?? false }).keys
+            .sorted()
+        {
+            recovery.retries[operation]?.at = nil
+            recovery.queue.append(operation)
+        }
+    }
+
+    private mutating func expireDeletedKeys() {
+        let expired = catalog.recovery.deleted.filter {
+            catalog.keys[$0]?.lifecycle?.purgeAt.map { $0 <= moment.wallClock } ?? false
+        }
+        for operation in expired.sorted().prefix(16) {
+            proposeRecovery("expire \(operation)", .expire(operation))
+        }
+    }
+
+    private mutating func maintain(_ operation: OperationID) {
+        guard !recovery.calling.contains(operation), recovery.retries[operation]?.at == nil,
+            let key = catalog.keys[operation], let identity = key.generated?.identity
+        else { return }
+        guard !upkeep.contains(maintenanceName(key)) else {
+            recovery.retries[operation, default: (0, nil)].at = moment.now
+            return
+        }
+        if key.isDestroyed { resumeDestruction(key, identity) }
+        let round = recovery.retries[operation]?.count ?? 0
+        let steps = [escrowStep(key, identity, round: round), sourceStep(key, identity, round: round)]
+            .compactMap(\.self)
+        // Alternating keeps a step that always fails from blocking the other.
+        guard let step = steps.rotated(round / max(1, key.sources.count)) else {
+            recovery.retries[operation] = nil
+            return
+        }
+        start(step, identity)
+    }
+
+    /// An HSM that was removed before it could confirm a destruction has been enrolled again.
+    private mutating func resumeDestruction(_ key: ManagedKey, _ identity: KeyIdentity) {
+        guard catalog.isOrphan(identity) else { return }
+        for holder in catalog.unconfirmedHolders(of: key) {
+            let name = EndpointName(holder.endpoint)
+            let rowKey = Orphan.rowKey(name, identity)
+            guard catalog.orphans[rowKey] == nil, catalog.awaitsErasure(key, on: name) else { continue }
+            proposeUpkeep(
+                "orphan \(rowKey)", .reportOrphan(endpoint: name, identity: identity, label: key.label))
+        }
+    }
+
+    typealias MaintenanceStep = (endpoint: EndpointName, request: EndpointRequest, purpose: KeyMaintenance)
+
+    func maintenanceName(_ key: ManagedKey) -> String { "maintain \(key.operation)" }
+
+    mutating func start(_ step: MaintenanceStep, _ identity: KeyIdentity) {
+        recovery.calling.insert(identity.operation)
+        call(step.endpoint, step.request, for: .recovery(.key(identity, step.purpose)))
+    }
+
+    mutating func recoveryAnswered(_ errand: RecoveryErrand, _ result: Result<EndpointReply, EndpointFailure>)
+    {
+        switch errand {
+        case .claim(let name, let serialNumber, let claim): claimAnswered(name, serialNumber, claim, result)
+        case .key(let identity, let purpose):
+            let operation = identity.operation
+            recovery.calling.remove(operation)
+            var count = recovery.retries[operation]?.count ?? 0
+            if case .failure = result { count += 1 }
+            // Also after a success, because the proposal that follows may be lost.
+            let pause = min(settings.retryPause * (1 << min(count, 20)), Self.longestMaintenancePause)
+            recovery.retries[operation] = (count, moment.now + pause)
+            guard let key = catalog.keys[operation], let generated = key.generated,
+                generated.identity == identity
+            else { return }
+            if case .escrow(let fingerprint) = purpose {
+                escrowAnswered(key, identity, fingerprint, failures: count, result)
+            } else {
+                sourceAnswered(key, generated, purpose, failures: count, result)
+            }
+        }
+    }
+
+    // MARK: Wrapping for recovery keys
+
+    private func escrowStep(_ key: ManagedKey, _ identity: KeyIdentity, round: Int) -> MaintenanceStep? {
+        guard key.state == .usable || key.state == .pending else { return nil }
+        let sources = key.sources.filter(known.canGiveCopies) + (key.sealed == nil ? [] : [.vault])
+        guard let source = sources.rotated(round),
+            let recoveryKey = catalog.missingEscrow(of: key).rotated(round / sources.count)
+        else { return nil }
+        let destination = recoveryKey.publicKey
+        let request =
+            source == .vault ? packaging(key, for: destination) : key.export(identity, to: destination)
+        return request.map { (source, $0, .escrow(fingerprint: recoveryKey.fingerprint)) }
+    }
+
+    private mutating func escrowAnswered(
+        _ key: ManagedKey, _ identity: KeyIdentity, _ fingerprint: String, failures: Int,
+        _ result: Result<EndpointReply, EndpointFailure>
+    ) {
+        switch result.map(\.asWrapped) {
+        case .success(.wrapped(let wrapped)):
+            proposeRecovery(maintenanceName(key), .recordEscrow(identity, fingerprint: fingerprint, wrapped))
+        case .success: break
+        case .failure(let failure):
+            if failures == 1 {
+                notice(.warning, "cannot wrap \(key.label) for a recovery key: \(failure.detail)")
+            }
+            guard failure.isPolicyRefusal, failures >= key.sources.count,
+                catalog.escrowProblem(of: key) == nil
+            else {
+                return
+            }
+            proposeRecovery(maintenanceName(key), .recordUnexportable(identity, reason: failure.detail))
+        }
+    }
+}
+
+extension Array {
+    /// A different element in each round; nil if there is none.
+    func rotated(_ round: Int) -> Element? { isEmpty ? nil : self[round % count] }
+}

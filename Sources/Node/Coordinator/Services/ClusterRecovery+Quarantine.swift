@@ -1,0 +1,186 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+
+// Keys that were created after the point to which the cluster was rolled back. They are verified where they are and
+// added to the catalog under their existing CKA_ID, so recovery also works on read-only HSMs.
+
+/// The objects of one attempt.
+private struct QuarantinedKey {
+    var identity: KeyIdentity
+    var label: String
+    var replicas: [(endpoint: EndpointName, isExtractable: Bool)] = []
+}
+
+extension ClusterRecovery {
+    /// After this time no further key is started; the client repeats the request.
+    private static let recoveryBudget = Duration.seconds(10)
+
+    func recoverKeys(_ request: RecoverKeys, requestID id: RequestID) async throws(ManagementError)
+        -> KeyRecovery
+    {
+        let node = try await currentNode()
+        let (tokens, unseen) = await scanTokens(of: node)
+        var result = KeyRecovery(unseen: unseen)
+        var end: ContinuousClock.Instant?
+        for key in Self.quarantined(on: tokens, node.catalog) {
+            func leave(_ reason: String) {
+                result.left.append(
+                    .init(label: key.label, endpoint: key.replicas[0].endpoint, reason: reason))
+            }
+            if let objection = objection(to: key, request, isComplete: unseen.isEmpty, node.catalog) {
+                leave(objection)
+                continue
+            }
+            if end == nil {
+                try await submit(.beginRecovery(fromCluster: request.fromCluster), id)
+                end = .now + Self.recoveryBudget
+            }
+            guard let end, .now < end else {
+                result.remaining += 1
+                continue
+            }
+            do {
+                try await submit(.recover(try await record(of: key, node)), id)
+                result.recovered.append(key.label)
+            } catch {
+                leave(
+                    (error as? ManagementError)?.detail ?? (error as? EndpointFailure)?.detail ?? "\(error)")
+            }
+        }
+        if request.check != true, unseen.isEmpty, result.remaining == 0,
+            node.catalog.recovery.settings?.rollback?.isReconciled == false
+        {
+            try await submit(.markReconciled, id)
+        }
+        return result
+    }
+
+    private func objection(
+        to key: QuarantinedKey, _ request: RecoverKeys, isComplete: Bool, _ catalog: Catalog
+    ) -> String? {
+        for (name, _) in key.replicas {
+            guard catalog.endpoints[name]?.standing != nil else {
+                return "the owner of \(name) is not known yet"
+            }
+            guard
+                let other = catalog.foreignOwners(of: name).first(where: { $0.cluster != request.fromCluster }
+                )
+            else {
+                continue
+            }
+            return "it may belong to \(other); to recover it anyway, use --from-cluster \(other.cluster)"
+        }
+        // An abandoned attempt leaves a different key with the same label, but never with enough replicas.
+        guard isComplete || key.replicas.count >= configuration.replicas.minimum else {
+            return
+                "it has too few replicas to be identified while an HSM is unavailable; restore or remove that HSM"
+        }
+        return request.check == true ? "quarantined; it can be recovered" : nil
+    }
+
+    /// For each operation, the attempt with the most replicas, and of those the latest.
+    private static func quarantined(
+        on tokens: [(name: EndpointName, objects: [KeyObject])], _ catalog: Catalog
+    ) -> [QuarantinedKey] {
+        var found: [KeyIdentity: QuarantinedKey] = [:]
+        for (name, objects) in tokens {
+            for object in objects {
+                // The storage key and the audit key must not come back as keys that applications can use.
+                guard let identity = KeyIdentity(bytes: object.identity), !identity.operation.isReserved,
+                    catalog.keys[identity.operation].map({ $0.isQuarantined && !$0.isInternal })
+                        ?? !wasRecoveredAsCopy(identity.operation, catalog),
+                    found[identity]?.replicas.last?.endpoint != name
+                else { continue }
+                found[identity, default: QuarantinedKey(identity: identity, label: object.label)]
+                    .replicas.append((name, object.isExtractable))
+            }
+        }
+        return Dictionary(grouping: found.values, by: \.identity.operation).values
+            .compactMap { $0.max { ($0.replicas.count, $0.identity) < ($1.replicas.count, $1.identity) } }
+            .sorted {
+                ($0.label, $1.replicas.count, $1.identity.term, $0.identity) < (
+                    $1.label, $0.replicas.count, $0.identity.term, $1.identity
+                )
+            }
+    }
+
+    /// Older versions recovered a key by copying it under a request ID derived from its operation.
+    private static func wasRecoveredAsCopy(_ operation: OperationID, _ catalog: Catalog) -> Bool {
+        (0..<UInt8(8)).contains { attempt in
+            let copy = RequestID(bytes: Array(SHA256.hash(operation.bytes + [attempt]).prefix(16)))
+                .flatMap(catalog.key(ofRequest:))
+            return copy?.state == .usable || copy?.isDestroyed == true
+        }
+    }
+
+    private func record(of found: QuarantinedKey, _ node: Node) async throws -> ManagedKey {
+        let (identity, now) = (found.identity, Clock.wallClockSeconds)
+        var key: ManagedKey
+        if let known = node.catalog.keys[identity.operation] {
+            key = known
+            key.replicas = [:]
+            if key.application?.kind?.isPair == true, key.generated?.identity != identity {
+                key.application?.publicAttributes = try await describe(found, node).publicAttributes
+            }
+        } else {
+            key = ManagedKey(
+                found: identity, label: DecoratedLabel.plain(found.label), try await describe(found, node),
+                at: now)
+            (key.minimumReplicas, key.repairSources) = (
+                configuration.replicas.minimum, configuration.replicas.sources
+            )
+        }
+        for (name, isExtractable) in found.replicas {
+            guard
+                let proof = try await call(name, key.proving(identity), within: Self.callDeadline).get()
+                    .keyProof,
+                key.addFound(identity, on: name, proof, isExtractable: isExtractable, at: now)
+            else { throw EndpointFailure(.keyMismatch, detail: "the replica on \(name) is a different key") }
+        }
+        return key
+    }
+
+    /// The key's type, uses and public half, from the first HSM that can tell.
+    private func describe(_ found: QuarantinedKey, _ node: Node) async throws -> ApplicationKey {
+        var failure = EndpointFailure(.keyMismatch, detail: "no HSM can describe the key")
+        for (name, isExtractable) in found.replicas {
+            // Some HSMs reveal the length of a key only by wrapping it.
+            let destinations = [node.catalog.endpoints[name]?.transportKey].compactMap {
+                isExtractable ? $0 : nil
+            }
+            let request = EndpointRequest.packageForgotten(
+                ForeignKey(label: found.label, identity: found.identity.bytes),
+                challenge: found.identity.operation.challenge, destinations: destinations)
+            switch await call(name, request, within: Self.callDeadline) {
+            case .success(.packaged(let packaged)):
+                guard var key = packaged.key else { continue }
+                if key.kind?.isPair == true { key.publicAttributes = packaged.attributes }
+                return key
+            case .success: continue
+            case .failure(let error): failure = error
+            }
+        }
+        throw failure
+    }
+}
+
+extension ServicePart {
+    /// What every token holds of master keys and of keys of the cluster, and the endpoints that could not be looked at.
+    func scanTokens(
+        of node: Node
+    ) async -> (tokens: [(name: EndpointName, objects: [KeyObject])], unseen: [Discovery.UnseenEndpoint]) {
+        var tokens: [(name: EndpointName, objects: [KeyObject])] = []
+        var unseen: [Discovery.UnseenEndpoint] = []
+        for name in node.allEndpointNames {
+            let request = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
+            switch await list(name, request) {
+            case .success(.objects(let objects)): tokens.append((name, objects))
+            case .success: unseen.append(.init(endpoint: name, reason: "an unexpected answer"))
+            case .failure(let failure): unseen.append(.init(endpoint: name, reason: failure.detail))
+            }
+        }
+        return (tokens, unseen)
+    }
+}

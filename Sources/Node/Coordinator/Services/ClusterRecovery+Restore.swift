@@ -1,0 +1,95 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+import WireFormat
+
+// Restores one key from a backup. It arrives wrapped for each HSM's transport key, and a replica is recorded only if it
+// repeats the proof from the key's generation.
+
+extension ClusterRecovery {
+    func restoreKey(_ request: RestoreKey, requestID id: RequestID) async throws(ManagementError)
+        -> KeyLifecycleInfo
+    {
+        let copies = request.copies.compactMapValues(\.key)
+        guard let bytes = Hex.decode(request.record),
+            let saved = try? CBORDecoder.decode(ManagedKey.self, from: bytes),
+            copies.count == request.copies.count
+        else {
+            throw .invalid("the record or a wrapped copy is malformed", "Use 'hsmcluster backup restore'.")
+        }
+        var node = try await currentNode()
+        let targets = node.catalog.presentEndpoints.filter {
+            node.acceptsRestoredKeys($0) && node.catalog.canHold(saved, on: $0) && copies[$0.rawValue] != nil
+        }
+        guard !targets.isEmpty else {
+            throw ManagementError(
+                .recoveryConflict, detail: "No writable HSM supports this key.",
+                whatToDo: "Check 'hsmcluster endpoints list', and add or refill an HSM.")
+        }
+        if node.catalog.keys[saved.operation]?.state != .usable {
+            try await submit(.reinstate(saved), id)
+            node = try await currentNode()
+        }
+        guard let key = node.catalog.keys[saved.operation], let generated = key.generated else {
+            throw unexpected(id)
+        }
+
+        var sources = key.sources.count(where: targets.contains)
+        var records: [RecoveryCommand] = []
+        var problems: [String] = []
+        for name in targets {
+            let isSource = key.sources.contains(name)
+            let becomesSource =
+                !isSource && sources < key.repairSources && node.catalog.canBeSource(key, on: name)
+            guard let copy = copies[name.rawValue] else { continue }
+            if let problem = await place(key, generated, copy, on: name, becomesSource: becomesSource) {
+                problems.append("\(name): \(problem)")
+            } else if becomesSource || key.replicas[name]?.isVerified != true {
+                sources += becomesSource ? 1 : 0
+                records.append(
+                    .recordRestored(generated.identity, name, generated.proof, isExtractable: becomesSource))
+            }
+        }
+        // Sources come last, because the leader starts its own copies as soon as one is recorded.
+        for record in records.reversed() { try await submit(record, id) }
+        guard problems.count < targets.count else {
+            throw ManagementError(
+                .recoveryConflict, detail: "No HSM accepted the key: \(problems.joined(separator: "; ")).",
+                whatToDo: "Correct the cause and repeat the command.")
+        }
+        let catalog = try await currentNode().catalog
+        var info = KeyLifecycleInfo(catalog.keys[key.operation] ?? key, in: catalog)
+        info.warning = problems.isEmpty ? nil : problems.joined(separator: "; ")
+        return info
+    }
+
+    /// Returns the problem if the endpoint does not end up with a verified replica.
+    private func place(
+        _ key: ManagedKey, _ generated: ManagedKey.Generated, _ copy: WrappedKey, on name: EndpointName,
+        becomesSource: Bool
+    ) async -> String? {
+        func send(_ request: EndpointRequest) async throws(EndpointFailure) -> EndpointReply {
+            try await call(name, request, within: Self.callDeadline).get()
+        }
+        let identity = generated.identity
+        let replica = key.specification(identity, isExtractable: becomesSource || key.sources.contains(name))
+        var isNew = false
+        do throws(EndpointFailure) {
+            isNew = try await send(.importKey(replica, copy)) == .made(adopted: false)
+            guard try await send(key.proving(identity)).keyProof?.matches(generated.proof) == true else {
+                throw EndpointFailure(.keyMismatch, detail: "the unwrapped key fails verification")
+            }
+            if becomesSource, !isNew {
+                _ = try await send(.promote(replica, copy, challenge: key.challenge, proof: generated.proof))
+            }
+            return nil
+        } catch {
+            // A wrong key under this CKA_ID would block the right one.
+            if isNew, error.kind == .keyMismatch {
+                _ = try? await send(.destroy(identity: identity.bytes, label: key.label))
+            }
+            return error.detail
+        }
+    }
+}

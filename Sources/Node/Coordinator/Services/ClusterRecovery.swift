@@ -1,0 +1,109 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+
+// Recovery keys, token ownership and the lifecycle policy.
+
+struct ClusterRecovery: RecoveryService, ServicePart {
+    let handle: NodeHandle
+
+    /// The deadline of one call to an HSM.
+    static let callDeadline = Duration.seconds(10)
+
+    func recoveryStatus() async throws(ManagementError) -> RecoveryStatus {
+        RecoveryReport(try await currentNode()).status
+    }
+
+    func change(_ change: RecoveryChange, requestID id: RequestID) async throws(ManagementError)
+        -> RecoveryStatus
+    {
+        switch change {
+        case .addKey(let request):
+            guard let modulus = Hex.decode(request.modulus) else {
+                throw .invalid("the modulus is not hexadecimal", "Send the modulus of an RSA public key.")
+            }
+            let key = TransportPublicKey(modulus: modulus, publicExponent: [1, 0, 1])
+            try await submit(.enrolRecoveryKey(name: request.name, key), id)
+            try await waitBriefly { node in
+                !node.catalog.keys.values.contains { $0.state == .usable && node.catalog.awaitsEscrow($0) }
+            }
+        case .removeKey(let request):
+            try await submit(.removeRecoveryKey(name: request.name, isForced: request.force == true), id)
+        case .policy(let policy):
+            try await submit(
+                .setPolicy(
+                    deletionDelay: policy.deletionDelaySeconds, deletedKeyLimit: policy.deletedKeyLimit,
+                    rotationPeriod: policy.rotationPeriodSeconds), id)
+        case .takeOver(let selection):
+            let names = try names(selection)
+            try await submit(.takeOver(names), id)
+            try await waitBriefly { node in
+                names.allSatisfy { node.catalog.endpoints[$0]?.standing?.isTakingOver != true }
+            }
+        case .refill(let selection): try await refill(try names(selection), id)
+        }
+        return try await recoveryStatus()
+    }
+
+    private func names(_ selection: EndpointSelection) throws(ManagementError) -> [EndpointName] {
+        guard (1...CatalogLimits.endpoints).contains(selection.endpoints.count) else {
+            throw .invalid(
+                "the number of endpoints is out of range", "Name 1 to \(CatalogLimits.endpoints) endpoints.")
+        }
+        return Set(selection.endpoints).sorted()
+    }
+
+    private func refill(_ names: [EndpointName], _ id: RequestID) async throws(ManagementError) {
+        let node = try await currentNode()
+        for name in names where node.damage(of: name) == nil {
+            guard let record = node.catalog.endpoints[name], record.takesPart else {
+                throw ManagementError(CatalogRefusal.endpointUnknown(name), requestID: id)
+            }
+            // A repeated request finds the endpoint already being filled.
+            guard record.wasInService else { continue }
+            throw ManagementError(
+                .recoveryConflict, detail: "\(name) has not been found zeroized or swapped.",
+                whatToDo:
+                    "Missing replicas are repaired automatically. A new HSM needs the token label and PIN of the old one."
+            )
+        }
+        let damaged = names.filter { node.damage(of: $0) != nil }
+        if !damaged.isEmpty { try await submit(.refill(damaged), id) }
+        try await waitBriefly { names.allSatisfy($0.acceptsRestoredKeys) }
+    }
+
+    func submit(_ command: RecoveryCommand, _ id: RequestID) async throws(ManagementError) {
+        // A member that the leader has not heard from may be too old for the command.
+        if await onLoop({ $0.catalog.recovery.settings == nil }),
+            try await currentNode().catalog.recovery.settings == nil
+        {
+            throw ManagementError(Catalog.notEstablished, requestID: id)
+        }
+        _ = try await ask(.change(.recovery(command, at: Clock.wallClockSeconds)), requestID: id)
+    }
+
+    /// Gives the leader time to act, so that the response usually shows the result. The work continues regardless.
+    private func waitBriefly(until isDone: (Node) -> Bool) async throws(ManagementError) {
+        let end = ContinuousClock.now + .seconds(15)
+        var node = try await currentNode()
+        while !isDone(node), ContinuousClock.now < end,
+            (try? await Task.sleep(for: .milliseconds(200))) != nil
+        {
+            node = await onLoop { $0.snapshot }
+        }
+    }
+}
+
+extension ServicePart {
+    /// This node once it has applied everything that was committed before the call.
+    func currentNode() async throws(ManagementError) -> Node {
+        let index = try await catalogView().appliedIndex
+        for _ in 0..<250 {
+            let node = await onLoop { $0.snapshot }
+            if node.appliedIndex >= index { return node }
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+        throw ManagementError(.notReady, detail: "This node is still catching up with the leader.")
+    }
+}

@@ -1,0 +1,249 @@
+import ArgumentParser
+import ClusterModel
+import ManagementClient
+import ManagementModel
+import RecoveryKit
+
+// `hsmcluster backup verify|restore|status`.
+
+struct BackupCommands: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Take, verify and restore backups.",
+        discussion: "'hsmcluster backup FILE' is short for 'hsmcluster backup create FILE'.",
+        subcommands: [BackupCommand.self, Verify.self, Restore.self, Status.self],
+        defaultSubcommand: BackupCommand.self)
+
+    /// The result for one key.
+    private struct Outcome: Encodable {
+        var number: UInt64
+        var label: String
+        var type: String
+        var result: String
+        var failed = false
+
+        init(_ key: BackupKey, _ result: String, failed: Bool = false) {
+            (number, label, type) = (key.number, key.label, key.type)
+            self.result = result
+            self.failed = failed
+        }
+
+        static func table(_ outcomes: [Outcome], otherwise: String) -> String {
+            var table = Table("KEY", "NUMBER", "TYPE", "RESULT")
+            for outcome in outcomes {
+                table.add(
+                    outcome.label, "\(outcome.number)", outcome.type,
+                    (outcome.failed ? "FAILED: " : "") + outcome.result)
+            }
+            return table.text(otherwise: otherwise)
+        }
+    }
+
+    struct Verify: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Check a backup file. No cluster is required.",
+            discussion: """
+                Checks the file's checksum and lists its keys. With the recovery key, it also unwraps and checks \
+                every key in this process; do that only on a trusted machine.
+
+                Examples:
+                  hsmcluster backup verify cluster.backup
+                  hsmcluster backup verify cluster.backup --share vault.share-1 --share vault.share-3
+                """)
+
+        @Argument(help: "The backup file.", completion: .file())
+        var file: String
+
+        @OptionGroup var recoveryKey: RecoveryKeyOptions
+        @OptionGroup var options: GlobalOptions
+
+        private struct Result: Encodable {
+            var cluster: String?
+            var createdAt: String?
+            var recoveryKeys: [RecoveryKeyInfo]
+            var keys: [Outcome]
+            var excluded: [ExcludedKey]
+        }
+
+        func run() throws {
+            let manifest = try options.reading { () throws(CommandFailure) in
+                try BackupFile.manifest(at: file)
+            }
+            let decryptor = try options.reading { () throws(CommandFailure) in
+                recoveryKey.isGiven ? try recoveryKey.decryptor(for: manifest) : nil
+            }
+            let outcomes = (manifest?.keys ?? []).map { key in
+                guard let decryptor else { return Outcome(key, "present") }
+                do throws(RecoveryError) {
+                    _ = try key.open(with: decryptor)
+                    return Outcome(key, "verified")
+                } catch {
+                    return Outcome(key, error.description, failed: true)
+                }
+            }
+            if options.output == .json {
+                Output.json(
+                    Result(
+                        cluster: manifest?.cluster, createdAt: manifest?.createdAt,
+                        recoveryKeys: manifest?.recoveryKeys ?? [], keys: outcomes,
+                        excluded: manifest?.excluded ?? []))
+            } else if let manifest {
+                print(
+                    "\(file): checksum correct; cluster '\(manifest.cluster)' at \(manifest.createdAt)"
+                        .printable)
+                print(manifest.coverage)
+                if !outcomes.isEmpty { print(Outcome.table(outcomes, otherwise: "")) }
+            } else {
+                print("\(file.printable): checksum correct; written by an older version, without HSM keys")
+            }
+            if outcomes.contains(where: \.failed) { throw ExitCode(ExitStatus.failed) }
+        }
+    }
+
+    struct Restore: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Restore keys from a backup to the HSMs of a running cluster.",
+            discussion: """
+                Restores every key that the cluster knows but can no longer copy from an HSM. With --only, restores \
+                one key, even if it has been purged. If the nodes are lost too, run 'hsmclusterd restore' first.
+
+                Each key is unwrapped in this process and wrapped again for each HSM, so run the command on a \
+                trusted machine. It is safe to repeat.
+
+                Examples:
+                  hsmcluster backup restore cluster.backup --share vault.share-1 --share vault.share-3
+                  hsmcluster backup restore cluster.backup --only web --module ./token.so --token pkcs11:token=vault
+                """)
+
+        @Argument(help: "The backup file.", completion: .file())
+        var file: String
+
+        @Option(help: ArgumentHelp("The label or number of a single key to restore.", valueName: "key"))
+        var only: String?
+
+        @OptionGroup var recoveryKey: RecoveryKeyOptions
+        @OptionGroup var request: RequestOptions
+        @OptionGroup var options: GlobalOptions
+
+        private struct Result: Encodable {
+            var keys: [Outcome] = []
+            /// Keys that the cluster needs and the backup does not contain.
+            var missing: [String] = []
+        }
+
+        func validate() throws {
+            guard recoveryKey.isGiven else { throw ValidationError("Give --share, or --module and --token.") }
+        }
+
+        func run() async throws {
+            let manifest = try options.reading { () throws(CommandFailure) in
+                try BackupFile.manifest(at: file)
+            }
+            let decryptor = try options.reading { () throws(CommandFailure) in
+                try recoveryKey.decryptor(for: manifest)
+            }
+            let keys = (manifest?.keys ?? []).filter {
+                only == nil || $0.label == only || "\($0.number)" == only
+            }
+            if let only, keys.count != 1 {
+                return try options.fail(
+                    .usage(
+                        "The backup has \(keys.count) keys named '\(only)'.",
+                        whatToDo: "Use a key number from 'hsmcluster backup verify'."))
+            }
+            var result = Result()
+            try await options.perform { client throws(ManagementClientError) in
+                let status = try await client.recoveryStatus()
+                let states = try await client.keyStates()
+                let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
+                let present = Set(states.filter { !$0.replicas.isEmpty || $0.state == "active" }.map(\.id))
+                for key in keys {
+                    if only != nil || needed.contains(key.id) {
+                        result.keys.append(try await restore(key, decryptor, status, client))
+                    } else {
+                        let isPresent = present.contains(key.id)
+                        result.keys.append(
+                            Outcome(
+                                key, isPresent ? "already present" : "skipped: purged or unknown; use --only")
+                        )
+                    }
+                    if Terminal.showsProgress {
+                        Terminal.progress("\(result.keys.count) of \(keys.count) keys")
+                    }
+                }
+                Terminal.endProgress()
+                guard only == nil else { return }
+                result.missing = states.filter { needed.contains($0.id) && !saved.contains($0.id) }.map(
+                    \.label)
+            }
+            if options.output == .json {
+                Output.json(result)
+            } else {
+                print(Outcome.table(result.keys, otherwise: "The backup contains no keys."))
+                for label in result.missing { print("Needed but not in this backup: \(label.printable)") }
+            }
+            guard result.missing.isEmpty, !result.keys.contains(where: \.failed) else {
+                throw ExitCode(ExitStatus.failed)
+            }
+        }
+
+        private func restore(
+            _ key: BackupKey, _ decryptor: any RecoveryDecryptor, _ status: RecoveryStatus,
+            _ client: ManagementClient
+        ) async throws(ManagementClientError) -> Outcome {
+            var body = RestoreKey(record: key.record, copies: [:])
+            do throws(RecoveryError) {
+                let opened = try key.open(with: decryptor)
+                for token in status.tokens {
+                    guard let destination = token.transportKey else { continue }
+                    body.copies[token.endpoint.rawValue] = try opened.wrapped(for: destination).map(
+                        WrappedCopy.init)
+                }
+            } catch {
+                return Outcome(key, error.description, failed: true)
+            }
+            do {
+                let info = try await client.restoreKey(
+                    body, requestID: only == nil ? RequestOptions.fresh : request.idOrNew)
+                let writable = info.replicas.map(\.rawValue).filter { body.copies[$0] != nil }.joined(
+                    separator: ", ")
+                let state = info.undeletable ? "deleted; use 'hsmcluster keys undelete'" : info.state
+                let parts = [info.warning, "verified on \(writable)", state == "active" ? nil : state]
+                return Outcome(
+                    key, parts.compactMap(\.self).joined(separator: "; "), failed: info.warning != nil)
+            } catch {
+                guard case .problem(let problem) = error.kind, problem.code == .recoveryConflict else {
+                    throw error
+                }
+                return Outcome(key, "\(problem.detail) \(problem.whatToDo)", failed: true)
+            }
+        }
+    }
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                "Show what a backup would contain, who manages each HSM, and what a restore rolled back.",
+            discussion: "Example:\n  hsmcluster backup status")
+
+        @OptionGroup var options: GlobalOptions
+
+        func run() async throws {
+            try await options.perform { client throws(ManagementClientError) in
+                let status = try await client.recoveryStatus()
+                guard options.output == .text else { return Output.json(status) }
+                if let incarnation = status.incarnation { print("This is \(incarnation.printable).\n") }
+                print(RecoveryKeys.table(status))
+                for key in status.excluded where !status.recoveryKeys.isEmpty {
+                    print("Not included: \(key.label): \(key.reason)".printable)
+                }
+                print("\n" + Tables.owners(status.tokens))
+                guard let rollback = status.rollback else { return }
+                let origin =
+                    rollback.backupAt.map { "Restored from the backup of \($0)" }
+                    ?? "Recovered from quorum loss"
+                print("\n\(origin) at \(rollback.at):")
+                for finding in rollback.findings { print("- \(finding.printable)") }
+            }
+        }
+    }
+}

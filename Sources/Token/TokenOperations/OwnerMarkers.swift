@@ -1,0 +1,82 @@
+import ClusterModel
+import PKCS11
+
+// Reads and writes the marker that names a token's owner. It is a data object, or, on HSMs that store only keys, an
+// unusable AES key whose CKA_ID holds the same bytes.
+
+extension TokenOperator {
+    private static var markerLimit: Int { 256 }
+
+    /// Throws unless the claimant may change the token.
+    func demandOwner(_ claim: TokenClaim) throws {
+        let marker = try markers().last?.marker
+        guard claim.covers(marker) else { throw EndpointFailure.notOwner(marker) }
+    }
+
+    /// Marks the token if the claim covers it or no cluster has ever enrolled it.
+    func claim(_ claim: TokenClaim, pinned: TransportPublicKey?) throws -> TokenOwnership {
+        let found = try markers()
+        let current = found.last?.marker
+        // Zeroization also removes the marker, so the periodic check of an owned token ends here.
+        if current?.owner == claim.owner {
+            return TokenOwnership(marker: current, isOwned: true, isZeroized: false)
+        }
+        let moduli = try privateTransportKeys().map { try session.attribute(.modulus, of: $0) }
+        let isZeroized = pinned.map { !moduli.contains($0.modulus) } ?? false
+        guard !isZeroized,
+            try claim.covers(current) || current == nil && moduli.isEmpty && !holdsClusterKeys()
+        else { return TokenOwnership(marker: current, isOwned: false, isZeroized: isZeroized) }
+
+        let next = OwnerMarker(sequence: (current?.sequence ?? 0) &+ 1, owner: claim.owner)
+        if try write(next) {
+            for old in found { try? session.destroyObject(old.object) }
+        }
+        // Another cluster may have written its marker at the same time.
+        let result = try markers().last?.marker
+        return TokenOwnership(
+            marker: result, isOwned: result.map { $0.owner == claim.owner } ?? true, isZeroized: false)
+    }
+
+    /// Tokens that exchange no keys have no transport key to show that they are enrolled.
+    private func holdsClusterKeys() throws -> Bool {
+        try scan(labelPrefix: KeyLabel.prefix).contains { KeyIdentity(bytes: $0.identity) != nil }
+    }
+
+    /// The markers on the token; the last one counts.
+    private func markers() throws -> [(object: ObjectHandle, marker: OwnerMarker)] {
+        let template = Template {
+            $0[.token] = true
+            $0[.label] = OwnerMarker.label
+        }
+        return try session.findObjects(matching: template, limit: Self.markerLimit).compactMap { object in
+            let value = try session.attribute(.value, of: object).flatMap { OwnerMarker(bytes: $0) }
+            let marker = try value ?? session.attribute(.id, of: object).flatMap { OwnerMarker(bytes: $0) }
+            return marker.map { (object: object, marker: $0) }
+        }.sorted { $0.marker.bytes.lexicographicallyPrecedes($1.marker.bytes) }
+    }
+
+    /// Returns false if the token accepts neither form.
+    private func write(_ marker: OwnerMarker) throws -> Bool {
+        var data = Template {
+            $0[.token] = true
+            $0[.private] = true
+            $0[.label] = OwnerMarker.label
+        }
+        var key = data
+        data[.objectClass] = .data
+        data[.value] = marker.bytes
+        key[.id] = marker.bytes
+        key[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
+        key[.sensitive] = true
+        key[.extractable] = false
+        for (permission, _) in KeyUsage().permissions { key[permission] = false }
+        return try succeeds {
+            _ = try session.createObject(data)
+            return true
+        }
+            || succeeds {
+                _ = try session.generateKey(.aesKeyGeneration, template: key)
+                return true
+            }
+    }
+}

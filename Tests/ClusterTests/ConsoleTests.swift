@@ -14,7 +14,7 @@ extension ClusterScenarios {
         @Test(
             .enabled("hsmcluster has no accounts yet", areThereAccounts),
             arguments: [
-                "workflow", "losses", "connection", "approval", "ceremony", "people", "desk", "helpdesk",
+                "workflow", "losses", "connection", "approval", "ceremony", "people", "desk", "recovery", "helpdesk",
                 "safety",
                 "accessibility",
             ])

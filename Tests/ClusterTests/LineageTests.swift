@@ -94,6 +94,8 @@ extension ClusterScenarios {
                 #expect(all.last?.kcv == newer.kcv)
                 let listed = try await cluster.tool("--list-objects", "--type", "secrkey").output
                 #expect(listed.ranges(of: "Secret Key Object").count == all.count, "\(listed)")
+let taken = try await cluster.hsmcluster("endpoints", "take-over", "--all", "--yes", at: 3)
+#expect(taken.exitCode == 0, "\(taken.everything)")
                 #expect(try await cluster.generate(at: 3).isUsable)
             }
         }

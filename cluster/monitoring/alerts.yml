@@ -111,3 +111,31 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has rejected {{ $value | humanize }} requests in ten minutes"
           description: "A client has an invalid or expired token, or someone is guessing tokens. See 'hsmcluster audit list'."
+      - alert: HSMClusterKeysAtRisk
+        expr: max(hsmcluster_keys_at_risk + hsmcluster_keys_stranded) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} keys cannot be copied, or could not be after one more HSM failure"
+          description: "'hsmcluster status' names the keys and the remedy."
+      - alert: HSMClusterKeysNotInBackups
+        expr: max(hsmcluster_keys_not_in_backups and hsmcluster_recovery_keys > 0) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Backups lack {{ $value }} keys"
+          description: "'hsmcluster backup status' lists the keys and the reasons."
+      - alert: HSMClusterEndpointReadOnly
+        expr: max(hsmcluster_endpoints_read_only) > 0
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "An HSM has been zeroized or is managed by another cluster"
+          description: "It receives no new keys. See docs/operate/disaster-recovery.md."
+      - alert: HSMClusterRotationDue
+        expr: max(hsmcluster_master_key_rotation_due_timestamp_seconds) < time()
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The current master key is due for rotation"
+          description: "Run 'hsmcluster masterkey generate' and update the cards."

@@ -12,9 +12,11 @@ import { requests } from './requests.js'
 import { accounts } from './accounts.js'
 import { approvals, waitingApprovals } from './approvals.js'
 import { audit } from './audit.js'
+import { backups } from './backups.js'
 import { cards } from './cards.js'
 import { ceremonies } from './ceremonies.js'
 import { connections } from './connections.js'
+import { keyStates } from './key-states.js'
 import { masterKeys } from './master-keys.js'
 import { nodes } from './nodes.js'
 import { operators } from './operators.js'
@@ -26,9 +28,9 @@ import { requestsPage } from './requests-page.js'
  * for what the status does not tell, whenever something has changed. The names are those that operators of a CMS know.
  */
 const places = [
-  { title: 'Cluster', views: { overview, nodes } },
+  { title: 'Cluster', views: { overview, nodes, backups } },
   { title: 'Options', views: { connections, operators } },
-  { title: 'Repository', views: { 'master-keys': masterKeys, 'smart-cards': cards } },
+  { title: 'Repository', views: { 'master-keys': masterKeys, 'key-states': keyStates, 'smart-cards': cards } },
   { title: 'Control', views: { approvals, ceremonies, accounts, audit, requests: requestsPage } },
 ]
 const views = Object.assign({}, ...places.map((place) => place.views))

@@ -69,6 +69,22 @@ def test_keys_need_a_login_and_a_role(c):
     c.assert_not_stored(c.environment["PIN"].partition(":")[2].encode())
 
 
+def test_other_local_users_reach_neither_state_nor_keys(c):
+    for name in ("catalog.sqlite", "audit-spool.json"):
+        assert (c.folder / "node-1" / name).stat().st_mode & 0o077 == 0, name
+    if os.geteuid() != 0:
+        return
+    c.write("local.conf", f"run-directory = {c.folder}/node-1/run\n")
+    c.run("cp", c.provider, "provider.so")
+    c.run("chmod", "a+rX", ".", "node-1", "local.conf", "provider.so")
+    tool = ("pkcs11-tool", "--module", c.folder / "provider.so", "--login", "--pin", "env:PIN", "-O")
+    local = {"HSMCLUSTER_PROVIDER_CONF": str(c.folder / "local.conf")}
+    assert "CMS MK" in c.run(*tool, **local).text
+    denied = c.run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", *tool, ok=False, **local).text
+    assert "CKR_" in denied or "No slot" in denied, denied
+    c.run("chmod", "go=", ".", "node-1")
+
+
 def test_an_endpoint_cannot_set_loader_variables(c):
     hsm = {"name": "x", "module": SOFTHSM, "token": "pkcs11:token=x", "pin": {"file": str(c.folder / "none")}}
     assert c.call("/v1/endpoints", hsm | {"environment": {"LD_PRELOAD": "none.so"}})[0] == 400

@@ -119,7 +119,7 @@ extension ClusterScenarios {
                 let before = try await cluster.masterKeys()
                 let value = "000102030405060708090A0B0C0D0E0F"
                 let cases: [([String], String)] = [
-                    ([try cluster.component(value, "000000")], "do not belong together"),
+                    ([try cluster.component(value, "000000")], "does not match its check value"),
                     ([try cluster.component(value.dropLast(2) + "", "C6A13B")], "has 15 bytes"),
                     ([try cluster.component(value)], "two lines"),
                     ([try cluster.component("secret words", "C6A13B")], "hexadecimal"),

@@ -34,10 +34,10 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try updatableCredential(name)
         guard challenge.count <= CardTrial.challengeBytes, question.count <= CardTrial.questionBytes else {
-            throw .outOfBounds("a longer challenge")
+            throw .outOfBounds("the challenge is too long")
         }
         guard triesLeft.map(CredentialLimits.triesRange.contains) ?? true else {
-            throw .outOfBounds("a number of tries")
+            throw .outOfBounds("the retry counter is out of range")
         }
         // The answer got lost on its way: the card takes one answer to a challenge, so giving it again costs no try.
         if old.trial.isOpen(for: question, triesLeft: triesLeft) {
@@ -123,14 +123,14 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try anyCredential(name)
         guard old.status.contains(.retired) else {
-            throw .outOfBounds("the card \(name) is in use; only a retired one gets its factory key back")
+            throw .outOfBounds("the card \(name) is in use; only a retired card can be reset")
         }
         guard let binding = old.binding, !old.trial.flags.contains(.isReset) else {
             return .credential(view(old, type))
         }
         guard !old.trial.flags.contains(.handedOut) else {
             throw .outOfBounds(
-                "an update of the card \(name) has not come to its end, so it may have either key")
+                "an update of the card \(name) is unfinished, so it may have either key")
         }
         var record = old
         // Any binding: what it stands for is the factory key.
@@ -144,7 +144,7 @@ extension Catalog {
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try updatableCredential(name)
         guard CredentialLimits.triesRange.contains(triesLeft) else {
-            throw .outOfBounds("a number of tries")
+            throw .outOfBounds("the retry counter is out of range")
         }
         var record = old
         try trial { () throws(TrialRefusal) in try record.trial.allowAgain(triesLeft: triesLeft) }
@@ -250,7 +250,8 @@ extension Catalog {
         guard hash.count == 32, CredentialLimits.times.contains(end), end > time,
             end - time <= CredentialLimits.ticketSeconds
         else {
-            throw .outOfBounds("a ticket lasts up to \(CredentialLimits.ticketSeconds / 86_400) days")
+            throw .outOfBounds(
+                "a ticket is valid for at most \(CredentialLimits.ticketSeconds / 86_400) days")
         }
         if record.next == nil, let binding = record.binding.flatMap({ credentials.binding($0) }) {
             guard isOutdated(binding, by: activeMasterKey?.operation) else { throw .upToDate(name) }
@@ -363,7 +364,7 @@ extension Catalog {
         guard step.prepared.count <= CredentialLimits.batch, step.cursor.count <= 255,
             (0...CredentialLimits.batch).contains(step.failed)
         else {
-            throw .outOfBounds("a step of a campaign")
+            throw .outOfBounds("the campaign step is too large")
         }
         // Another leader has taken this step already.
         guard campaign.state == .running, campaign.cursor == step.from else { return .campaign(campaign) }

@@ -8,7 +8,9 @@ extension Catalog {
         _ order: CredentialOrder, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         do throws(CredentialRefusal) {
-            guard CredentialLimits.times.contains(order.at) else { throw .outOfBounds("a time") }
+            guard CredentialLimits.times.contains(order.at) else {
+                throw .outOfBounds("the time is out of range")
+            }
             try checkTicket(order)
             return .credentials(try applied(order.command, order.at, &changes))
         } catch {
@@ -73,7 +75,8 @@ extension Catalog {
         let isNamed = definition.name.utf8.allSatisfy(NameAlphabet.contains)
         guard isNamed, (1...CredentialLimits.typeNameBytes).contains(definition.name.utf8.count) else {
             throw .outOfBounds(
-                "a type's name has 1 to \(CredentialLimits.typeNameBytes) letters, digits, '.', '_' or '-'")
+                "a type name must have 1 to \(CredentialLimits.typeNameBytes) letters, digits, '.', '_' or '-'"
+            )
         }
         guard credentials.presentTypes.count < CredentialLimits.types else {
             throw .outOfBounds("too many types")
@@ -164,7 +167,7 @@ extension Catalog {
         }
         let places = credentials.directory.count + credentials.directory.removed
         guard places + items.count <= CredentialLimits.credentials else {
-            throw .outOfBounds("there are \(credentials.directory.count) credentials already")
+            throw .outOfBounds("the limit of \(CredentialLimits.credentials) cards would be exceeded")
         }
         let bound = try binding(for: batch, type, &changes)
         var records: [String: CredentialRecord] = [:]
@@ -205,7 +208,7 @@ extension Catalog {
 
     func items(of batch: CredentialBatch) throws(CredentialRefusal) -> [CredentialBatch.Item] {
         guard let items = batch.items, !items.isEmpty else {
-            throw .outOfBounds("a batch has 1 to \(CredentialLimits.batch) credentials")
+            throw .outOfBounds("a batch must have 1 to \(CredentialLimits.batch) credentials")
         }
         return items
     }
@@ -284,14 +287,14 @@ extension Catalog {
         if let holder {
             guard Self.isLine(holder, CredentialLimits.holderCharacters) else {
                 throw .outOfBounds(
-                    "a holder's name has at most \(CredentialLimits.holderCharacters) printable characters")
+                    "a holder can have at most \(CredentialLimits.holderCharacters) printable characters")
             }
             record.holder = holder
         }
         if let note {
             guard Self.isLine(note, CredentialLimits.noteCharacters) else {
                 throw .outOfBounds(
-                    "a note has at most \(CredentialLimits.noteCharacters) printable characters")
+                    "a note can have at most \(CredentialLimits.noteCharacters) printable characters")
             }
             record.note = note
         }

@@ -56,23 +56,23 @@ extension ManagementError {
         self =
             switch refusal {
             case .typeUnknown(let name):
-                make(.credentialUnknown, "No type of credentials is called '\(name.quotable)'.")
+                make(.credentialUnknown, "There is no card type '\(name.quotable)'.")
             case .typeExists(let name):
-                make(.credentialConflict, "The type \(name) exists and is defined otherwise.")
+                make(.credentialConflict, "The type \(name) already exists with a different definition.")
             case .credentialUnknown(let name):
                 make(
                     .credentialUnknown,
-                    "No credential \(name.serial.quotable) of type \(name.type) is registered.")
+                    "No card \(name.serial.quotable) of type \(name.type) is registered.")
             case .retired(let name):
-                make(.credentialState, "The credential \(name) is retired.")
+                make(.credentialState, "The card \(name) is retired.")
             case .serialRefused(let serial):
                 make(
-                    .invalidRequest, "'\(serial.quotable)' is no serial number of this type.",
-                    "Correct it; 'hsmcluster credentials types list' shows how they are written.")
+                    .invalidRequest, "'\(serial.quotable)' is not a valid serial number for this type.",
+                    "See the type's format in 'hsmcluster credentials types list'.")
             case .noActiveKey:
                 make(
-                    .credentialState, "No master key is in use yet.",
-                    "Make one with 'hsmcluster masterkey generate'.")
+                    .credentialState, "There is no active master key.",
+                    "Generate one with 'hsmcluster masterkey generate'.")
             case .keyState(let label, let state): .keyState(label, state, requestID: requestID)
             case .masterKeyUnusable: make(.masterKeyUnknown, "That master key cannot be used.")
             case .methodRecorded(let method):
@@ -80,18 +80,19 @@ extension ManagementError {
                     .credentialConflict,
                     "\(method.rawValue) is recorded for this type and master key, and cards rely on it.")
             case .upToDate(let name):
-                make(.credentialState, "The credential \(name) has a key of the master key in use.")
+                make(.credentialState, "The card \(name) is already up to date.")
             case .noUpdate(let name):
                 make(
-                    .credentialState, "The credential \(name) is not being given a new key.",
-                    "Begin with 'hsmcluster credentials update'.")
-            case .ticketRefused: make(.ticketRefused, "The ticket does not allow this.")
+                    .credentialState, "The card \(name) has no update in progress.",
+                    "Start one with 'hsmcluster credentials update'.")
+            case .ticketRefused:
+                make(.ticketRefused, "The ticket is invalid, expired, already used, or for another card.")
             case .campaignRunning(let id):
                 make(
                     .credentialConflict, "The campaign \(id) is running.",
-                    "Wait for it, or cancel it: 'hsmcluster credentials campaign show'.")
+                    "Wait for it, or cancel it with 'hsmcluster credentials campaign cancel'.")
             case .campaignUnknown(let id): make(.credentialUnknown, "No campaign has the id \(id).")
-            case .outOfBounds(let reason): make(.invalidRequest, "The cluster refused it: \(reason).")
+            case .outOfBounds(let reason): make(.invalidRequest, "The request was rejected: \(reason).")
             case .trial(let trial): ManagementError(trial, requestID: requestID)
             }
     }
@@ -100,31 +101,31 @@ extension ManagementError {
         switch refusal {
         case .allRefused:
             self.init(
-                .cardAtRisk, detail: "The card has refused every key that it could have.",
+                .cardAtRisk, detail: "The card has rejected the responses for its recorded keys.",
                 requestID: requestID)
         case .unproven(let answers):
             self.init(
                 .cardAtRisk,
                 detail:
-                    "The card was given \(answers) answers of which nothing is known, and never proved that "
-                    + "it has its key.", requestID: requestID)
+                    "The card has \(answers) unconfirmed authentication attempts.", requestID: requestID)
         case .fewTriesLeft(let tries):
             self.init(
-                .cardAtRisk, detail: "The card has only \(tries) tries left.",
-                whatToDo: "Unblock the card's counter by its maker's means, or retire it.",
+                .cardAtRisk, detail: "The card has too few tries left (\(tries)).",
+                whatToDo: "Reset the retry counter with the vendor's tool, or retire the card.",
                 requestID: requestID)
         case .notAccepted:
             self.init(
-                .credentialState, detail: "The card has not just accepted its present key.",
-                whatToDo: "Have the card give a challenge, and begin again.", requestID: requestID)
+                .credentialState, detail: "The card must first authenticate with its current key.",
+                whatToDo: "Start again with a new challenge.", requestID: requestID)
         case .handedOut:
             self.init(
-                .credentialState, detail: "The card may have its new key already.",
-                whatToDo: "Go on with the update.", requestID: requestID)
+                .credentialState, detail: "The card may already have its new key.",
+                whatToDo: "Resume the update.", requestID: requestID)
         case .anotherTrial(let number):
             self.init(
-                .credentialState, detail: "Answer \(number) is the latest one, or its end is known already.",
-                whatToDo: "Have the card give a new challenge.", requestID: requestID)
+                .credentialState,
+                detail: "This attempt is outdated or was already reported. The latest is \(number).",
+                whatToDo: "Start again with a new challenge.", requestID: requestID)
         }
     }
 }

@@ -291,7 +291,9 @@ struct OwnEndpoints: Sendable {
         guard let endpoint = known.localEndpoints[name], let outcome = endpoint.loginReport,
             !endpoint.isReporting
         else { return }
-        if let retryAt = endpoint.loginRetryAt, now < retryAt, outcome == .abandoned { return }
+        // A node that could not read its PIN has not called the token, and must not hold up the other nodes.
+        let holdsClaim = outcome == .abandoned && endpoint.loginFailure?.kind != .pinUnavailable
+        if let retryAt = endpoint.loginRetryAt, now < retryAt, holdsClaim { return }
         known.localEndpoints[name]?.isReporting = true
         effects.append(.ask(.reportLogin(name, node: settings.id, outcome: outcome)))
     }

@@ -81,7 +81,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
     ],
     targets: [
-        // Floor 0, pure: no clock, no sockets, no files, no randomness of their own.
         .target(name: "ClusterModel", path: "Sources/Core/ClusterModel"),
         .target(name: "WireFormat", dependencies: ["ClusterModel"], path: "Sources/Core/WireFormat"),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/Raft"),
@@ -102,7 +101,6 @@ let package = Package(
         .target(
             name: "Diversification", dependencies: ["ClusterModel"], path: "Sources/Core/Diversification"),
         .target(name: "Linearizability", path: "Tests/Support/Linearizability"),
-        // Floor 1, edges.
         .systemLibrary(
             name: "CP11Kit", path: "Sources/C/CP11Kit", pkgConfig: "p11-kit-1",
             providers: [.apt(["libp11-kit-dev"])]),
@@ -125,7 +123,7 @@ let package = Package(
             name: "CardLists", dependencies: ["CSpreadsheet", "ClusterModel", "ManagementModel"],
             path: "Sources/Node/CardLists"),
         .target(name: "RingLink", dependencies: ["CSharedMemory"], path: "Sources/Links/RingLink"),
-        .target(name: "PKCS11", dependencies: ["CP11Kit"], path: "Sources/Token/PKCS11"),
+        .target(name: "PKCS11", dependencies: ["CP11Kit", "Failover"], path: "Sources/Token/PKCS11"),
         .target(
             name: "PasswordHash", dependencies: ["CCrypt", "PKCS11"], path: "Sources/Token/PasswordHash"),
         .target(
@@ -162,7 +160,6 @@ let package = Package(
             ], path: "Sources/Node/ClusterConfiguration"),
         .target(
             name: "SystemdNotify", dependencies: ["CSystemd", logging], path: "Sources/Node/SystemdNotify"),
-        // Floor 2, shells.
         .target(
             name: "TokenOperations",
             dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"],
@@ -187,7 +184,6 @@ let package = Package(
                 "WireFormat",
                 logging,
             ], path: "Sources/Node/Coordinator"),
-        // Floor 3, interfaces.
         .target(
             name: "ManagementAPI",
             dependencies: [
@@ -224,7 +220,6 @@ let package = Package(
                 "ApplicationLink", "CCryptoki", "ClusterModel", "Failover", "OperationWire", "RingLink",
                 "TransportSecurity",
             ], path: "Sources/Clients/PKCS11Provider"),
-        // Floor 4, programs.
         .executableTarget(
             name: "hsmclusterd",
             dependencies: [
@@ -378,6 +373,9 @@ let package = Package(
                 "OperationWire", "PKCS11", "PKCS11Provider", "Raft", "SoftwareVault", "Storage", "TokenHost",
                 "TokenHostLink", "WireFormat", "hsmcluster",
             ], exclude: ["0fe2e40", "2e65126", "record", "README.md", "api.jq", "command-line.jq"]),
+        .testTarget(
+            name: "ReferenceTests",
+            dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider"]),
         // Tests/Fuzzing/run compiles the same files for libFuzzer.
         .testTarget(
             name: "FuzzingTests",

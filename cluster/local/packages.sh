@@ -104,7 +104,7 @@ install_missing() {
     for list in "$@"; do
         while IFS='|' read -r package witness why; do
             if [[ -z $package ]] || is_installed "$package" "$witness"; then continue; fi
-            if ((${#missing[@]} == 0)); then step "Debian packages that are missing:"; fi
+            if ((${#missing[@]} == 0)); then step "Missing Debian packages:"; fi
             say "    $package: $why"
             missing+=("$package")
         done <<<"$list"

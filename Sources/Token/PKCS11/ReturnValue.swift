@@ -1,6 +1,8 @@
 // What a Cryptoki function returns (PKCS#11 v2.40 §3.6, CK_RV). An open set: vendors add values of their own,
 // and every one of them must survive unchanged on its way to the log, so this is a struct over the number.
 
+import Failover
+
 /// A CKR_ value. Compare it with the constants, or print it.
 package struct ReturnValue: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
     package var rawValue: UInt
@@ -11,12 +13,11 @@ package struct ReturnValue: RawRepresentable, Hashable, Sendable, CustomStringCo
 
     /// The name and number, such as `CKR_PIN_INCORRECT (0xA0)`.
     package var description: String {
-        describe(
-            rawValue, name: Self.names[rawValue] ?? Self.ownNames[rawValue], vendor: "CKR_VENDOR_DEFINED")
+        describe(rawValue, name: name, vendor: "CKR_VENDOR_DEFINED")
     }
 
     /// The name, such as `CKR_PIN_INCORRECT`; nil for a number without one.
-    package var name: String? { Self.names[rawValue] ?? Self.ownNames[rawValue] }
+    package var name: String? { FailureTable.name(of: rawValue) ?? Self.otherNames[rawValue] }
     /// True for a value from the vendor's own range.
     package var isVendorDefined: Bool { rawValue & vendorDefined != 0 && rawValue <= 0xFFFF_FFFF }
 }
@@ -88,5 +89,10 @@ extension ReturnValue {
     package static let answerOutOfBounds = ReturnValue(0x1_0000_0001)
 
     // No module returns these: CK_RV is at most 32 bits on the wire between any provider and its token.
-    private static let ownNames: [UInt: String] = [answerOutOfBounds.rawValue: "ANSWER_OUT_OF_BOUNDS"]
+    /// The values that have no row in the failure table.
+    private static let otherNames: [UInt: String] = [
+        0: "CKR_OK", 0x1B0: "CKR_NEW_PIN_MODE", 0x1B1: "CKR_NEXT_OTP", 0x1C0: "CKR_EXCEEDED_MAX_ITERATIONS",
+        0x202: "CKR_OPERATION_CANCEL_FAILED", 0x203: "CKR_KEY_EXHAUSTED",
+        answerOutOfBounds.rawValue: "ANSWER_OUT_OF_BOUNDS",
+    ]
 }

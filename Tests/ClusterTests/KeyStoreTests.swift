@@ -201,7 +201,8 @@ extension ClusterScenarios {
                 try write(new, old, on: [3], cluster)
                 try await eventually("the new passphrase has taken over") {
                     let list = try await cluster.hsmcluster("keystore", "list")
-                    return list.exitCode == 0 && !list.output.contains("new passphrase") ? true : nil
+                    return list.exitCode == 0 && !list.output.contains("passphrase change pending")
+                        ? true : nil
                 }
                 try write(new, on: [1, 2, 3], cluster)
                 for node in 1...3 {

@@ -94,8 +94,8 @@ extension ClusterScenarios {
                 #expect(all.last?.kcv == newer.kcv)
                 let listed = try await cluster.tool("--list-objects", "--type", "secrkey").output
                 #expect(listed.ranges(of: "Secret Key Object").count == all.count, "\(listed)")
-let taken = try await cluster.hsmcluster("endpoints", "take-over", "--all", "--yes", at: 3)
-#expect(taken.exitCode == 0, "\(taken.everything)")
+                let taken = try await cluster.hsmcluster("endpoints", "take-over", "--all", "--yes", at: 3)
+                #expect(taken.exitCode == 0, "\(taken.everything)")
                 #expect(try await cluster.generate(at: 3).isUsable)
             }
         }
@@ -113,7 +113,7 @@ let taken = try await cluster.hsmcluster("endpoints", "take-over", "--all", "--y
                 for node in ["2", "3"] { try await cluster.start("node", node) }
                 for node in [2, 3] {
                     try await eventually("node \(node) is left behind") {
-                        cluster.log(ofNode: node).contains("goes on without what it has stored") ? true : nil
+                        cluster.log(ofNode: node).contains("its state is obsolete") ? true : nil
                     }
                     try await cluster.kill("node", "\(node)")
                     #expect(try await hsmclusterd(node: node, of: cluster).exitCode == 78)

@@ -68,7 +68,7 @@ import Testing
         #expect(cluster.tokens[name]?.doubles[identity]?.first?.secret == 41)
         #expect(
             cluster.nodes.values.contains {
-                $0.notices.contains { $0.text.contains("stay: none is the key") }
+                $0.notices.contains { $0.text.contains("on hsm-b: none is the key") }
             })
     }
 

@@ -33,8 +33,8 @@ package enum BackupProblem: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .foreign: "it is no backup that 'hsmcluster backup' has written"
-        case .damaged: "it is damaged or was cut short: take another copy, or an older backup"
+        case .foreign: "it is not a backup created by 'hsmcluster backup'"
+        case .damaged: "it is damaged or truncated: use another copy or an older backup"
         }
     }
 }

@@ -92,7 +92,7 @@ package enum KeyStoreKind: String, Hashable, Sendable, Codable, CaseIterable {
     static func read(_ name: String?) throws(ManagementError) -> KeyStoreKind? {
         guard let name else { return nil }
         guard name.utf8.count <= ManagementLimits.quotedBytes, let kind = KeyStoreKind(rawValue: name) else {
-            throw .invalid("'\(name.quotable)' is no kind of key store", "Use hsm or software.")
+            throw .invalid("'\(name.quotable)' is not a kind of key store", "Use hsm or software.")
         }
         return kind
     }

@@ -335,7 +335,7 @@ struct OwnEndpoints: Sendable {
                 error = "\(EndpointFailure.anotherToken): serial number \(token.serialNumber)"
             } else if let owner = known.ownerOfToken(at: name) {
                 health = .unreachable
-                error = "its token is that of endpoint \(owner) already"
+                error = "its token already belongs to endpoint \(owner)"
             } else if token.isLoggedIn {
                 health = .ready
             } else if pin == .rejected || endpoint.loginFailure?.kind == .credentialRejected {

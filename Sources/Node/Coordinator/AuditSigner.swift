@@ -98,11 +98,11 @@ extension ClusterAccess {
         do {
             key = try await auditKey(of: node)
         } catch {
-            return logger.info("the key that signs the audit cannot be made yet: \(error.detail)")
+            return logger.info("cannot create the audit log signing key yet: \(error.detail)")
         }
         guard let signature = await sign(ByteOrder.bigEndian(last.record.number) + last.hash, with: key, node)
         else {
-            return logger.warning("no endpoint signs the audit now")
+            return logger.warning("no endpoint is available to sign the audit log")
         }
         _ = try? await change(
             .noteSignature(record: last.record.number, hash: last.hash, signature: signature),

@@ -33,8 +33,8 @@ package struct StoppedNode {
     }
 
     static let overtakenText =
-        "the cluster was recovered, or restored from a backup, without this node, and goes on without what it has stored. "
-        + "Stop it, run 'hsmclusterd rejoin --config FILE' and start it: then it gets everything from the others"
+        "the cluster was recovered or restored from a backup without this node, so its state is "
+        + "obsolete. Stop it, run 'hsmclusterd rejoin --config FILE' and start it to resynchronize"
 
     static func requireInForce(_ directory: String) throws(CoordinatorError) {
         if StoredLineage.isOvertaken(in: directory) { throw CoordinatorError(overtakenText + ".") }
@@ -53,8 +53,8 @@ package struct StoppedNode {
             id: configuration.node, recovered: recovered, appliedIndex: stores.appliedIndex, seed: 0)
         guard recovered.hardState.rejoin == nil, raft.lastIndex > .zero else {
             throw CoordinatorError(
-                "this node has no state to go on with: recover on another one that survived, or restore a backup with "
-                    + "'hsmclusterd restore'.")
+                "this node has no state to recover from: recover another surviving node, or restore "
+                    + "a backup with 'hsmclusterd restore'.")
         }
         let term = recovered.hardState.term.next
         let others = raft.configuration.members.filter { $0 != configuration.node }
@@ -84,7 +84,7 @@ package struct StoppedNode {
     package func restore(_ file: String) throws -> Outcome {
         guard !configuration.isJoining else {
             throw CoordinatorError(
-                "the configuration says 'join: true', and a restored node has nobody to join: take that line out."
+                "a restored node starts a new cluster: remove 'join: true' from the configuration."
             )
         }
         let backup = try Self.read(file)

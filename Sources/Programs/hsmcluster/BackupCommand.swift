@@ -33,7 +33,7 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup var options: GlobalOptions
 
     func validate() throws {
-        if let keep, !(1...10_000).contains(keep) { throw ValidationError("--keep is 1 to 10000.") }
+        if let keep, !(1...10_000).contains(keep) { throw ValidationError("--keep must be 1 to 10000.") }
     }
 
     private struct Result: Encodable {
@@ -52,7 +52,8 @@ struct BackupCommand: AsyncParsableCommand {
         var isFolder: ObjCBool = false
         let isThere = FileManager.default.fileExists(atPath: target, isDirectory: &isFolder)
         guard keep == nil || isThere && isFolder.boolValue else {
-            return try options.fail(.usage("--keep needs a folder, and \(target.printable) is none."))
+            return try options.fail(
+                .usage("--keep requires a directory, but \(target.printable) is not one."))
         }
         let file = isFolder.boolValue ? "\(target)/\(Self.prefix)\(Self.now)\(Self.suffix)" : target
         try options.reading { () throws(CommandFailure) in try WholeFile.check(file, besides: "") }
@@ -77,7 +78,7 @@ struct BackupCommand: AsyncParsableCommand {
         if let manifest { print(manifest.coverage) }
         if backup.ageMilliseconds ?? .max > Self.longestAge {
             let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
-            Terminal.note("The node has heard of no leader \(age): later changes are missing.")
+            Terminal.note("The node has had no contact with a leader \(age): later changes are missing.")
         }
     }
 

@@ -9,10 +9,10 @@ import ManagementModel
 /// `hsmcluster doctor`.
 struct Doctor: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Looks at nodes, clocks, disks, versions, HSMs and keys, and says what to do.",
+        abstract: "Diagnose problems with nodes, clocks, disks, versions, HSMs and keys.",
         discussion: """
-            Every node is asked by itself, and looks at every endpoint. Works without a quorum, changes nothing and tries \
-            no PIN. Exit status 1 when something needs to be done.
+            Each node checks its endpoints. The command works without a quorum, changes nothing and \
+            attempts no login. Exits with status 1 if it finds a problem.
 
             Examples:
               hsmcluster doctor
@@ -64,7 +64,7 @@ struct Doctor: AsyncParsableCommand {
         switch options.output {
         case .json: Output.json(findings)
         case .text:
-            print(findings.isEmpty ? "everything is well" : findings.map(\.text).joined(separator: "\n"))
+            print(findings.isEmpty ? "no problems found" : findings.map(\.text).joined(separator: "\n"))
             for note in notes { print(note) }
         }
         guard findings.isEmpty else { throw ExitCode(ExitStatus.failed) }
@@ -106,8 +106,11 @@ struct Doctor: AsyncParsableCommand {
         var findings = answers.compactMap { answer in
             answer.failure.map {
                 Finding(
-                    "node \(answer.node.id)", "it does not answer: \($0)",
-                    "Look at 'systemctl status hsmclusterd' there, and at the way to \(answer.node.api ?? "it")."
+                    "node \(answer.node.id)", "not responding: \($0)",
+                    """
+                    Check 'systemctl status hsmclusterd' on that node, and the network path to \
+                    \(answer.node.api ?? "it").
+                    """
                 )
             }
         }
@@ -122,13 +125,13 @@ struct Doctor: AsyncParsableCommand {
                 findings.append(
                     Finding(
                         "node \(answer.node.id)", "its clock differs from this machine's by \(difference)",
-                        "Let all machines follow the same time servers (chrony, systemd-timesyncd)."))
+                        "Synchronize all machines with the same time servers (chrony, systemd-timesyncd)."))
             }
             if let free = machine.freeBytes, free < leastFreeBytes {
                 findings.append(
                     Finding(
                         "node \(answer.node.id)", "\(free >> 20) MiB are free for its state directory",
-                        "Make room, or move the directory to a larger disk."))
+                        "Free disk space, or move the directory to a larger disk."))
             }
         }
         let versions = Set(known.map(\.1.version)).sorted()
@@ -143,7 +146,7 @@ struct Doctor: AsyncParsableCommand {
             let age = backups.max().map { "the last backup is \((now - $0) / 86_400) days old" }
             findings.append(
                 Finding(
-                    "backup", age ?? "no node has given a backup yet",
+                    "backup", age ?? "no backup has been taken yet",
                     "Run 'hsmcluster backup FOLDER --keep 14' every day."))
         }
         return findings
@@ -161,7 +164,7 @@ struct NodeAnswer {
     /// Asks exactly this node.
     static func ask(_ node: NodeStatus, _ access: ManagementClientConfiguration) async -> NodeAnswer {
         guard let api = node.api else {
-            return NodeAnswer(node: node, failure: "the address of its API is not known")
+            return NodeAnswer(node: node, failure: "its API address is unknown")
         }
         var access = access
         access.nodes = [api]

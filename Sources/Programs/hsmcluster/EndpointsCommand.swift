@@ -9,7 +9,7 @@ import ManagementModel
 /// `hsmcluster endpoints`.
 struct Endpoints: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows the HSM endpoints, adds and removes them, and sees to their logins.",
+        abstract: "List, add, check and remove HSM endpoints.",
         subcommands: [
             List.self, Add.self, Drain.self, Enable.self, Remove.self, Check.self, RetryLogin.self,
             TakeOverEndpoints.self, RefillEndpoints.self,
@@ -18,7 +18,7 @@ struct Endpoints: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the endpoints and what each node observes of them.",
+            abstract: "List the endpoints and their health on each node.",
             discussion: """
                 States: in service, out of service, receiving keys, drained, removed, unreachable, credential \
                 error, starting.
@@ -41,10 +41,10 @@ struct Endpoints: AsyncParsableCommand {
     struct RetryLogin: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "retry-login",
-            abstract: "Lets an endpoint's PIN be tried once more after it was rejected.",
+            abstract: "Allow one more login attempt after a PIN was rejected.",
             discussion: """
-                A PIN that an HSM rejected is never tried again by itself, since too many wrong PINs lock \
-                the token. Correct the PIN at its source first.
+                A rejected PIN is never retried automatically, because repeated failures lock the token. \
+                Correct the PIN at its source first.
 
                 Example:
                   hsmcluster endpoints retry-login hsm-a

@@ -38,7 +38,7 @@ struct WrappedKeyOptions: ParsableArguments {
     func wholeCheckValue() throws(CommandFailure) -> [UInt8]? {
         guard let checkValue else { return nil }
         guard let bytes = Hex.decode(checkValue) else {
-            throw .usage("The check value is not hexadecimal.", whatToDo: "Write it like 7DF76B.")
+            throw .usage("The check value is not hexadecimal.", whatToDo: "Use a value such as 7DF76B.")
         }
         return bytes
     }
@@ -49,7 +49,7 @@ struct WrappedKeyOptions: ParsableArguments {
         guard let wrapped, let wrappingKey, let check = try wholeCheckValue() else {
             throw .usage(
                 "A wrapped key needs --wrapped, --wrapping-key and --check-value.",
-                whatToDo: "Give all three of them.")
+                whatToDo: "Specify all three options.")
         }
         do throws(ManagementError) {
             let body = ImportWrappedKey(
@@ -209,7 +209,7 @@ extension MasterKey {
                 var all = KeyRecovery()
                 repeat {
                     let next = try await Terminal.showingProgress(
-                        "Taking keys over, \(all.recovered.count) done"
+                        "Recovering keys, \(all.recovered.count) done"
                     ) { () async throws(ManagementClientError) in
                         try await client.recoverKeys(body, requestID: id)
                     }
@@ -259,14 +259,17 @@ extension MasterKey {
                 return try options.fail(
                     .usage(
                         "Labels are either decimal or hexadecimal.",
-                        whatToDo: "Give one of --decimal and --hexadecimal."))
+                        whatToDo: "Specify either --decimal or --hexadecimal."))
             }
             let isDecision = decimal || hexadecimal
             if isDecision {
                 try options.confirm(
                     yes,
-                    "Labels will be read as \(decimal ? "decimal" : "hexadecimal") numbers from now on, for good.",
-                    "Decide so?")
+                    """
+                    Labels will be read as \(decimal ? "decimal" : "hexadecimal") numbers. This cannot be \
+                    undone.
+                    """,
+                    "Continue?")
             }
             let (body, id) = (DecideNumbering(isHexadecimal: hexadecimal), request.idOrNew)
             try await options.perform { client throws(ManagementClientError) in
@@ -285,12 +288,12 @@ extension MasterKey {
 
 extension KeyRecovery {
     var text: String {
-        var lines = recovered.map { "taken over: \($0)" }
-        lines += left.map { "left: \($0.label) on \($0.endpoint): \($0.reason)" }
-        lines += unseen.map { "not looked at: \($0.endpoint): \($0.reason)" }
-        if remaining > 0 { lines.append("\(remaining) more keys were not tried; repeat the command") }
+        var lines = recovered.map { "recovered: \($0)" }
+        lines += left.map { "skipped: \($0.label) on \($0.endpoint): \($0.reason)" }
+        lines += unseen.map { "not scanned: \($0.endpoint): \($0.reason)" }
+        if remaining > 0 { lines.append("\(remaining) keys remain; run the command again") }
         return lines.isEmpty
-            ? "no keys on the tokens that the catalog lacks" : lines.map(\.printable).joined(separator: "\n")
+            ? "no keys to recover" : lines.map(\.printable).joined(separator: "\n")
     }
 }
 
@@ -304,7 +307,7 @@ extension Discovery {
                 key.error.map { "\(key.reading) (\($0))" } ?? key.reading)
         }
         var lines = [table.text(otherwise: "no master keys of other programs")]
-        lines += unseen.map { "not looked at: \($0.endpoint): \($0.reason)".printable }
+        lines += unseen.map { "not scanned: \($0.endpoint): \($0.reason)".printable }
         lines.append("numbering: \(numbering ?? "decimal, not decided by an operator")")
         return lines.joined(separator: "\n")
     }

@@ -120,8 +120,8 @@ struct MasterKey: AsyncParsableCommand {
             try await making.run(
                 yes: yes,
                 announcement:
-                    "An \(body.algorithm.displayName) master key will be generated and become the one in use. This "
-                    + "cannot be rolled back.", question: "Generate it?"
+                    "An \(body.algorithm.displayName) master key will be generated and become the "
+                    + "active key. This cannot be rolled back.", question: "Generate it?"
             ) { client, id throws(ManagementClientError) in
                 try await client.generateMasterKey(body, requestID: id)
             }

@@ -54,11 +54,11 @@ enum Tables {
             table.add(
                 store.active ? "\(store.name) *" : store.name, store.kind?.rawValue ?? "-",
                 (store.state?.rawValue ?? "-")
-                    + (store.passphraseChange == nil ? "" : ", new passphrase to come"),
+                    + (store.passphraseChange == nil ? "" : ", passphrase change pending"),
                 store.kind == .software ? "-" : "\(store.minimumReplicas)",
                 "\(store.masterKeys)", lacking(store))
         }
-        return table.text(otherwise: "no key stores; make one with 'hsmcluster keystore add NAME'")
+        return table.text(otherwise: "no key stores; create one with 'hsmcluster keystore add NAME'")
     }
 
     private static func lacking(_ store: KeyStoreStatus) -> String {

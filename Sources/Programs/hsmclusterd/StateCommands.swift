@@ -50,15 +50,16 @@ extension StoppedNode.Outcome {
         let names = others.map(\.description).joined(separator: ", ")
         print(
             """
-            Nodes \(names) are filled and vote again by themselves, if they start with an empty state directory or after \
-            'hsmclusterd rejoin'. Remove one that does not come back: hsmcluster nodes remove NUMBER
+            Nodes \(names) resynchronize and become voters automatically when started with an empty state \
+            directory or after 'hsmclusterd rejoin'. Remove a permanently lost node with: hsmcluster nodes \
+            remove NUMBER
             """)
     }
 }
 
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Begins a new cluster with a backup, on one node; the others follow it.",
+        abstract: "Restore a backup on one node to start a new cluster.",
         discussion: """
             The configuration may name other machines, addresses, certificates and another cluster name than those of the \
             backup. Run it on one node only. The HSMs are read-only until 'hsmcluster endpoints take-over'. \
@@ -68,7 +69,7 @@ struct Restore: ParsableCommand {
               hsmclusterd restore cluster.backup --config /etc/hsmcluster/node.yaml
             """)
 
-    @Argument(help: "A file that 'hsmcluster backup' has written.", completion: .file())
+    @Argument(help: "A file created by 'hsmcluster backup'.", completion: .file())
     var file: String
 
     @OptionGroup var node: StoppedNodeOptions
@@ -82,16 +83,16 @@ struct Restore: ParsableCommand {
 
 struct Recover: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Lets a node that survived go on alone, when a majority is lost for good.",
+        abstract: "Make a surviving node the only voter after permanent loss of quorum.",
         discussion: """
-            What only the lost nodes knew is lost: choose the survivor with the highest log entry in 'hsmcluster nodes'. \
-            Should lost nodes come back, they take no part with what they have stored.
+            Changes stored only on the lost nodes are discarded, so choose the survivor with the highest \
+            log entry in 'hsmcluster nodes'. Lost nodes that return cannot rejoin with their old state.
 
             Example:
               hsmclusterd recover --config /etc/hsmcluster/node.yaml --yes
             """)
 
-    @Flag(help: "Do it. Without it, only this text is shown.")
+    @Flag(help: "Confirm the recovery.")
     var yes = false
 
     @OptionGroup var node: StoppedNodeOptions
@@ -99,18 +100,21 @@ struct Recover: ParsableCommand {
     func run() throws {
         guard yes else {
             throw ValidationError(
-                "A majority must be lost for good, and what only it knew is given up: say --yes.")
+                """
+                Recovery discards changes stored only on the lost nodes. If a majority is permanently lost, \
+                confirm with --yes.
+                """)
         }
-        try node.perform { try $0.recover().report("Node recovered; it votes alone") }
+        try node.perform { try $0.recover().report("Node recovered as the only voter") }
     }
 }
 
 struct Rejoin: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Lets a node give up what it has stored and get everything from the others.",
+        abstract: "Discard a node's state so that it resynchronizes from the cluster.",
         discussion: """
-            For a node that a recovery or a restored backup has left behind. The old files stay in the state directory under \
-            other names.
+            Use this command on a node that was excluded by a recovery or restore. The old files are \
+            renamed and kept in the state directory.
 
             Example:
               hsmclusterd rejoin --config /etc/hsmcluster/node.yaml
@@ -121,7 +125,7 @@ struct Rejoin: ParsableCommand {
     func run() throws {
         try node.perform { node in
             try node.rejoin()
-            print("The node gets everything from the others at its next start.")
+            print("The node will resynchronize from the cluster at its next start.")
         }
     }
 }

@@ -50,8 +50,8 @@ extension TokenOperator {
         guard try session.attribute(.extractable, of: key) == true else {
             throw EndpointFailure(
                 .keyNotExtractable,
-                detail: "export: \(specification.label) may not leave this token; replicate it from an "
-                    + "endpoint where it is extractable")
+                detail: "export: \(specification.label) is not extractable on this token; replicate it from "
+                    + "an endpoint where it is extractable")
         }
         return try export(key, specification.key, for: destination)
     }
@@ -83,7 +83,7 @@ extension TokenOperator {
         guard let wrapped = try wrap(object, in: [.cbc], for: destination) else {
             throw EndpointFailure(
                 .mechanismMissing,
-                detail: "export: this token and the other one have no key wrap in common that takes this key")
+                detail: "export: the two tokens have no common wrapping mechanism for this key")
         }
         return wrapped
     }
@@ -100,7 +100,7 @@ extension TokenOperator {
         try session.destroyObject(key)
         guard try adoptObject(specification) != nil else {
             throw EndpointFailure(
-                .keyNotFound, detail: "import: another import of the same key gave way too; repeat it")
+                .keyNotFound, detail: "import: conflict with a concurrent import of the same key; retry")
         }
         return true
     }
@@ -132,7 +132,7 @@ extension TokenOperator {
         guard let first = found.first else {
             throw EndpointFailure(
                 .keyNotFound,
-                detail: "no key on the token bears the identity \(Hex.encode(specification.identity))")
+                detail: "no key on the token has the CKA_ID \(Hex.encode(specification.identity))")
         }
         guard found.count > 1 else { return first }
         return try found.first { try session.attribute(.extractable, of: $0) == true } ?? first
@@ -144,7 +144,7 @@ extension TokenOperator {
         let attributes = try session.attributes(of: key, ObjectLimits.described)
         guard attributes[.sensitive] == true, attributes[.keyType] == (try specification.keyType()) else {
             throw EndpointFailure(
-                .keyMismatch, detail: "what bears the identity of \(specification.label) is another key")
+                .keyMismatch, detail: "a different key has the CKA_ID of \(specification.label)")
         }
         if !specification.isExtractable, attributes[.extractable] != false { try restrict(key) }
         return key
@@ -160,7 +160,7 @@ extension TokenOperator {
             try session.destroyObject(key)
             throw EndpointFailure(
                 .keyMismatch,
-                detail: "the token made a key that differs from what was asked for (identity, type, "
+                detail: "the token created a key that does not match the template (CKA_ID, type, "
                     + "CKA_SENSITIVE or CKA_EXTRACTABLE); it was destroyed")
         }
     }

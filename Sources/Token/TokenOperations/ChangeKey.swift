@@ -9,7 +9,7 @@ extension TokenOperator {
         let keys = try keys(identity: identity) + keys(.privateKey, identity: identity)
         guard !keys.isEmpty else {
             throw EndpointFailure(
-                .keyNotFound, detail: "no key on the token bears the identity \(Hex.encode(identity))")
+                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
         }
         for key in keys { try restrict(key) }
     }
@@ -21,7 +21,7 @@ extension TokenOperator {
         try session.setAttributes(Template { $0[.extractable] = false }, of: key)
         guard try session.attribute(.extractable, of: key) == false else {
             throw EndpointFailure(
-                .keyMismatch, detail: "the token kept the key extractable although told not to")
+                .keyMismatch, detail: "the token ignored the request to make the key non-extractable")
         }
     }
 

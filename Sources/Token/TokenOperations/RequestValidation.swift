@@ -30,7 +30,7 @@ extension EndpointRequest {
                     challenge.count == ProbeLimits.objectChallengeBytes, "the challenge must have 32 bytes")
             }
         case .packageForgotten(let key, let challenge, let destinations):
-            try demand(KeyIdentity(bytes: key.identity) != nil, "the CKA_ID is none of the cluster's")
+            try demand(KeyIdentity(bytes: key.identity) != nil, "the CKA_ID was not assigned by the cluster")
             try demand(
                 challenge.count == ProbeLimits.objectChallengeBytes, "the challenge must have 32 bytes")
             if !destinations.isEmpty { try validate(destinations) }
@@ -67,7 +67,7 @@ extension EndpointRequest {
         case .importWrapped(let request):
             try validate(request)
         case .vault:
-            try demand(false, "this endpoint is a token and no software key store")
+            try demand(false, "this endpoint is a token, not a software key store")
         case .computeForCard(let key, let computation):
             try validate(key, computation)
         }
@@ -98,7 +98,7 @@ extension EndpointRequest {
         }
         try demand(
             computation.fits(key.kind),
-            "a card's challenge has whole blocks of \(key.kind.blockBytes) bytes, at most "
+            "a card challenge must be a multiple of \(key.kind.blockBytes) bytes, at most "
                 + "\(CredentialLimits.challengeBytes)")
     }
 
@@ -172,7 +172,7 @@ extension EndpointRequest {
         try validate(specification.identity)
         try validate(label: specification.label)
         try demand(
-            specification.label.hasPrefix(ObjectLabel.prefix), "the label is none of applications' keys")
+            specification.label.hasPrefix(ObjectLabel.prefix), "the label is not that of an application key")
         try validate(specification.key)
     }
 

@@ -48,7 +48,7 @@ package final class TokenOperator {
         do {
             return try session.info().loggedIn == .user
         } catch {
-            throw EndpointFailure(error, during: "ask for the login state")
+            throw EndpointFailure(error, during: "query the login state")
         }
     }
 
@@ -99,7 +99,7 @@ package final class TokenOperator {
 
     func demandLogin(_ name: String) throws {
         guard try isLoggedIn() else {
-            throw EndpointFailure(.notLoggedIn, detail: "\(name): nobody is logged in to the token")
+            throw EndpointFailure(.notLoggedIn, detail: "\(name): not logged in to the token")
         }
     }
 
@@ -113,7 +113,7 @@ package final class TokenOperator {
         case .inspect:
             return .token(try inspect())
         case .logIn, .forgetRejectedPIN, .vault:
-            throw EndpointFailure(.invalidRequest, detail: "\(request.name): the token host does this itself")
+            throw EndpointFailure(.invalidRequest, detail: "\(request.name): handled by the token host")
         case .hsm(let request): return try carryOut(request)
         case .scan(let labelPrefix):
             return .objects(try scan(labelPrefix: labelPrefix))

@@ -146,7 +146,7 @@ extension KeyCustody {
             duplicates[rowKey]?.postpone(after: failure, at: moment.now, settings)
             notice(
                 .warning,
-                "the surplus objects of \(duplicate.label) on \(duplicate.endpoint) stay: \(failure.detail)",
+                "cannot remove the duplicates of \(duplicate.label) on \(duplicate.endpoint): \(failure.detail)",
                 ["endpoint": "\(duplicate.endpoint)"])
         }
     }

@@ -16,7 +16,7 @@ extension ClusterNodes {
         let node = latest
         guard node.appliedIndex > .zero else {
             throw ManagementError(
-                .notReady, detail: "This node has no catalog yet.", whatToDo: "Ask another node, or wait.")
+                .notReady, detail: "This node has no catalog yet.", whatToDo: "Try another node, or wait.")
         }
         let file = await Self.onOwnThread { () -> [UInt8]? in
             let backup = CatalogBackup(

@@ -177,7 +177,7 @@ extension ServicePart {
             let request = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
             switch await list(name, request) {
             case .success(.objects(let objects)): tokens.append((name, objects))
-            case .success: unseen.append(.init(endpoint: name, reason: "an unexpected answer"))
+            case .success: unseen.append(.init(endpoint: name, reason: "unexpected response"))
             case .failure(let failure): unseen.append(.init(endpoint: name, reason: failure.detail))
             }
         }

@@ -10,12 +10,13 @@ extension ManagementError {
             ManagementError(code, detail: detail, requestID: requestID)
         }
         switch refusal {
-        case .accountUnknown(let name): self = make(.accountUnknown, "No account is called '\(name)'.")
-        case .accountExists(let name): self = make(.accountExists, "'\(name)' has other roles.")
+        case .accountUnknown(let name): self = make(.accountUnknown, "Account '\(name)' does not exist.")
+        case .accountExists(let name):
+            self = make(.accountExists, "'\(name)' already exists with different roles.")
         case .tokenUnknown(let id):
             self = make(.accountUnknown, "The account has no token \(id), or has too many tokens.")
         case .enrolmentRefused:
-            self = make(.enrolmentRefused, "It is another one, has ended or was used.")
+            self = make(.enrolmentRefused, "The token is invalid, expired or already used.")
         case .lastAdministrator(let name):
             self = make(.lastAdministrator, "'\(name)' is the only administrator.")
         case .tokenSpent:
@@ -30,13 +31,13 @@ extension ManagementError {
                     "Ask the approvers to run 'hsmcluster approvals approve \(id)', then repeat the command with "
                     + "--request-id \(id).", requestID: requestID)
             approval = id
-        case .approvalRefused(let id): self = make(.approvalRefused, "\(id) was refused.")
-        case .approvalUnknown(let id): self = make(.approvalUnknown, "\(id) does not wait.")
-        case .approvalOwn(let id): self = make(.notAllowed, "\(id) was asked for by the same person.")
-        case .roleNeeded(let role): self = make(.notAllowed, "It takes the role \(role.rawValue).")
+        case .approvalRefused(let id): self = make(.approvalRefused, "Request \(id) was denied.")
+        case .approvalUnknown(let id): self = make(.approvalUnknown, "Request \(id) is not pending.")
+        case .approvalOwn(let id): self = make(.notAllowed, "You cannot approve your own request \(id).")
+        case .roleNeeded(let role): self = make(.notAllowed, "The role \(role.rawValue) is required.")
         case .secretShown(let id):
             self = make(
-                .secretShown, "Request \(id) has been carried out, and its answer is kept nowhere.")
+                .secretShown, "Request \(id) has completed, and its response is not stored.")
         case .nobodyToApprove(let action):
             self = make(
                 .approvalRefused,

@@ -17,13 +17,13 @@ extension Routes {
         Self.write(measures.audit, refusals.now, into: &text)
         text.write(
             "hsmcluster_certificate_expiry_timestamp_seconds", .gauge,
-            "When this node's certificate and what vouches for it end, in seconds since 1970.",
+            "Expiry time of this node's certificate and its CA, in seconds since 1970.",
             measures.certificateEnds.sorted { $0.key < $1.key }.map {
                 ([("certificate", $0.key)], Double($0.value))
             })
         Self.write(requests.now, into: &text)
         text.write(
-            "hsmcluster_event_streams", .gauge, "Event streams that are open.", Double(hub.count))
+            "hsmcluster_event_streams", .gauge, "Open event streams.", Double(hub.count))
         return Response(
             status: .ok, headers: [.contentType: "text/plain; version=0.0.4; charset=utf-8"],
             body: ResponseBody(byteBuffer: ByteBuffer(string: text.text)))
@@ -33,13 +33,13 @@ extension Routes {
         func flag(_ value: Bool) -> Double { value ? 1 : 0 }
         let isLeader = status.leader == status.node
         text.write(
-            "hsmcluster_info", .gauge, "Always 1; the labels tell cluster, node and version.",
+            "hsmcluster_info", .gauge, "Always 1; the labels identify the cluster, node and version.",
             [([("cluster", status.cluster), ("node", "\(status.node)"), ("version", status.version)], 1)])
         text.write(
-            "hsmcluster_has_quorum", .gauge, "1 while the node follows a leader or leads.",
+            "hsmcluster_has_quorum", .gauge, "1 if the node has a leader or is the leader.",
             flag(status.quorum))
-        text.write("hsmcluster_is_leader", .gauge, "1 while the node leads.", flag(isLeader))
-        text.write("hsmcluster_term", .gauge, "The node's term in consensus.", Double(status.term.rawValue))
+        text.write("hsmcluster_is_leader", .gauge, "1 if the node is the leader.", flag(isLeader))
+        text.write("hsmcluster_term", .gauge, "The node's Raft term.", Double(status.term.rawValue))
         text.write(
             "hsmcluster_commit_index", .gauge, "The last log entry known to be committed.",
             Double(status.commitIndex.rawValue))
@@ -49,15 +49,15 @@ extension Routes {
         if let age = status.ageMilliseconds {
             text.write(
                 "hsmcluster_leader_contact_age_seconds", .gauge,
-                "How long ago the node heard of a leader with a majority behind it.", Double(age) / 1_000)
+                "Time since the last contact with a leader that had a quorum.", Double(age) / 1_000)
         }
         text.write(
-            "hsmcluster_member_up", .gauge, "1 for every member that this node takes for alive.",
+            "hsmcluster_member_up", .gauge, "1 for each member that this node considers alive.",
             status.nodes.map { ([("member", "\($0.id)")], flag($0.state == .alive)) })
         let last = status.nodes.compactMap(\.matchIndex).max() ?? status.commitIndex
         text.write(
             "hsmcluster_replication_lag_entries", .gauge,
-            "Log entries that a member lacks; the leader alone knows.",
+            "Replication lag of a member in log entries; reported only by the leader.",
             isLeader
                 ? status.nodes.compactMap { node in
                     node.matchIndex.map { ([("member", "\(node.id)")], Double(last.rawValue - $0.rawValue)) }
@@ -73,13 +73,14 @@ extension Routes {
         }
         text.write(
             "hsmcluster_master_keys_lacking_replicas", .gauge,
-            "Usable master keys with fewer verified replicas than their key store demands.", Double(lacking))
+            "Usable master keys with fewer verified replicas than their key store requires.", Double(lacking))
         (status.recovery ?? RecoverySummary()).write(into: &text)
         text.write(
-            "hsmcluster_orphaned_objects", .gauge, "Objects of abandoned attempts that lie on endpoints.",
+            "hsmcluster_orphaned_objects", .gauge, "Orphaned objects on endpoints.",
             Double(status.orphans))
         text.write(
-            "hsmcluster_state_free_bytes", .gauge, "What is free on the disk of the node's state directory.",
+            "hsmcluster_state_free_bytes", .gauge,
+            "Free space on the file system of the node's state directory.",
             (status.machine?.freeBytes).map { [([], Double($0))] } ?? [])
         text.write(
             "hsmcluster_warnings", .gauge, "Warnings that 'hsmcluster status' shows.",
@@ -90,14 +91,14 @@ extension Routes {
         _ status: ClusterStatus, endpoints measures: NodeMeasures, into text: inout MetricsText
     ) {
         text.write(
-            "hsmcluster_elections_total", .counter, "How often the node stood for election.",
+            "hsmcluster_elections_total", .counter, "Elections started by this node.",
             Double(measures.elections))
         text.write(
-            "hsmcluster_leader_changes_total", .counter, "How often the node saw another leader than before.",
+            "hsmcluster_leader_changes_total", .counter, "Leader changes seen by this node.",
             Double(measures.leaderChanges))
         text.write(
             "hsmcluster_endpoint_in_service", .gauge,
-            "1 while the cluster's agreed view has the endpoint in service.",
+            "1 if the endpoint is in service in the cluster's view.",
             status.endpoints.map { ([("endpoint", $0.name.rawValue)], $0.inService ? 1 : 0) })
         text.write(
             "hsmcluster_endpoint_withdrawn", .gauge,
@@ -107,21 +108,21 @@ extension Routes {
             })
         text.write(
             "hsmcluster_endpoint_missing_keys", .gauge,
-            "Usable master keys without a verified replica there.",
+            "Usable master keys without a verified replica on the endpoint.",
             status.endpoints.map { ([("endpoint", $0.name.rawValue)], Double($0.missingKeys ?? 0)) })
         func each(_ value: (EndpointMeasures) -> Double) -> [(MetricsText.Labels, Double)] {
             measures.endpoints.map { ([("endpoint", $0.name.rawValue)], value($0)) }
         }
         text.write(
             "hsmcluster_endpoint_serving", .gauge,
-            "1 while this node's token host of the endpoint takes calls.",
+            "1 if this node's token host for the endpoint accepts calls.",
             each { $0.isServing ? 1 : 0 })
         text.write(
-            "hsmcluster_endpoint_outstanding_calls", .gauge, "Calls that the token host is carrying out.",
+            "hsmcluster_endpoint_outstanding_calls", .gauge, "Calls in progress in the token host.",
             each { Double($0.outstanding) })
         text.write(
             "hsmcluster_endpoint_failovers_total", .counter,
-            "How often callers on this machine have turned away from the endpoint.",
+            "Ejections of the endpoint by callers on this machine.",
             each { Double($0.failovers) })
         let calls = measures.endpoints.flatMap { endpoint in
             endpoint.calls.sorted { $0.key < $1.key }.filter { $0.value.count > 0 }.map { call in
@@ -134,10 +135,10 @@ extension Routes {
         }
         text.write(
             "hsmcluster_endpoint_call_duration_seconds",
-            "How long calls to the HSM took at the token host, whoever made them.",
+            "Duration of HSM calls from all callers, measured in the token host.",
             calls.map { ($0.labels, $0.histogram) })
         text.write(
-            "hsmcluster_endpoint_call_failures_total", .counter, "Calls that the HSM did not carry out.",
+            "hsmcluster_endpoint_call_failures_total", .counter, "Failed HSM calls.",
             calls.map { ($0.labels, Double($0.histogram.failures)) })
     }
 
@@ -145,22 +146,22 @@ extension Routes {
         _ audit: AuditMeasures, _ refusals: [String: UInt64], into text: inout MetricsText
     ) {
         text.write(
-            "hsmcluster_audit_records_total", .counter, "Records that the audit has had.",
+            "hsmcluster_audit_records_total", .counter, "Records written to the audit log.",
             Double(audit.records))
         text.write(
             "hsmcluster_audit_unexported_records", .gauge,
             "Retained audit records that no export has confirmed.", Double(audit.unexported))
         text.write(
             "hsmcluster_audit_last_signature_timestamp_seconds", .gauge,
-            "When the audit was signed last, in seconds since 1970.",
+            "Time of the last audit log signature, in seconds since 1970.",
             audit.signedAt.map { [([], Double($0))] } ?? [])
         text.write(
             "hsmcluster_audit_oldest_unsigned_timestamp_seconds", .gauge,
-            "When the oldest record was written that no signature covers, in seconds since 1970.",
+            "Time of the oldest unsigned audit record, in seconds since 1970.",
             audit.unsignedSince.map { [([], Double($0))] } ?? [])
         text.write(
             "hsmcluster_refused_attempts_total", .counter,
-            "Requests that this node refused because of who sent them.",
+            "Requests rejected by this node's access control.",
             refusals.sorted { $0.key < $1.key }.map { ([("reason", $0.key)], Double($0.value)) })
     }
 
@@ -169,15 +170,15 @@ extension Routes {
             ($0.key.route, $0.key.method, $0.key.status) < ($1.key.route, $1.key.method, $1.key.status)
         }
         text.write(
-            "hsmcluster_http_requests_total", .counter, "Requests that were answered.",
+            "hsmcluster_http_requests_total", .counter, "Completed requests.",
             requests.map { kind, count in
                 ([("route", kind.route), ("method", kind.method), ("code", "\(kind.status)")], Double(count))
             })
         text.write(
-            "hsmcluster_http_request_duration_seconds", "How long requests took until their answer began.",
+            "hsmcluster_http_request_duration_seconds", "Time from a request to the start of its response.",
             numbers.durations.sorted { $0.key < $1.key }.map { ([("route", $0.key)], $0.value) })
         text.write(
-            "hsmcluster_http_requests_in_progress", .gauge, "Requests that have no answer yet.",
+            "hsmcluster_http_requests_in_progress", .gauge, "Requests in progress.",
             Double(numbers.underWay))
     }
 }

@@ -24,6 +24,8 @@ struct ModelToken {
     /// They may not be wrapped.
     var foreignStays = false
     var acceptsPIN = true
+    /// The nodes that cannot read their PIN source.
+    var nodesWithoutPIN: Set<NodeID> = []
     var loginAttempts = 0
     var destroys = 0
     var isAway = false
@@ -268,6 +270,9 @@ final class TestCluster {
     ) -> Result<EndpointReply, EndpointFailure> {
         switch request {
         case .logIn:
+            guard !token.nodesWithoutPIN.contains(id) else {
+                return .failure(EndpointFailure(.pinUnavailable, detail: "no PIN file"))
+            }
             token.loginAttempts += 1
             nodes[id]?.pins[endpoint] = token.acceptsPIN ? .accepted : .rejected
             guard token.acceptsPIN else {

@@ -62,6 +62,16 @@ import Testing
         #expect(record(trial, cluster) == nil)
     }
 
+    @Test func aNodeThatCannotReadItsPINDoesNotKeepOthersFromLoggingIn() throws {
+        let cluster = TestCluster.ready()
+        cluster.tokens[trial] = ModelToken()
+        let leader = try #require(cluster.leader)
+        cluster.tokens[trial]?.nodesWithoutPIN = [leader]
+        #expect(ask(cluster, .change(.tryEndpoint(trial, definition))) == .done)
+        cluster.run(milliseconds: 5_000)
+        #expect(cluster.tokens[trial]?.loginAttempts == 2)
+    }
+
     @Test func whatNobodyEndsIsOverAfterAMinute() {
         let cluster = TestCluster.ready()
         cluster.tokens[trial] = ModelToken()

@@ -48,6 +48,11 @@ def run(browser, cluster, token, picture):
 def check_before_adding(page, cluster, pin):
     """The wrong PIN is tried once, however often somebody asks and whoever leads."""
     right = pin.read_text()
+    # The next check must not repeat this error.
+    pin.chmod(0o644)
+    page.click("Check connection")
+    page.sees("chmod 600")
+    pin.chmod(0o600)
     pin.write_text("wrong")
     page.click("Check connection")
     page.sees("the token rejected")

@@ -83,7 +83,10 @@ let package = Package(
     targets: [
         .target(name: "ClusterModel", path: "Sources/Core/ClusterModel"),
         .target(name: "WireFormat", dependencies: ["ClusterModel"], path: "Sources/Core/WireFormat"),
-        .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/Raft"),
+        .target(
+            name: "LogModel", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/LogModel"),
+        .target(
+            name: "Raft", dependencies: ["ClusterModel", "LogModel", "WireFormat"], path: "Sources/Core/Raft"),
         .target(name: "Gossip", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/Gossip"),
         .target(
             name: "Failover", dependencies: ["ClusterModel", "OperationWire"], path: "Sources/Core/Failover"),
@@ -91,7 +94,9 @@ let package = Package(
             name: "KeyCatalog", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/KeyCatalog"),
         .target(
             name: "NodeCore",
-            dependencies: ["ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "Failover"],
+            dependencies: [
+                "ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover",
+            ],
             path: "Sources/Core/NodeCore"),
         .target(
             name: "ManagementModel", dependencies: ["ClusterModel"],
@@ -136,7 +141,7 @@ let package = Package(
         .target(
             name: "Storage",
             dependencies: [
-                "ClusterModel", "WireFormat", "Raft", "KeyCatalog",
+                "ClusterModel", "WireFormat", "LogModel", "KeyCatalog",
                 .product(name: "GRDB", package: "GRDB.swift"),
             ], path: "Sources/Node/Storage"),
         .target(

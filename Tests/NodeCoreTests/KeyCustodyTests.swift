@@ -23,6 +23,7 @@ private struct MemoryLog {
             return append(.configuration(configuration), token)
         case .confirmRead(let token):
             return [.confirmed(.ready(lastIndex), token: token)]
+        default: return []
         }
     }
 

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // What a leader owes the members: to carry out what an operator asks for, to write down where they are, and to lead
 // nodes back that have lost their votes. Nothing is done that would leave no majority to be reached. What has to
@@ -24,7 +24,7 @@ struct MemberCustody: Sendable {
         case upkeepChange(String, VoterConfiguration)
         /// Make sure with a majority that this node still leads; then comes `confirmed`.
         case confirm(VotesLostQuestion)
-        case send(PeerMessage, to: NodeID)
+        case readmit(VotesLostQuestion)
         case answer(Ticket, ClientReply)
     }
 
@@ -44,7 +44,7 @@ struct MemberCustody: Sendable {
             return effects.append(.answer(ticket, .refused(.membershipBusy(change.task.node))))
         }
         change = MembershipChange(
-            task: task, ticket: ticket, since: node.moment.now, committed: node.raft.commitIndex)
+            task: task, ticket: ticket, since: node.moment.now, committed: node.log.commitIndex)
         isDirty = true
     }
 
@@ -86,7 +86,7 @@ struct MemberCustody: Sendable {
     /// Tells the cluster where its nodes are now, so that their files need not say for ever that they are right.
     private func registerMoved(_ node: Node, _ effects: inout [Effect]) {
         guard node.settings.hasNewAddresses, node.leading?.isReady == true else { return }
-        for record in node.settings.nodes where node.raft.configuration.isMember(record.id) {
+        for record in node.settings.nodes where node.log.configuration.isMember(record.id) {
             guard let known = node.catalog.nodes[record.id], known != record else { continue }
             // The catalog refuses an address that another node still has.
             let isFree = node.catalog.nodes.values.allSatisfy {
@@ -100,17 +100,17 @@ struct MemberCustody: Sendable {
     /// A change that another leader began may have left a record of a node that is no member.
     private func forgetStrangers(_ node: Node, _ effects: inout [Effect]) {
         guard node.catalog.membership != nil, node.isCommitted else { return }
-        for stranger in node.catalog.nodes.keys.sorted() where !node.raft.configuration.isMember(stranger) {
+        for stranger in node.catalog.nodes.keys.sorted() where !node.log.configuration.isMember(stranger) {
             effects.append(.upkeep("forget node \(stranger)", .forgetNode(stranger)))
         }
     }
 
     // MARK: Nodes that have lost their votes
 
-    /// `Node+Rejoin` says how they come back.
+    /// `BuiltinLog+Rejoin` says how they come back.
     func answerVotesLost(_ life: UInt64, of peer: NodeID, _ node: Node, _ effects: inout [Effect]) {
         guard node.leading?.isReady == true, change == nil else { return }
-        let members = node.raft.configuration
+        let members = node.log.configuration
         if members.isVoter(peer) {
             // A learner must be able to look the members up.
             for record in node.settings.nodes
@@ -134,20 +134,18 @@ struct MemberCustody: Sendable {
     ) {
         // A change that is under way counts on what the node had been told before.
         guard case .ready = outcome, node.isCommitted, change == nil,
-            !node.raft.configuration.isVoter(question.peer)
+            !node.log.configuration.isVoter(question.peer)
         else { return }
-        let answer = RejoinMessage.demoted(
-            life: question.life, term: node.raft.term, index: node.raft.commitIndex)
-        effects.append(.send(.rejoin(answer), to: question.peer))
+        effects.append(.readmit(question))
     }
 
     func promoteAgain(_ peer: NodeID, _ node: Node, _ effects: inout [Effect]) {
-        let (members, last) = (node.raft.configuration, node.raft.lastIndex.rawValue)
+        let (members, last) = (node.log.configuration, node.log.lastIndex.rawValue)
         guard node.leading?.isReady == true, change == nil, node.isCommitted,
             members.isMember(peer), !members.isVoter(peer),
             // One that was a learner all along votes when an operator says so.
             node.catalog.membership?.demoted?.contains(peer) == true,
-            let progress = node.raft.peers.first(where: { $0.id == peer }),
+            let progress = node.log.peers.first(where: { $0.id == peer }),
             last - min(last, progress.matchIndex.rawValue) <= node.settings.promotionLag
         else { return }
         propose("promote node \(peer)", members.addingVoter(peer), node, &effects)

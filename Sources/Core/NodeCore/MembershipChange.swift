@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // What a client asks of the members may take several entries of the log: where the node is, that it takes part, that it
 // votes. Each step is worked out from what stands already, so that the next leader can go on with a request that is
@@ -52,7 +52,7 @@ struct MembershipChange: Sendable {
         }
         // The members of old come from configuration files; later ones must be able to look them up.
         for record in node.settings.nodes
-        where node.raft.configuration.isMember(record.id) && node.catalog.nodes[record.id] == nil {
+        where node.log.configuration.isMember(record.id) && node.catalog.nodes[record.id] == nil {
             return .note(.registerNode(record))
         }
         return switch task {
@@ -63,18 +63,18 @@ struct MembershipChange: Sendable {
     }
 
     private func next(adding record: NodeRecord, _ node: Node) -> Step {
-        let members = node.raft.configuration
+        let members = node.log.configuration
         if node.catalog.nodes[record.id] != record { return .propose(.registerNode(record)) }
         if !members.isMember(record.id) { return .change(members.addingLearner(record.id)) }
         return node.isCommitted ? .end(.done) : .wait
     }
 
     private func next(promoting learner: NodeID, _ node: Node) -> Step {
-        let members = node.raft.configuration
+        let members = node.log.configuration
         guard members.isMember(learner) else { return .end(.refused(.nodeUnknown(learner))) }
         guard !members.isVoter(learner) else { return node.isCommitted ? .end(.done) : .wait }
-        let progress = node.raft.peers.first { $0.id == learner }
-        let last = node.raft.lastIndex.rawValue
+        let progress = node.log.peers.first { $0.id == learner }
+        let last = node.log.lastIndex.rawValue
         let behind = last - min(last, progress?.matchIndex.rawValue ?? 0)
         // One that has answered nothing yet may lack few entries only because there are few.
         guard node.isHeard(learner), let progress, progress.flow == .replicate,
@@ -87,8 +87,8 @@ struct MembershipChange: Sendable {
     }
 
     private func next(removing member: NodeID, _ node: Node) -> Step {
-        if node.raft.configuration.isMember(member) {
-            return change(to: node.raft.configuration.removing(member), node)
+        if node.log.configuration.isMember(member) {
+            return change(to: node.log.configuration.removing(member), node)
         }
         guard node.isCommitted else { return .wait }
         if node.catalog.nodes[member] != nil { return .propose(.forgetNode(member)) }

@@ -1,5 +1,5 @@
 import ClusterModel
-import Raft
+import LogModel
 
 // How old what this node knows may be. A node without a quorum still answers whoever asks for stale data, and says
 // since when nobody with a majority behind him has told it anything.
@@ -12,9 +12,9 @@ extension Node {
     /// A leader is as up to date as the majority that it has heard.
     mutating func noteLeadership() {
         guard isLeader else { return }
-        let silences = raft.peers.filter(\.isVoter).map(\.silentTicks) + [0]
+        let silences = log.peers.filter(\.isVoter).map(\.silentTicks) + [0]
         // The smallest majority with the shortest silence, this node included, is as silent as its most silent member.
-        let longest = silences.sorted()[silences.count / 2]
+        let longest = silences.sorted()[log.quorum(of: silences.count) - 1]
         let seen = moment.now + settings.tick * -longest
         leaderSeenAt = max(leaderSeenAt ?? seen, seen)
     }

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // A node that joins has to know one member only. Every member that it is linked to tells it where the others are, so
 // that the leader, whoever that is, can send it the rest.
@@ -8,10 +8,10 @@ import Raft
 extension Node {
     /// A link to the peer is up.
     mutating func introduceMembers(to peer: NodeID) {
-        guard !voters.isEmpty, !raft.configuration.isVoter(peer) else { return }
+        guard !voters.isEmpty, !log.configuration.isVoter(peer) else { return }
         var records = peerRecords
         if let own = ownRecord { records.append(own) }
-        let members = records.filter { $0.id != peer && raft.configuration.isMember($0.id) }
+        let members = records.filter { $0.id != peer && log.configuration.isMember($0.id) }
         effects.send.append(PeerEnvelope(to: peer, message: .introduction(members)))
     }
 

@@ -1,5 +1,5 @@
 import ClusterModel
-import Raft
+import LogModel
 
 // Handing leadership over on purpose (Ongaro's dissertation §3.10): before a node is stopped, or because an
 // operator wants another one to lead. The leader that is asked cannot see the end of it: whoever passed the
@@ -20,7 +20,7 @@ extension Node {
         guard let noted = catalog.term(ofTransfer: requestID) else {
             return propose(.noteTransfer(requestID), for: .transfer(requestID, ticket))
         }
-        if noted < raft.term { return answer(ticket, .done) }
+        if noted < log.term { return answer(ticket, .done) }
         if leading?.transfer != nil, leading?.transfer?.requestID == requestID {
             leading?.transfer?.tickets.append(ticket)
             return
@@ -32,7 +32,7 @@ extension Node {
         to wanted: NodeID?, _ requestID: RequestID? = nil, for ticket: Ticket
     ) {
         if wanted == settings.id { return answer(ticket, .done) }
-        if let wanted, !raft.configuration.isVoter(wanted) {
+        if let wanted, !log.configuration.isVoter(wanted) {
             return answer(ticket, .refused(.nodeUnknown(wanted)))
         }
         guard let target = wanted ?? bestSuccessor else {
@@ -47,7 +47,7 @@ extension Node {
                 ticket, .refused(.transferFailed(to: target, reason: "another transfer is under way")))
         }
         leading?.transfer = LeadershipTransfer(target: target, requestID: requestID, tickets: [ticket])
-        stepRaft(.transferRequested(to: target))
+        ask(.transferLeadership(to: target))
     }
 
     /// The voter whose log is the most complete among those that can be reached.
@@ -55,14 +55,14 @@ extension Node {
 
     /// The voters that can be reached and have room, the most complete log first.
     var successors: [NodeID] {
-        raft.peers
+        log.peers
             .filter { $0.isVoter && linkedPeers.contains($0.id) && $0.flow == .replicate && !$0.isFull }
             .sorted { ($1.matchIndex, $0.id) < ($0.matchIndex, $1.id) }.map(\.id)
     }
 
     /// Consensus gives a transfer up that brings no new leader within an election timeout.
     mutating func checkTransfer() {
-        guard let transfer = leading?.transfer, raft.transferTarget != transfer.target else { return }
+        guard let transfer = leading?.transfer, log.transferTarget != transfer.target else { return }
         leading?.transfer = nil
         for ticket in transfer.tickets {
             answer(

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 import WireFormat
 
 // Between the log and the catalog: what is proposed, what becomes of it, and what committed entries do.
@@ -34,16 +34,23 @@ extension Node {
         case .proposed(let outcome, let token): proposalOutcome(token, outcome)
         case .committed(let entry): apply(entry)
         case .confirmed(let outcome, let token): readOutcome(token, outcome)
-        case .leads(let term?):
-            guard leading?.custody.term != term else { return }
-            stepDown()
-            leading = LeaderWork(custody: KeyCustody(term: term, settings: settings, at: moment))
-        case .leads(nil): stepDown()
+        case .roleChanged(let change): roleChanged(change)
+        case .restored(let catalog, let metadata): restore(catalog, metadata)
+        case .memberLostState(let peer, let incarnation):
+            careForMembers { $0.answerVotesLost(incarnation, of: peer, $1, &$2) }
+        case .memberCaughtUp(let peer): careForMembers { $0.promoteAgain(peer, $1, &$2) }
         }
     }
 
+    mutating func beginLeading() {
+        let term = log.term
+        guard leading?.custody.term != term else { return }
+        stepDown()
+        leading = LeaderWork(custody: KeyCustody(term: term, settings: settings, at: moment))
+    }
+
     /// Forgets what only a leader does. Clients of this node ask the next leader; other nodes' are told to.
-    private mutating func stepDown() {
+    mutating func stepDown() {
         guard let former = leading else { return }
         leading = nil
         for ticket in former.tickets { bounce(ticket) }
@@ -99,7 +106,6 @@ extension Node {
         var changes: [RowChange] = []
         var outcome = CatalogOutcome.done
         if case .command(let bytes) = entry.payload {
-            snapshots.applied(bytes: bytes.count)
             do {
                 let own = leading?.uncommitted[entry.index]
                 let command =

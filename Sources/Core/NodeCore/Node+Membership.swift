@@ -1,7 +1,7 @@
 import ClusterModel
 import Gossip
 import KeyCatalog
-import Raft
+import LogModel
 
 // Who belongs to the cluster (Ongaro's dissertation §4). The leader changes the voters one at a time, each change an
 // entry of consensus; `MemberCustody` is the leader's part of it. A node that is removed gets no entries any more, not
@@ -11,13 +11,14 @@ extension Node {
     // MARK: Who is who
 
     /// The voters of the configuration in force, ascending; empty on a node that has not joined yet.
-    package var voters: [NodeID] { raft.configuration.voters }
+    package var voters: [NodeID] { log.configuration.voters }
 
     /// The line of the cluster's history that this node's state belongs to; nil while it has none and goes with any.
     package var lineage: UInt64? {
-        let configuration = raft.configuration
+        let configuration = log.configuration
         let hasState =
-            raft.founding == nil && !(configuration.voters.isEmpty && configuration.learners.isEmpty)
+            log.condition.bootstrapAwaits == nil
+            && !(configuration.voters.isEmpty && configuration.learners.isEmpty)
         return hasState ? configuration.lineage ?? 0 : nil
     }
 
@@ -51,23 +52,23 @@ extension Node {
     /// Whether the log has this node in a configuration after the one that removed it, committed or not. The others
     /// may need it to elect whoever commits it.
     private func isAddedAgain(after removal: RemovalNotice) -> Bool {
-        raft.configurationIndex > removal.index && raft.configuration.isMember(settings.id)
+        log.configurationIndex > removal.index && log.configuration.isMember(settings.id)
             && goesOn(from: removal)
     }
 
     /// False when this node's log has another entry there: what comes after that, nobody has agreed to.
     private func goesOn(from removal: RemovalNotice) -> Bool {
-        guard let term = removal.term, let own = raft.term(at: removal.index) else { return true }
+        guard let term = removal.term, let own = log.term(at: removal.index) else { return true }
         return own == term
     }
 
     /// True for a node that was removed.
     func isFormer(_ peer: NodeID) -> Bool {
-        catalog.membership?.former?.contains(peer) == true && !raft.configuration.isMember(peer)
+        catalog.membership?.former?.contains(peer) == true && !log.configuration.isMember(peer)
     }
 
     func isKnown(_ peer: NodeID) -> Bool {
-        settings.voters.contains(peer) || catalog.nodes[peer] != nil || raft.configuration.isMember(peer)
+        settings.voters.contains(peer) || catalog.nodes[peer] != nil || log.configuration.isMember(peer)
             || settings.nodes.contains { $0.id == peer } || introduced.contains { $0.id == peer }
             || isFormer(peer)
     }
@@ -110,7 +111,7 @@ extension Node {
         {
             removalNotice = nil
             // It may have been elected while it believed to be out.
-            if isLeader { take(.leads(since: raft.term)) }
+            if isLeader { beginLeading() }
         }
         let members = catalog.membership.map { $0.voters + $0.learners } ?? settings.voters
         stepGossip(.membersChanged(members.isEmpty ? settings.nodes.map(\.id) : members))
@@ -125,19 +126,16 @@ extension Node {
         // As of the last applied entry: the node may have configurations of its own up to there that were never
         // committed.
         let index = max(membership.index, appliedIndex)
-        let removal = RemovalNotice(index: index, term: raft.term(at: index))
+        let removal = RemovalNotice(index: index, term: log.term(at: index))
         effects.send.append(PeerEnvelope(to: node, message: .removed(removal)))
     }
 
     /// A node that campaigns although it was removed does not know it.
-    mutating func correctRemovedCampaigner(_ peer: NodeID, _ message: Message) {
+    mutating func correctRemovedCampaigner(_ peer: NodeID) {
         guard let membership = catalog.membership, !membership.contains(peer),
-            !raft.configuration.isMember(peer)
+            !log.configuration.isMember(peer)
         else { return }
-        switch message {
-        case .preVoteRequest, .voteRequest: tellRemoved(peer)
-        default: break
-        }
+        tellRemoved(peer)
     }
 
     /// Learners and nodes that lack what they promised do not campaign; that they are out they hear when they say
@@ -149,10 +147,10 @@ extension Node {
     /// Believes it unless this node knows of a later configuration that contains it.
     mutating func takeRemoval(_ removal: RemovalNotice) {
         guard removal.index > catalog.membership?.index ?? .zero, !isRemoved else { return }
-        let last = goesOn(from: removal) ? raft.lastIndex : .zero
-        var index = max(min(removal.index, raft.lastIndex), appliedIndex).next
+        let last = goesOn(from: removal) ? log.lastIndex : .zero
+        var index = max(min(removal.index, log.lastIndex), appliedIndex).next
         while index <= last {
-            if case .configuration(let later)? = raft.entry(at: index)?.payload, later.isMember(settings.id) {
+            if case .configuration(let later)? = log.entry(at: index)?.payload, later.isMember(settings.id) {
                 return
             }
             index = index.next
@@ -184,7 +182,7 @@ extension Node {
                 let token = ids.next()
                 leading?.members.questions[token] = question
                 ask(.confirmRead(token: token))
-            case .send(let message, let peer): effects.send.append(PeerEnvelope(to: peer, message: message))
+            case .readmit(let question): ask(.readmit(question.peer, incarnation: question.life))
             case .answer(let ticket, let reply): answer(ticket, reply)
             }
         }
@@ -193,7 +191,7 @@ extension Node {
     /// A change must not leave the cluster without a majority that can be reached.
     func quorumRefusal(of proposed: VoterConfiguration) -> ClientRefusal? {
         let reachable = proposed.voters.filter { $0 == settings.id || isHeard($0) }.count
-        guard reachable * 2 <= proposed.voters.count else { return nil }
+        guard reachable < log.quorum(of: proposed.voters.count) else { return nil }
         return .quorumAtRisk(reachable: reachable, voters: proposed.voters.count)
     }
 
@@ -201,17 +199,17 @@ extension Node {
     /// links and says nothing. Nor is that the leader has not led for long enough to miss it, nor what it said before
     /// the link broke: it may have come back without its votes.
     func isHeard(_ peer: NodeID) -> Bool {
-        guard linkedPeers.contains(peer), let progress = raft.peers.first(where: { $0.id == peer }) else {
+        guard linkedPeers.contains(peer), let progress = log.peers.first(where: { $0.id == peer }) else {
             return false
         }
-        return progress.hasAnswered && progress.silentTicks < raft.settings.electionTicks
+        return log.isResponsive(progress)
     }
 
     /// Whether the configuration in force is the one that the catalog has seen committed.
     var isCommitted: Bool {
         guard let membership = catalog.membership else { return true }
-        return membership.voters == raft.configuration.voters
-            && membership.learners == raft.configuration.learners
+        return membership.voters == log.configuration.voters
+            && membership.learners == log.configuration.learners
     }
 }
 

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // A node's clients ask at its `RequestDesk`; here the leader carries out what they and other nodes' clients want.
 
@@ -57,8 +57,9 @@ extension Node {
 
     var standing: RequestDesk.Standing {
         RequestDesk.Standing(
-            isLeader: isLeader, leader: raft.leader, links: linkedPeers, isRemoved: isRemoved,
+            isLeader: isLeader, leader: log.leader, links: linkedPeers, isRemoved: isRemoved,
             isStorageFull: isStorageFull, reachableVoters: reachableVoters, voters: voters.count,
+            quorum: log.quorum(of: voters.count),
             appliedIndex: appliedIndex, now: moment.now)
     }
 
@@ -94,7 +95,7 @@ extension Node {
 
     mutating func serve(_ forwarded: ForwardedRequest, for peer: NodeID) {
         let ticket = Ticket.remote(peer, life: forwarded.life, sequence: forwarded.sequence)
-        guard isLeader, raft.configuration.isMember(peer) else { return bounce(ticket) }
+        guard isLeader, log.configuration.isMember(peer) else { return bounce(ticket) }
         origins[ticket] = forwarded.origin
         execute(forwarded.request, forwarded.freshIdentifier, forwarded.askedAt, for: ticket)
     }

@@ -1,5 +1,5 @@
 import ClusterModel
-import Raft
+import LogModel
 
 // A node whose disk is full. What it has promised stands on the disk already, so nothing is lost; it merely cannot
 // promise more. It takes no entries, lets another node lead, goes on reading, and is well again as soon as there is
@@ -16,18 +16,18 @@ struct Handover: Sendable {
 
 extension Node {
     /// True while this node's disk has no room.
-    package var isStorageFull: Bool { raft.isImpeded }
+    package var isStorageFull: Bool { log.isImpeded }
 
     /// Voters without room, as far as this leader knows, itself included.
     package var fullVoters: [NodeID] {
-        let others = raft.peers.filter { $0.isVoter && $0.isFull }.map(\.id)
-        return (others + (isStorageFull && raft.configuration.isVoter(settings.id) ? [settings.id] : []))
+        let others = log.peers.filter { $0.isVoter && $0.isFull }.map(\.id)
+        return (others + (isStorageFull && log.configuration.isVoter(settings.id) ? [settings.id] : []))
             .sorted()
     }
 
     mutating func storageImpeded(_ isFull: Bool) {
         guard isFull != isStorageFull else { return }
-        stepRaft(.storageImpeded(isFull))
+        ask(.storageImpeded(isFull))
         handover = nil
         effects.roleChanged = true
         if isFull {
@@ -50,14 +50,15 @@ extension Node {
         if handover == nil { handover = Handover(since: moment.now) }
         handover?.tried.insert(target)
         leading?.transfer = LeadershipTransfer(target: target)
-        stepRaft(.transferRequested(to: target))
+        ask(.transferLeadership(to: target))
     }
 
     /// Why this leader cannot take writes now; nil when it can, or when another one may lead in a moment.
     var storageRefusal: ClientRefusal? {
         let full = fullVoters
         if isStorageFull { return isHandingOver ? nil : .diskFull(full) }
-        return full.count * 2 >= voters.count && !full.isEmpty ? .diskFull(full) : nil
+        return voters.count - full.count < log.quorum(of: voters.count) && !full.isEmpty
+            ? .diskFull(full) : nil
     }
 
     /// True while a leader with a full disk may still find a successor.

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // A rolling upgrade: a node stops at a log entry that it cannot carry out, so a leader proposes no command that a
 // member is known to be too old for. Members say in their gossip what they know. Of one that has said nothing since
@@ -10,7 +10,7 @@ import Raft
 extension Node {
     /// The members that cannot carry out what came with this version, as far as is known; ascending.
     package func members(olderThan version: UInt64) -> [NodeID] {
-        raft.configuration.members.filter { member in
+        log.configuration.members.filter { member in
             gossip.commandVersion(of: member).map { $0 < version } ?? false
         }
     }

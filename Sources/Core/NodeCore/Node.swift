@@ -1,7 +1,7 @@
 import ClusterModel
 import Gossip
 import KeyCatalog
-import Raft
+import LogModel
 
 // A whole node as one pure machine: events in, effects out. It composes consensus, membership, the catalog
 // and, on the leader, the work that the cluster owes its endpoints (log in, enrol, generate, copy, repair,
@@ -111,8 +111,11 @@ package struct Notice: Hashable, Sendable {
 
 /// What a node wants done. The lists are in order; lists are independent of each other.
 package struct NodeEffects: Sendable {
+    /// Only the built-in engine has messages that wait for a write.
+    package typealias Write = LogWrite<BuiltinLog.Envelope>
+
     /// Make durable, then send the messages that each batch carries, then report `.persisted`.
-    package var persist: [PersistBatch] = []
+    package var persist: [Write] = []
     /// Messages that may leave at once.
     package var send: [PeerEnvelope] = []
     /// Catalog rows to write.
@@ -141,6 +144,10 @@ package struct NodeEffects: Sendable {
     package var fatal: String?
     /// No effects.
     package init() {}
+
+    package mutating func notice(_ level: Notice.Level, _ text: String, _ fields: [String: String] = [:]) {
+        notices.append(Notice(level: level, text: text, fields: fields))
+    }
 }
 
 /// A message and where it goes.
@@ -158,7 +165,7 @@ package struct PeerEnvelope: Hashable, Sendable {
 package struct Node: Sendable {
     /// What the node was told.
     package let settings: NodeSettings
-    package internal(set) var raft: Consensus
+    package internal(set) var log: any ReplicatedLog
     /// Membership and observations.
     package internal(set) var gossip: GossipMachine
     var known = Knowledge()
@@ -169,8 +176,7 @@ package struct Node: Sendable {
     var moment: Moment
     /// The effects being collected; outside of a step, empty.
     var effects = NodeEffects()
-    var raftEffects = Consensus.Effects()
-    var isTakingRaftEffects = false
+    var isTakingLogEvents = false
     var gossipEffects = GossipMachine.Effects()
     var ids = Counter()
     var desk: RequestDesk
@@ -185,32 +191,24 @@ package struct Node: Sendable {
     var routeReports = RouteReports()
     var routed = RoutedCalls()
     var leading: LeaderWork?
-    var snapshots: SnapshotExchange
     /// What another node said of this one's removal.
     var removalNotice: RemovalNotice?
-    /// Whether this node was finding out, at the last tick, why its disk is empty.
-    var isFounding = false
     /// Where the members are, as one of them has told a node that joins.
     var introduced: [NodeRecord] = []
-    /// When a node that has lost its votes asked last.
-    var askedToRejoinAt: Instant?
     /// How far a leader with a full disk is in finding a successor.
     var handover: Handover?
     /// When this life of the node last heard of a leader that had a majority behind it.
     var leaderSeenAt: Instant?
 
-    /// A node as it starts: `raft`, `catalog` and `appliedIndex` come from its disk.
+    /// A node as it starts: `log`, `catalog` and `appliedIndex` come from its disk.
     package init(
-        settings: NodeSettings, raft: Consensus, catalog: Catalog, appliedIndex: LogIndex,
+        settings: NodeSettings, log: any ReplicatedLog, catalog: Catalog, appliedIndex: LogIndex,
         incarnation: Incarnation, seed: UInt64, at moment: Moment
     ) {
         self.settings = settings
-        self.raft = raft
-        snapshots = SnapshotExchange(settings: settings)
+        self.log = log
         known.catalog = catalog
         known.catalog.planted = settings.planted
-        self.raft.planted = settings.planted
-        self.raft.doubtEmptyDisk()
         self.appliedIndex = appliedIndex
         self.moment = moment
         desk = RequestDesk(settings: settings, life: incarnation.rawValue)
@@ -235,7 +233,7 @@ package struct Node: Sendable {
         case .tick: tick()
         case .received(let message, let peer): receive(message, from: peer)
         case .linkChanged(let peer, let isUp): linkChanged(peer, isUp)
-        case .persisted(let token): stepRaft(.persisted(through: token))
+        case .persisted(let token): ask(.persisted(token))
         case .tokenHost(let name, let state): tokenHostChanged(name, state)
         case .answered(let call, let result): answered(call, result)
         case .request(let request, let id, let fresh, let origin): accept(request, id, fresh, origin)
@@ -243,9 +241,8 @@ package struct Node: Sendable {
             route(
                 request, to: name, scope: node.map { .node($0) } ?? .any, within: deadline, for: .service(id))
         case .cancelled(let id): desk.finish(id)
-        case .snapshotTaken(let metadata):
-            if snapshots.taken(metadata) { stepRaft(.snapshotTaken(metadata)) }
-        case .snapshotInstalled(let metadata): snapshotInstalled(metadata)
+        case .snapshotTaken(let metadata): ask(.snapshotTaken(metadata))
+        case .snapshotInstalled(let metadata): ask(.snapshotInstalled(metadata))
         case .storageImpeded(let isFull): storageImpeded(isFull)
         }
         // Carries on with whatever the event made possible.
@@ -253,13 +250,15 @@ package struct Node: Sendable {
         if appliedIndex != lastApplied || event.concernsLogins { advanceLogins() }
         refreshRoutes()
         continueLeading()
-        considerSnapshot()
+        if self.effects.fatal == nil, let metadata = log.beginCompaction() {
+            self.effects.takeSnapshot = metadata
+        }
         swap(&self.effects, &effects)
     }
 
     private mutating func tick() {
         // Without ticks there are no campaigns.
-        if !isRemoved { stepRaft(.tick) }
+        if !isRemoved { ask(.tick) }
         stepGossip(.tick)
         noteLeadership()
         publishObservations()
@@ -267,45 +266,37 @@ package struct Node: Sendable {
         recordTopology()
         checkCalls()
         checkRequests()
-        checkSnapshots()
+        ask(.maintain(isRemoved: isRemoved))
         checkTransfer()
         handOverIfFull()
-        askToRejoin()
     }
 
     private mutating func receive(_ message: PeerMessage, from peer: NodeID) {
         guard peer != settings.id, isHonoured(message, from: peer) else { return }
         switch message {
-        case .raft(let message):
-            correctRemovedCampaigner(peer, message)
-            let wasUnderRepair = raft.isUnderRepair
-            stepRaft(.received(message, from: peer))
-            if !wasUnderRepair, raft.lostEnd != nil {
-                notice(
-                    .alarm,
-                    "this node's disk was rolled back: it cannot lead until it has its log entries again")
-            }
-            if raft.leader == peer { leaderSeenAt = moment.now }
+        case .raft:
+            if message.isCampaign { correctRemovedCampaigner(peer) }
+            ask(.received(message, from: peer))
+            if log.leader == peer { leaderSeenAt = moment.now }
         case .gossip(let message):
             correctFormerMember(peer)
             stepGossip(.received(message, from: peer))
         case .request(let request): serve(request, for: peer)
         case .answer(let answer): takeAnswer(answer, from: peer)
-        case .snapshotChunk(let chunk): takeChunk(chunk, from: peer)
-        case .snapshotAnswer(let answer): takeSnapshotAnswer(answer, from: peer)
+        case .snapshotChunk, .snapshotAnswer: ask(.received(message, from: peer))
         case .removed(let removal): takeRemoval(removal)
         case .introduction(let records): takeIntroduction(records)
         case .routes(let report): take(report, from: peer)
         case .relayRequest(let request): relay(request, for: peer)
         case .relayResponse(let response): take(response, from: peer)
-        case .rejoin(let message):
+        case .rejoin:
             correctFormerMember(peer)
-            take(message, from: peer)
+            ask(.received(message, from: peer))
         }
     }
 
     mutating func notice(_ level: Notice.Level, _ text: String, _ fields: [String: String] = [:]) {
-        effects.notices.append(Notice(level: level, text: text, fields: fields))
+        effects.notice(level, text, fields)
     }
 
     mutating func stepGossip(_ event: GossipMachine.Event) {

@@ -1,7 +1,6 @@
 import ClusterModel
 import Gossip
 import KeyCatalog
-import Raft
 import WireFormat
 
 // Everything that one node tells another travels as one of these, each in its own frame kind, so that a node
@@ -10,7 +9,7 @@ import WireFormat
 /// A message between two nodes.
 package enum PeerMessage: Hashable, Sendable {
     /// Consensus.
-    case raft(Message)
+    case raft(BuiltinLog.Message)
     /// Membership and endpoint observations.
     case gossip(GossipMessage)
     /// A client's request on its way to the leader. Stored apart, like the answer: the frequent messages stay small.
@@ -103,7 +102,7 @@ extension PeerMessage {
     /// - Throws: `CBORError` or `DecodingError` for a payload that is not what its kind says.
     package static func decode(kind: UInt16, payload: [UInt8]) throws -> PeerMessage? {
         switch kind {
-        case Kind.raft: .raft(try CBORDecoder.decode(Message.self, from: payload))
+        case Kind.raft: .raft(try CBORDecoder.decode(BuiltinLog.Message.self, from: payload))
         case Kind.gossip: .gossip(try CBORDecoder.decode(GossipMessage.self, from: payload))
         case Kind.request: .request(try CBORDecoder.decode(ForwardedRequest.self, from: payload))
         case Kind.answer: .answer(try CBORDecoder.decode(ForwardedAnswer.self, from: payload))

@@ -41,6 +41,7 @@ struct RequestDesk: Sendable {
         var isStorageFull: Bool
         var reachableVoters: Int
         var voters: Int
+        var quorum: Int
         var appliedIndex: LogIndex
         var now: Instant
     }
@@ -116,7 +117,7 @@ struct RequestDesk: Sendable {
             } else {
                 passOn(id, to: leader, &effects)
             }
-        } else if standing.reachableVoters * 2 <= standing.voters {
+        } else if standing.reachableVoters < standing.quorum {
             effects.append(
                 .answer(id, .refused(.noQuorum(reachable: standing.reachableVoters, voters: standing.voters)))
             )

@@ -3,81 +3,10 @@
 // the batch that must become durable; everything else may leave at once.
 
 import ClusterModel
+@_exported import LogModel
 
-/// Names a batch that was handed out for writing. Tokens grow by one within a process life.
-package struct PersistToken: RawRepresentable, Hashable, Comparable, Sendable {
-    /// The batch's number, from 1.
-    package var rawValue: UInt64
-    /// Wraps a number.
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
-    /// Orders batches as they were handed out.
-    package static func < (left: PersistToken, right: PersistToken) -> Bool { left.rawValue < right.rawValue }
-}
-
-/// One write that the shell owes. Batches become durable in the order in which they were handed out; several
-/// may share one sync.
-package struct PersistBatch: Hashable, Sendable {
-    /// Names the batch in `Event.persisted`.
-    package var token: PersistToken
-    /// Replaces the stored hard state when present.
-    package var hardState: HardState?
-    /// Stored entries from this index on are to be deleted, before `entries` are appended.
-    package var truncateFrom: LogIndex?
-    /// Entries to append; contiguous with what is stored.
-    package var entries: [LogEntry]
-    /// Messages that may leave once this batch and all earlier ones are durable. A batch with nothing else
-    /// needs no write of its own.
-    package var thenSend: [Envelope]
-}
-
-/// What became of a read request.
-package enum ReadOutcome: Hashable, Sendable {
-    /// Leadership is confirmed: a state machine that has applied up to the index serves a linearizable read.
-    case ready(LogIndex)
-    /// This node does not lead, or ceased to before it could confirm. Ask the other node, if one is known.
-    case notLeader(leader: NodeID?)
-    /// More reads wait than `RaftSettings.maxPendingReads`; try again later.
-    case tooManyPending
-}
-
-/// What became of a proposal.
-package enum ProposalOutcome: Hashable, Sendable {
-    /// The proposal has a place in this leader's log. It is accepted once an entry with this index *and*
-    /// term is committed; if another term's entry is committed there, it is lost.
-    case appended(index: LogIndex, term: Term)
-    /// The proposal was not appended, so it will never take effect.
-    case rejected(ProposalRejection)
-}
-
-/// Why a proposal was not appended.
-package enum ProposalRejection: Error, Hashable, Sendable {
-    /// This node does not lead; ask the other node, if one is known.
-    case notLeader(leader: NodeID?)
-    /// Leadership is being handed over (by request, or since this leader has been removed): try again
-    /// shortly.
-    case transferInProgress
-    /// This leader's disk has no room.
-    case storageFull
-    /// `RaftSettings.maxUncommittedBytes` are in flight: try again when some are committed.
-    case tooManyUncommitted
-    /// The command exceeds `RaftSettings.maxCommandBytes`.
-    case commandTooLarge(limit: Int)
-    /// An earlier change of configuration is not committed yet: try again when it is.
-    case configurationChangeInProgress
-    /// This leader has committed nothing in its term yet, and may not change the configuration before that.
-    case currentTermNotCommitted
-    /// The configuration has no voter, or differs from the present one by more than one voter.
-    case configurationInvalid
-}
-
-/// A change of what the node is, what term it is in, or whom it follows.
-package struct RoleChange: Hashable, Sendable {
-    /// What the node is now.
-    package var role: Role.Kind
-    package var term: Term
-    /// The leader it knows; itself when it leads.
-    package var leader: NodeID?
-}
+/// A write, with the Raft messages that wait for it.
+package typealias PersistBatch = LogWrite<Envelope>
 
 /// A snapshot that the leader's shell shall bring to a follower: first the data, then `request` as a message.
 /// It answers with `Event.snapshotSendFinished` or `snapshotSendFailed`.

@@ -147,29 +147,3 @@ extension AppendResponse {
             readRound: try item.field("readRound").unsigned())
     }
 }
-
-extension Payload: CBORCoded {
-    package func write(to output: inout CBORWriter) throws {
-        switch self {
-        case .noop: output.enumeration("noop")
-        case .command(let bytes):
-            output.enumeration("command", values: 1)
-            output.key("_0")
-            output.bytes(bytes)
-        case .configuration(let configuration):
-            output.enumeration("configuration", values: 1)
-            output.key("_0")
-            try output.value(configuration)
-        }
-    }
-
-    package init(_ item: CBORItem) throws(CBORError) {
-        let (name, values) = try item.enumeration()
-        switch name {
-        case "noop": self = .noop
-        case "command": self = .command(try values.field("_0").byteString())
-        case "configuration": self = .configuration(try values.field("_0").value())
-        default: throw .otherShape
-        }
-    }
-}

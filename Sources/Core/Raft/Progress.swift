@@ -157,30 +157,3 @@ struct Progress: Hashable, Sendable {
         }
     }
 }
-
-/// A follower as the leader sees it, for status displays.
-package struct PeerStatus: Hashable, Sendable {
-    /// How the leader sends to a follower.
-    package enum Flow: String, Hashable, Sendable, Codable {
-        /// Looking for where the logs meet.
-        case probe
-        /// Sending entries as they come.
-        case replicate
-        /// Waiting for a snapshot to arrive.
-        case snapshot
-    }
-
-    package var id: NodeID
-    /// How far its durable log is known to equal the leader's.
-    package var matchIndex: LogIndex
-    /// How the leader sends to it.
-    package var flow: Flow
-    /// Whether it votes.
-    package var isVoter: Bool
-    /// Ticks since it was last heard, or, before its first answer, since the leader began with it.
-    package var silentTicks: Int
-    /// Whether it has answered this leader in its term, over the present link. Until then, it may have lost anything.
-    package var hasAnswered: Bool
-    /// Whether it has said that its disk has no room, and has taken nothing since.
-    package var isFull: Bool
-}

@@ -15,14 +15,7 @@ package enum Role: Hashable, Sendable {
     case leader(Leadership)
 
     /// The case alone.
-    package enum Kind: String, Hashable, Sendable, Codable {
-        case follower
-        /// Asks for pre-votes.
-        case preCandidate
-        /// Asks for votes.
-        case candidate
-        case leader
-    }
+    package typealias Kind = LogRole
 
     /// The case alone.
     package var kind: Kind {

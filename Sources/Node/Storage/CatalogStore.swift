@@ -1,7 +1,7 @@
 import ClusterModel
 import GRDB
 import KeyCatalog
-import Raft
+import LogModel
 import Synchronization
 
 // The state machine's side of Raft (§5.3, figure 2: lastApplied): `catalog.sqlite` holds the catalog's rows

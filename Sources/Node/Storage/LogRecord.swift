@@ -1,7 +1,7 @@
 import ClusterModel
 import Foundation
 import GRDB
-import Raft
+import LogModel
 import WireFormat
 
 // A log record is a row: index, term, payload (CBOR) and a checksum. The checksum of a record continues that

@@ -1,6 +1,6 @@
 import ClusterModel
 import GRDB
-import Raft
+import LogModel
 
 // The store's bookkeeping: one checksummed value that every transaction rewrites. It carries both ends of the
 // record chain, so that a record lost at either end is missed, and the rules about what may be written.

@@ -1,6 +1,6 @@
 import ClusterModel
 import GRDB
-import Raft
+import LogModel
 import Synchronization
 
 // Raft answers a vote or an append only after what it answered from is on disk (Raft §5, figure 2: "updated

@@ -2,7 +2,7 @@ import ClusterModel
 import Foundation
 import GRDB
 import Glibc
-import Raft
+import LogModel
 import WireFormat
 
 // A damaged log is read record by record: what is correct in itself and continues its neighbour's checksum counts,

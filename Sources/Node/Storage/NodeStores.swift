@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // Everything that a node finds on its disk when it starts, verified; and, where something is damaged, brought into a
 // state from which the node may take part (`RecoveryPlan` says which that is). What was acknowledged and cannot be
@@ -120,15 +120,6 @@ package struct NodeStores: Sendable {
         } catch let error as StorageError where error.isDamage {
             return nil
         }
-    }
-}
-
-extension RecoveredState {
-    /// Where the log ends.
-    fileprivate var end: LogPosition {
-        LogPosition(
-            index: entries.last?.index ?? snapshot?.lastIndex ?? .zero,
-            term: entries.last?.term ?? snapshot?.lastTerm ?? .zero)
     }
 }
 

@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // A node whose term and vote are lost starts with nothing but the knowledge that it has forgotten. A crash on the way
 // there must not leave an empty directory, from which the node would start as if it had never voted: a file says what

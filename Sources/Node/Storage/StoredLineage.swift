@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // What operators do to the state of a node that does not run, when a cluster cannot go on by itself. Each step can be
 // cut

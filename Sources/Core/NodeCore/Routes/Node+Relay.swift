@@ -1,5 +1,4 @@
 import ClusterModel
-import Raft
 
 // Both ends of a call that crosses a peer link.
 

@@ -1,7 +1,7 @@
 import ClusterModel
 import Gossip
 import KeyCatalog
-import Raft
+import LogModel
 
 // The configured topology, regardless of health: sites, witnesses, and which nodes serve which endpoints.
 
@@ -39,7 +39,7 @@ extension Node {
 
     /// The members, ascending. A node that has not joined yet knows only those of its file.
     var topologyMembers: [NodeID] {
-        let members = raft.configuration.members
+        let members = log.configuration.members
         return members.isEmpty ? Set(settings.nodes.map(\.id) + [settings.id]).sorted() : members.sorted()
     }
 
@@ -69,7 +69,8 @@ extension Node {
     /// On the leader, copies placements and mechanisms into the catalog where they differ.
     mutating func recordTopology() {
         guard leading?.isReady == true, leading?.topologyDue.map({ moment.now >= $0 }) ?? true else { return }
-        leading?.topologyDue = moment.now + settings.retryPause
+        let due = moment.now + settings.retryPause
+        leading?.topologyDue = due
         // An older node stops at these entries. Unless sites or earlier entries show that the upgrade is complete, a
         // member that has not been heard counts as older.
         let isUpgraded = !catalog.topology.isEmpty || !known.endpointSites.isEmpty

@@ -67,7 +67,7 @@ extension RowChange {
     var byteCount: Int { table.utf8.count + key.utf8.count + (value?.count ?? 0) + 16 }
 }
 
-/// The snapshots that a node takes, sends and receives. What it wants done it appends to `effects`, in order.
+/// The snapshots that a node sends and receives. What it wants done it appends to `effects`, in order.
 struct SnapshotExchange: Sendable {
     enum Effect: Sendable {
         case send(PeerMessage, to: NodeID)
@@ -85,36 +85,9 @@ struct SnapshotExchange: Sendable {
     /// What has arrived and is being put in place.
     private var arrived: ArrivedSnapshot?
     private var isInstalling = false
-    /// A snapshot that the shell is taking.
-    private var taking: SnapshotMetadata?
-    /// Bytes of commands applied since the last snapshot of this life.
-    private var bytesApplied = 0
+    var hasArrived: Bool { arrived != nil }
 
     init(settings: NodeSettings) { self.settings = settings }
-
-    // MARK: Taking
-
-    mutating func applied(bytes: Int) { bytesApplied += bytes }
-
-    /// Whether enough has been applied since the last snapshot to take another one. Asked after every event.
-    func isDue(applied: LogIndex, last: LogIndex?) -> Bool {
-        guard taking == nil, arrived == nil else { return false }
-        let entries = applied.rawValue - min(last?.rawValue ?? 0, applied.rawValue)
-        return entries >= settings.snapshotEntries || (entries > 0 && bytesApplied >= settings.snapshotBytes)
-    }
-
-    /// The shell is asked to take this one.
-    mutating func begin(_ metadata: SnapshotMetadata) {
-        taking = metadata
-        bytesApplied = 0
-    }
-
-    /// Returns whether it is the one that was asked for last.
-    mutating func taken(_ metadata: SnapshotMetadata) -> Bool {
-        guard taking == metadata else { return false }
-        taking = nil
-        return true
-    }
 
     // MARK: Sending
 
@@ -256,8 +229,6 @@ struct SnapshotExchange: Sendable {
     mutating func install(_ metadata: SnapshotMetadata) -> SnapshotInstallation? {
         guard let arrived, arrived.installation.metadata == metadata else { return nil }
         isInstalling = true
-        // A snapshot of our own would describe what is about to be replaced.
-        taking = nil
         return arrived.installation
     }
 
@@ -266,7 +237,6 @@ struct SnapshotExchange: Sendable {
         guard isInstalling, let arrived, arrived.installation.metadata == metadata else { return nil }
         isInstalling = false
         self.arrived = nil
-        bytesApplied = 0
         return arrived.catalog
     }
 }

@@ -1,8 +1,7 @@
 import ClusterModel
-import KeyCatalog
 import Raft
 
-// The way back of a node that has lost its term and vote (`Raft.Rejoin` and Consensus+Repair.swift say why it is safe).
+// The way back of a node that has lost its term and vote (`Rejoin` and Consensus+Repair.swift say why it is safe).
 // It asks every half second; whoever leads makes it a learner, tells it once that is committed, and makes it a voter
 // again when it has caught up. The question names the life of the node, so that the answer to an earlier life, which
 // may have voted since, counts for nothing; and the leader makes sure, as for a read, that a majority is still behind
@@ -23,23 +22,14 @@ package enum RejoinMessage: Hashable, Sendable, Codable {
     case logEmpty(life: UInt64, term: Term)
 }
 
-extension Node {
-    /// Whether this node was a voter and has lost what it promised as one; false for one that is new.
-    package var isForgetful: Bool {
-        switch raft.rejoin {
-        case nil: false
-        case .demotion: !settings.voters.isEmpty
-        case .promotion: catalog.membership?.demoted?.contains(settings.id) == true
-        }
-    }
-
-    mutating func askToRejoin() {
-        noticeEmptyDisk()
+extension BuiltinLog {
+    mutating func askToRejoin(isRemoved: Bool, at moment: Moment, _ effects: inout NodeEffects) {
+        noticeEmptyDisk(&effects)
         guard raft.rejoin != nil || raft.founding != nil else { return }
-        if let last = askedToRejoinAt, moment.now - last < settings.rejoinPeriod { return }
+        if let last = askedToRejoinAt, moment.now - last < rejoinPeriod { return }
         askedToRejoinAt = moment.now
         for peer in raft.founding?.unheard ?? [] where linkedPeers.contains(peer) {
-            askWhetherLogIsEmpty(peer)
+            askWhetherLogIsEmpty(peer, &effects)
         }
         switch raft.rejoin {
         case nil: break
@@ -55,42 +45,43 @@ extension Node {
         }
     }
 
-    private mutating func noticeEmptyDisk() {
+    private mutating func noticeEmptyDisk(_ effects: inout NodeEffects) {
         let wasFounding = isFounding
         isFounding = raft.founding != nil
         if isFounding, !wasFounding {
-            notice(.info, "the disk of this node is empty: it asks the others whether the cluster is new")
+            effects.notice(
+                .info, "the disk of this node is empty: it asks the others whether the cluster is new")
         } else if wasFounding, !isFounding, raft.rejoin == nil {
-            notice(.info, "all nodes begin with an empty disk: this is a new cluster")
+            effects.notice(.info, "all nodes begin with an empty disk: this is a new cluster")
         } else if wasFounding, !isFounding {
-            notice(
+            effects.notice(
                 .alarm,
                 "this node has lost its disk: the cluster is not new. It takes no part until the others have made it a "
                     + "learner, and gets everything from them")
         }
     }
 
-    mutating func askWhetherLogIsEmpty(_ peer: NodeID) {
+    func askWhetherLogIsEmpty(_ peer: NodeID, _ effects: inout NodeEffects) {
         effects.send.append(PeerEnvelope(to: peer, message: .rejoin(.diskEmpty(life: life))))
     }
 
-    mutating func take(_ message: RejoinMessage, from peer: NodeID) {
+    mutating func take(_ message: RejoinMessage, from peer: NodeID, _ effects: inout NodeEffects) {
         switch message {
         case .diskEmpty(let asked):
             guard raft.hasEmptyLog else { return }
             let answer = RejoinMessage.logEmpty(life: asked, term: raft.term)
             effects.send.append(PeerEnvelope(to: peer, message: .rejoin(answer)))
         case .logEmpty(let asked, let term):
-            if asked == life { stepRaft(.emptyLogHeard(of: peer, term: term)) }
+            if asked == life { step(.emptyLogHeard(of: peer, term: term)) }
         case .votesLost(let life):
-            careForMembers { $0.answerVotesLost(life, of: peer, $1, &$2) }
-        case .wantsPromotion: careForMembers { $0.promoteAgain(peer, $1, &$2) }
+            deferred.append(.report(.memberLostState(peer, incarnation: life)))
+        case .wantsPromotion: deferred.append(.report(.memberCaughtUp(peer)))
         case .demoted(let asked, let term, let index):
             guard asked == life, raft.rejoin == .demotion else { return }
-            notice(
+            effects.notice(
                 .info, "the others have made this node a learner; it takes entries again",
                 ["leader": "\(peer)", "index": "\(index)"])
-            stepRaft(.demoted(by: peer, term: term, index: index))
+            step(.demoted(by: peer, term: term, index: index))
         }
     }
 }

@@ -3,6 +3,7 @@
 // shell writes them down, peers send them to each other.
 
 import ClusterModel
+import WireFormat
 
 /// One slot of the replicated log (Raft §5.3). Two entries with the same index and term are the same entry.
 package struct LogEntry: Hashable, Sendable {
@@ -167,7 +168,33 @@ package struct SnapshotMetadata: Hashable, Sendable, Codable {
 
 extension LogIndex {
     /// The position `count` further on.
-    func advanced(by count: Int) -> LogIndex { LogIndex(rawValue + UInt64(count)) }
+    package func advanced(by count: Int) -> LogIndex { LogIndex(rawValue + UInt64(count)) }
     /// How many positions lie from this one up to `other`; zero when `other` is not further on.
-    func distance(to other: LogIndex) -> Int { other <= self ? 0 : Int(other.rawValue - rawValue) }
+    package func distance(to other: LogIndex) -> Int { other <= self ? 0 : Int(other.rawValue - rawValue) }
+}
+
+extension Payload: CBORCoded {
+    package func write(to output: inout CBORWriter) throws {
+        switch self {
+        case .noop: output.enumeration("noop")
+        case .command(let bytes):
+            output.enumeration("command", values: 1)
+            output.key("_0")
+            output.bytes(bytes)
+        case .configuration(let configuration):
+            output.enumeration("configuration", values: 1)
+            output.key("_0")
+            try output.value(configuration)
+        }
+    }
+
+    package init(_ item: CBORItem) throws(CBORError) {
+        let (name, values) = try item.enumeration()
+        switch name {
+        case "noop": self = .noop
+        case "command": self = .command(try values.field("_0").byteString())
+        case "configuration": self = .configuration(try values.field("_0").value())
+        default: throw .otherShape
+        }
+    }
 }

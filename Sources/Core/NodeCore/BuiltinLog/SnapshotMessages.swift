@@ -1,6 +1,6 @@
 import ClusterModel
 import KeyCatalog
-import Raft
+import LogModel
 
 // How the catalog travels to a follower whose next log entry has been forgotten (Raft §7, figure 13). The paper
 // sends byte offsets of a file; here a chunk is a run of whole rows, so that each one can be read by itself.
@@ -51,12 +51,4 @@ package struct SnapshotAnswer: Hashable, Sendable, Codable {
     package var transfer: UInt64
     /// What the follower makes of it.
     package var outcome: Outcome
-}
-
-/// A snapshot that the shell puts in place of everything the node has stored.
-package struct SnapshotInstallation: Hashable, Sendable {
-    /// What the snapshot covers.
-    package var metadata: SnapshotMetadata
-    /// All rows of the catalog.
-    package var rows: [RowChange]
 }

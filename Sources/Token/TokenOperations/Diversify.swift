@@ -155,10 +155,9 @@ extension TokenOperator {
         do {
             return try session.deriveKey(
                 from: master.handle, using: master.algorithm.derivation(data: data), template: template)
-        } catch
-            where Self.isAboutTheForm(error)
-            || master.mayEncrypt && !Self.transient.contains(error.returnValue)
-        {
+        } catch {
+            let canEncryptInstead = master.mayEncrypt && !Self.transient.contains(error.returnValue)
+            guard Self.isAboutTheForm(error) || canEncryptInstead else { throw error }
             return nil
         }
     }

@@ -33,6 +33,9 @@ struct Inventory {
     /// How long a token is read without a budget after many objects have appeared.
     static let warmUp = Duration.seconds(6)
 
+    private static let origin = ContinuousClock.now
+    static var now: Duration { origin.duration(to: .now) }
+
     var entries: [ObjectHandle: Entry] = [:]
     /// Unread handles that are read as soon as possible, and those that wait for the budget.
     var recent: Set<ObjectHandle> = []
@@ -45,8 +48,13 @@ struct Inventory {
 
     var unread: Int { recent.count + backlog.count }
 
-    func leastRecentlyRead(where isWanted: (Entry) -> Bool) -> ObjectHandle? {
-        entries.filter { isWanted($0.value) }.min { $0.value.sequence < $1.value.sequence }?.key
+    func nextRoutineRead(prefersMasterKey: Bool) -> ObjectHandle? {
+        if prefersMasterKey, let master = Self.oldest(entries.filter(\.value.isMasterKey)) { return master }
+        return recent.first ?? backlog.first ?? Self.oldest(entries)
+    }
+
+    private static func oldest(_ entries: [ObjectHandle: Entry]) -> ObjectHandle? {
+        entries.min { $0.value.sequence < $1.value.sequence }?.key
     }
 
     mutating func update(since known: UInt64?) -> InventoryUpdate {
@@ -64,7 +72,7 @@ extension TokenOperator {
     /// One step of the incremental scan.
     func inventory(_ query: InventoryQuery) throws -> InventoryUpdate {
         try cache.inventory.withLock { inventory in
-            let end = ContinuousClock.now + Inventory.slice
+            let end = Inventory.now + Inventory.slice
             try list(&inventory)
             for label in query.labels {
                 try search(Template { $0[.label] = label }, &inventory) { $0.label == label }
@@ -72,15 +80,11 @@ extension TokenOperator {
             for identity in query.identities {
                 try search(Template { $0[.id] = identity }, &inventory) { $0.identity == identity }
             }
-            for handle in inventory.recent where ContinuousClock.now < end { try read(handle, &inventory) }
+            try read(Array(inventory.recent), &inventory, until: end)
             // A client may be waiting for a search.
             if query.labels.isEmpty || query.revision == nil { try warmUp(&inventory, until: end) }
             for turn in 0..<Inventory.routineReads {
-                let master = turn == 0 ? inventory.leastRecentlyRead(where: \.isMasterKey) : nil
-                guard
-                    let handle = master ?? inventory.recent.first ?? inventory.backlog.first
-                        ?? inventory.leastRecentlyRead(where: { _ in true })
-                else { break }
+                guard let handle = inventory.nextRoutineRead(prefersMasterKey: turn == 0) else { break }
                 try read(handle, &inventory)
             }
             return inventory.update(since: query.revision)
@@ -95,22 +99,20 @@ extension TokenOperator {
     /// Every token object. On a large and distant token this fails as busy, and the next call continues.
     func allObjects() throws -> [Inventory.Entry] {
         try cache.inventory.withLock { inventory in
-            let start = ContinuousClock.now
+            let start = Inventory.now
             try list(&inventory)
             let known = inventory.entries.sorted { $0.value.sequence < $1.value.sequence }.map(\.key)
-            for handle in inventory.recent.union(inventory.backlog) {
-                try read(handle, &inventory)
-                guard inventory.unread == 0 || ContinuousClock.now < start + Inventory.slice else {
-                    throw EndpointFailure(
-                        .busy,
-                        detail:
-                            "\(inventory.unread) objects on the token have not been read yet; repeat the command to continue"
-                    )
-                }
+            try read(
+                Array(inventory.recent.union(inventory.backlog)), &inventory,
+                until: Inventory.now + Inventory.slice)
+            guard inventory.unread == 0 else {
+                throw EndpointFailure(
+                    .busy,
+                    detail:
+                        "\(inventory.unread) objects on the token have not been read yet; repeat the command to continue"
+                )
             }
-            for handle in known where ContinuousClock.now < start + Inventory.slice / 2 {
-                try read(handle, &inventory)
-            }
+            try read(known, &inventory, until: start + Inventory.slice / 2)
             return inventory.entries.sorted { $0.key.number < $1.key.number }.map(\.value)
         }
     }
@@ -145,16 +147,18 @@ extension TokenOperator {
         inventory.warmUpLeft = Inventory.warmUp
     }
 
-    private func warmUp(_ inventory: inout Inventory, until end: ContinuousClock.Instant) throws {
+    private func warmUp(_ inventory: inout Inventory, until end: Duration) throws {
         guard inventory.warmUpLeft > .zero else { return }
-        let start = ContinuousClock.now
+        let start = Inventory.now
         let end = min(end, start + inventory.warmUpLeft)
-        for handle in inventory.backlog where ContinuousClock.now < end { try read(handle, &inventory) }
-        inventory.warmUpLeft -= ContinuousClock.now - start
+        try read(Array(inventory.backlog), &inventory, until: end)
+        inventory.warmUpLeft -= Inventory.now - start
     }
 
     /// Reads the objects that match now, and those that matched when they were last read.
-    private func search(_ template: Template, _ inventory: inout Inventory, matched: (KeyObject) -> Bool)
+    private func search(
+        _ template: Template, _ inventory: inout Inventory, matched: @escaping (KeyObject) -> Bool
+    )
         throws
     {
         var template = template
@@ -162,6 +166,13 @@ extension TokenOperator {
         let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates)
         let former = inventory.entries.filter { $0.value.object.map(matched) == true }.keys
         for handle in Set(found + former.prefix(ObjectLimits.duplicates)) { try read(handle, &inventory) }
+    }
+
+    private func read(_ handles: [ObjectHandle], _ inventory: inout Inventory, until end: Duration) throws {
+        for handle in handles {
+            guard Inventory.now < end else { return }
+            try read(handle, &inventory)
+        }
     }
 
     private func read(_ handle: ObjectHandle, _ inventory: inout Inventory) throws {
@@ -177,7 +188,8 @@ extension TokenOperator {
         let attributes: Template
         do {
             attributes = try session.attributes(of: handle, sized: ObjectLimits.inventoried)
-        } catch  where error.returnValue == .objectHandleInvalid {
+        } catch {
+            guard error.returnValue == .objectHandleInvalid else { throw error }
             return nil
         }
         var entry = Inventory.Entry(objectClass: attributes[.objectClass])

@@ -111,7 +111,8 @@ extension TokenOperator {
         do {
             derived = try session.deriveKey(
                 from: key, using: algorithm.derivation(data: challenge), template: template)
-        } catch  where !Self.transient.contains(error.returnValue) {
+        } catch {
+            if Self.transient.contains(error.returnValue) { throw error }
             guard try session.attribute(.encrypt, of: key) == true else {
                 cache.derivations.withLock { $0 = [:] }
                 throw error

@@ -52,10 +52,11 @@ extension TokenOperator {
                     let wrapped: [UInt8]
                     do throws(PKCS11Error) {
                         wrapped = try session.wrapKey(subject, under: wrappingKey, using: mechanism)
-                    } catch
-                        where [.keyNotWrappable, .keyUnextractable, .actionProhibited].contains(
-                            error.returnValue)
-                    {
+                    } catch {
+                        guard
+                            [.keyNotWrappable, .keyUnextractable, .actionProhibited].contains(
+                                error.returnValue)
+                        else { throw error }
                         return try unwraps(wrap, using: mechanism)
                     }
                     guard wrapped.count == KeyAlgorithm.aes256.keyBytes + wrap.growth else { return false }

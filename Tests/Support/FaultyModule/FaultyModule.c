@@ -23,6 +23,16 @@
 #include <time.h>
 #include <unistd.h>
 
+#define S CK_SESSION_HANDLE session
+#define MECHANISM CK_MECHANISM *mechanism
+#define KEY CK_OBJECT_HANDLE key
+#define IN(NAME) CK_BYTE *NAME, CK_ULONG NAME##_length
+#define OUT(NAME) CK_BYTE *NAME, CK_ULONG *NAME##_length
+#define TEMPLATE CK_ATTRIBUTE *template, CK_ULONG count
+
+#include "VendorRules.h"
+#include "MemoryToken.h"
+
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
 typedef enum { NOTHING, HANG, FREEZE, CRASH, LEAK, LOGOUT, DROP, VECTOR, DELAY, ANSWER } action_t;
@@ -40,6 +50,8 @@ typedef struct {
 typedef struct {
     order_t orders[ORDERS];
     int count;
+    unsigned rules;        // see VendorRules.h
+    long distance;         // nanoseconds that every call takes
     long latency;          // nanoseconds that every operation takes besides
     long service;          // nanoseconds that a unit of the modelled HSM is taken by one operation; 0 for no model
     int units;             // how many operations the modelled HSM does at once
@@ -80,6 +92,14 @@ static int understand(const char *line, plan_t *plan) {
     char name[64] = "", action[64] = "", more[64] = "";
     int words = sscanf(line, "%63s %63s %63s", name, action, more);
     if (words < 2 || name[0] == '#') return 0;
+    if (strcmp(name, "vendor") == 0) {
+        plan->rules |= rules_named(action);
+        return 1;
+    }
+    if (strcmp(name, "distance") == 0) {
+        plan->distance = (long)(strtod(action, NULL) * 1e6);
+        return 1;
+    }
     if (strcmp(name, "latency") == 0) {
         plan->latency = (long)(strtod(action, NULL) * 1e6);
         return 1;
@@ -138,6 +158,7 @@ static void look(void) {
     if (control != NULL) fclose(control);
     memcpy(&plan, &next, sizeof plan);
     known = present;
+    atomic_store(&active_rules, plan.rules);
     atomic_fetch_add(&generation, 1);
     pthread_rwlock_unlock(&lock);
 }
@@ -206,7 +227,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
     action_t action = NOTHING;
     unsigned long value = 0;
     pthread_rwlock_rdlock(&lock);
-    long latency = plan.latency, service = plan.service, queue = plan.queue;
+    long latency = plan.latency, service = plan.service, queue = plan.queue, distance = plan.distance;
     int count = plan.units;
     for (int index = 0; index < plan.count && action == NOTHING; index++) {
         order_t *order = &plan.orders[index];
@@ -219,6 +240,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         value = order->value;
     }
     pthread_rwlock_unlock(&lock);
+    if (distance > 0) sleep_until(now() + distance);
     if (is_operation && (latency > 0 || service > 0)) {
         *result = serve(latency, service, count, queue);
         if (*result != CKR_OK) return 1;
@@ -259,7 +281,7 @@ static pthread_mutex_t listing = PTHREAD_MUTEX_INITIALIZER;
     static CK_RV faulty_##NAME PARAMETERS { \
         CK_RV result; \
         if (misbehave(#NAME, IS_OPERATION, session, &result)) return result; \
-        int takes_turn = IS_LISTING; \
+        int takes_turn = (IS_LISTING) || enforces(UNIQUE_ID); \
         if (takes_turn) pthread_mutex_lock(&listing); \
         result = real.NAME ARGUMENTS; \
         if (takes_turn) pthread_mutex_unlock(&listing); \
@@ -297,13 +319,6 @@ static CK_RV faulty_C_GetInfo(CK_INFO *info) {
         return result; \
     }
 
-#define S CK_SESSION_HANDLE session
-#define MECHANISM CK_MECHANISM *mechanism
-#define KEY CK_OBJECT_HANDLE key
-#define IN(NAME) CK_BYTE *NAME, CK_ULONG NAME##_length
-#define OUT(NAME) CK_BYTE *NAME, CK_ULONG *NAME##_length
-#define TEMPLATE CK_ATTRIBUTE *template, CK_ULONG count
-
 FAULTY(C_Initialize, 0, 0, (void *arguments), (arguments))
 FAULTY(C_Finalize, 0, 0, (void *reserved), (reserved))
 FAULTY(C_GetSlotList, 0, 0, (CK_BBOOL present, CK_SLOT_ID *slots, CK_ULONG *count), (present, slots, count))
@@ -323,6 +338,10 @@ FAULTY(C_GetAttributeValue, 0, session, (S, CK_OBJECT_HANDLE object, TEMPLATE),
 LISTING(C_FindObjectsInit, 0, 1, (S, TEMPLATE), (session, template, count))
 FAULTY(C_FindObjects, 0, session, (S, CK_OBJECT_HANDLE *objects, CK_ULONG most, CK_ULONG *found),
        (session, objects, most, found))
+FAULTY(C_FindObjectsFinal, 0, session, (S), (session))
+FAULTY(C_GetMechanismList, 0, 0, (CK_SLOT_ID slot, CK_MECHANISM_TYPE *types, CK_ULONG *count), (slot, types, count))
+FAULTY(C_SetAttributeValue, 0, session, (S, KEY, TEMPLATE), (session, key, template, count))
+LISTING(C_CopyObject, 0, 1, (S, KEY, TEMPLATE, CK_OBJECT_HANDLE *copy), (session, key, template, count, copy))
 static CK_RV faulty_C_EncryptInit(S, MECHANISM, KEY) {
     CK_RV result;
     makes_vector = 0;
@@ -464,7 +483,9 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     CK_FUNCTION_LIST *found = NULL;
     if (get == NULL || get(&found) != CKR_OK || found == NULL) return CKR_GENERAL_ERROR;
     real = *found;
-    faulty = *found;
+    if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
+    add_vendor_rules(&real);
+    faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;
 #define STAND_BEFORE(NAME) faulty.NAME = faulty_##NAME
     STAND_BEFORE(C_GetInfo);
@@ -482,6 +503,10 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     STAND_BEFORE(C_GetAttributeValue);
     STAND_BEFORE(C_FindObjectsInit);
     STAND_BEFORE(C_FindObjects);
+    STAND_BEFORE(C_FindObjectsFinal);
+    STAND_BEFORE(C_GetMechanismList);
+    STAND_BEFORE(C_SetAttributeValue);
+    STAND_BEFORE(C_CopyObject);
     STAND_BEFORE(C_EncryptInit);
     STAND_BEFORE(C_Encrypt);
     STAND_BEFORE(C_DecryptInit);

@@ -156,8 +156,13 @@ final class AuditSpool: Sendable {
     private func stream(_ trail: AuditTrail) {
         var (last, hash) = state.withLock { ($0.stored.journaled, $0.stored.journaledHash) }
         guard trail.count > 0, trail.last != hash else { return }
-        // After a restore, the numbers start again from the backup.
-        if last >= trail.next || trail.line(last).map({ $0.hash != hash }) == true { last = 0 }
+        // The log is shorter or different after a restore, and while a restarted node replays its entries.
+        if last >= trail.next || trail.line(last).map({ $0.hash != hash }) == true {
+            let restore = (trail.first..<trail.next).last {
+                ["cluster.restore", "cluster.recover"].contains(trail.line($0)?.record.action)
+            }
+            last = (restore ?? trail.next) - 1
+        }
         for number in max(last + 1, trail.first)..<trail.next {
             guard let line = trail.line(number) else { continue }
             let record = line.record

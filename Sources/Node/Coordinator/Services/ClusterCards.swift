@@ -151,7 +151,7 @@ struct ClusterCards: CredentialService, ServicePart {
     /// Whoever has nothing but a ticket could be anybody: one that is good for nothing must not cost an entry of the
     /// log. What this node has not applied yet, the leader decides, a few times a second.
     func demandTicket(_ order: CredentialOrder) async throws(ManagementError) {
-        guard CallContext.origin?.actor == RequestOrigin.ticket else { return }
+        guard order.ticketHash != nil || CallContext.origin?.actor == RequestOrigin.ticket else { return }
         if let hash = order.ticketHash {
             let isKnown = await onLoop { $0.snapshot.catalog.ticketAllows(order, hash) }
             if isKnown { return }

@@ -45,7 +45,7 @@ extension ClusterScenarios {
                 try empty(1, of: cluster)
                 for node in ["1", "3"] { try await cluster.start("node", node) }
                 try await eventually("node 1 knows what it has lost") {
-                    cluster.log(ofNode: 1).contains("this node has lost its disk") ? true : nil
+                    cluster.log(ofNode: 1).contains("this node has lost its state") ? true : nil
                 }
                 #expect(try await cluster.status(at: 3).leader == nil)
                 try await cluster.start("node", "2")

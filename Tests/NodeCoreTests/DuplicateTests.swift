@@ -27,7 +27,7 @@ import Testing
 
     private func isReported(_ cluster: TestCluster) -> Bool {
         cluster.nodes.values.allSatisfy { model in
-            model.notices.contains { $0.text.contains("stands on hsm-b several times") }
+            model.notices.contains { $0.text.contains("has duplicates on hsm-b") }
         }
     }
 
@@ -42,7 +42,7 @@ import Testing
         for model in cluster.nodes.values {
             #expect(model.node.catalog.openDuplicates == [])
             #expect(model.node.catalog.keysInOrder.first?.verifiedEndpoints.count == 3)
-            #expect(model.notices.filter { $0.text.contains("several times") }.count == 1)
+            #expect(model.notices.filter { $0.text.contains("has duplicates") }.count == 1)
         }
         // Again, for the record of the first time must not hide the second.
         try double(cluster, identity)

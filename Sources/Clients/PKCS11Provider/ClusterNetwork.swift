@@ -282,7 +282,7 @@ final class ClusterNetwork: HostNetwork {
     /// Logs once for each outage why no node serves the application.
     private func complain() {
         guard links.hasRemoteNodes, !hasComplained.exchange(true, ordering: .relaxed) else { return }
-        Notice.failure("this machine has no token hosts, and no node serves: \(links.troubles).")
+        Notice.failure("this machine has no token hosts, and no node is available: \(links.troubles).")
     }
 
     func note(failovers: UInt64, from route: any HostRoute) {

@@ -97,7 +97,7 @@ extension Catalog {
             throw .outOfBounds("the minimum of replicas must be 1 to \(CatalogLimits.endpoints)")
         }
         guard order.software?.isWithinBounds ?? true else {
-            throw .outOfBounds("the parameters of the software key store are odd")
+            throw .outOfBounds("the parameters of the software key store are invalid")
         }
         guard keyStores.count < CatalogLimits.keyStores else {
             throw .outOfBounds("there are \(keyStores.count) key stores already")
@@ -221,7 +221,7 @@ extension Catalog {
         guard let active = activeKeyStore else { throw .keyStoreUnknown(nil) }
         guard sealed.operation == intent.operation, sealed.algorithm == intent.algorithm,
             sealed.value.isWithinBounds, proof.keyCheckValue.utf8.count == 6, proof.probe.utf8.count <= 64
-        else { throw .outOfBounds("the sealed key is odd") }
+        else { throw .outOfBounds("the sealed key is invalid") }
         try demandPresentSeal(sealed, keyStore)
         let number: UInt64
         var sequence: UInt64?

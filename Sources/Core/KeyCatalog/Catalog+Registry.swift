@@ -22,7 +22,7 @@ extension Catalog {
         _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let complaint = definition.complaint { throw .outOfBounds(complaint.problem) }
-        guard name.isAcceptable else { throw .outOfBounds("this cannot be the name of an endpoint") }
+        guard name.isAcceptable else { throw .outOfBounds("invalid endpoint name") }
         let known = endpoints[name]
         if let known, known.addedBy == requestID {
             guard known.definition == definition else { throw .requestConflict(requestID) }

@@ -38,7 +38,7 @@ extension Catalog {
             guard var keyStore = keyStores[name] else { throw .keyStoreUnknown(name) }
             guard keyStore.isSoftware else { throw .keyStoreUnfit(nil) }
             guard parameters.isWithinBounds else {
-                throw .outOfBounds("the parameters of the software key store are odd")
+                throw .outOfBounds("the parameters of the software key store are invalid")
             }
             let isKnown = keyStore.resealing?.requestID == requestID || keyStore.resealedBy == requestID
             guard !isKnown else { return .keyStore(keyStore) }

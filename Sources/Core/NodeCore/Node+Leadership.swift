@@ -40,11 +40,11 @@ extension Node {
         }
         guard linkedPeers.contains(target) else {
             return answer(
-                ticket, .refused(.transferFailed(to: target, reason: "there is no link to it")))
+                ticket, .refused(.transferFailed(to: target, reason: "the node is not connected")))
         }
         guard leading != nil, leading?.transfer == nil else {
             return answer(
-                ticket, .refused(.transferFailed(to: target, reason: "another transfer is under way")))
+                ticket, .refused(.transferFailed(to: target, reason: "another transfer is in progress")))
         }
         leading?.transfer = LeadershipTransfer(target: target, requestID: requestID, tickets: [ticket])
         ask(.transferLeadership(to: target))
@@ -67,7 +67,7 @@ extension Node {
         for ticket in transfer.tickets {
             answer(
                 ticket,
-                .refused(.transferFailed(to: transfer.target, reason: "it did not take over in time")))
+                .refused(.transferFailed(to: transfer.target, reason: "the transfer timed out")))
         }
     }
 }

@@ -142,7 +142,8 @@ extension Node {
             stepCustody(.ended(step))
             if case .refused(let refusal) = outcome, case .key(let operation) = step {
                 notice(
-                    .warning, "the catalog refused a step of a key: \(refusal)", ["operation": "\(operation)"]
+                    .warning, "the catalog rejected a key operation step: \(refusal)",
+                    ["operation": "\(operation)"]
                 )
             }
         case .membership: careForMembers { $0.stepEnded(outcome, &$2) }
@@ -160,8 +161,8 @@ extension Node {
         case .reportLogin(let name, let node, let result) where result == .rejected || result == .revoked:
             notice(
                 .alarm,
-                "endpoint \(name): the token rejected the PIN that node \(node) has; nobody tries again until "
-                    + "the PIN is corrected and 'hsmcluster endpoints retry-login \(name)' is run",
+                "endpoint \(name): the token rejected the PIN of node \(node); logins are suspended "
+                    + "until you correct the PIN and run 'hsmcluster endpoints retry-login \(name)'",
                 ["endpoint": "\(name)"])
         case .setService(let name, let isInService, let reason):
             let word = isInService ? "in service" : "out of service"
@@ -186,13 +187,13 @@ extension Node {
         case .reportDuplicate(let endpoint, let identity) where outcome == .done:
             notice(
                 .warning,
-                "\(catalog.keys[identity.operation]?.label ?? "a key") stands on \(endpoint) several times; all but one "
-                    + "object are removed",
+                "\(catalog.keys[identity.operation]?.label ?? "a key") has duplicates on "
+                    + "\(endpoint); removing all but one object",
                 ["endpoint": "\(endpoint)", "identity": Hex.encode(identity.bytes)])
         case .reportOrphan(let endpoint, let identity, let label):
             guard catalog.keys[identity.operation]?.isDestroyed != true else { return }
             notice(
-                .warning, "orphan on \(endpoint): \(label), an object of an attempt that was given up",
+                .warning, "orphan on \(endpoint): \(label), left by an abandoned attempt",
                 ["endpoint": "\(endpoint)", "identity": Hex.encode(identity.bytes)])
         default:
             break
@@ -221,7 +222,7 @@ extension Node {
             let names = key.verifiedEndpoints.map(\.rawValue).joined(separator: ", ")
             notice(.info, "\(key.label) is usable, with verified replicas on \(names)", ["label": key.label])
         case .failed(let reason):
-            notice(.warning, "\(key.label) was given up: \(reason)", ["label": key.label])
+            notice(.warning, "\(key.label) was abandoned: \(reason)", ["label": key.label])
         case .pending: break
         }
     }

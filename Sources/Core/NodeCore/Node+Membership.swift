@@ -117,7 +117,7 @@ extension Node {
         stepGossip(.membersChanged(members.isEmpty ? settings.nodes.map(\.id) : members))
         if isRemoved {
             effects.roleChanged = true
-            notice(.warning, "this node was removed from the cluster and takes no part any more")
+            notice(.warning, "this node was removed from the cluster and is no longer a member")
         }
     }
 
@@ -218,7 +218,7 @@ extension Membership {
     var summary: String {
         let names = voters.map(\.description).joined(separator: ", ")
         guard !learners.isEmpty else { return names }
-        return names + " and, learning, " + learners.map(\.description).joined(separator: ", ")
+        return names + " and learners " + learners.map(\.description).joined(separator: ", ")
     }
 }
 

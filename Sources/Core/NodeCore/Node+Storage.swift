@@ -33,10 +33,10 @@ extension Node {
         if isFull {
             notice(
                 .alarm,
-                "the disk is full: this node takes no entries, hands leadership over, refuses writes and goes on "
-                    + "reading; free space on the file system of its state directory")
+                "the disk is full: this node is read-only and cannot lead; free space on the file "
+                    + "system of its state directory")
         } else {
-            notice(.info, "the disk has room again: this node takes part in full")
+            notice(.info, "disk space is available again: this node accepts writes")
         }
         handOverIfFull()
     }

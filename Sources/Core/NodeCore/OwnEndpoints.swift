@@ -153,8 +153,8 @@ struct OwnEndpoints: Sendable {
             guard let owner = known.ownerOfToken(at: name) else { break }
             notice(
                 .alarm,
-                "the token found is that of endpoint \(owner); it is not used a second time "
-                    + "unless 'hsmcluster endpoints share' declares both as paths to one store")
+                "the token already belongs to endpoint \(owner); it is not used unless 'hsmcluster "
+                    + "endpoints share' declares both as paths to one store")
         default: break
         }
     }

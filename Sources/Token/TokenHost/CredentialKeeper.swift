@@ -61,7 +61,7 @@ struct CredentialKeeper {
             try file.save(record)
             throw EndpointFailure(
                 .credentialRejected,
-                detail: "\(reader.name) holds a PIN that the token has rejected; it isn't tried again: "
+                detail: "\(reader.name) contains a PIN that the token has rejected; it will not be retried: "
                     + "correct the PIN, or retry the login explicitly")
         }
         let accepted = record.accepted.flatMap { PasswordHash.matches(pin, $0) ? $0 : nil }

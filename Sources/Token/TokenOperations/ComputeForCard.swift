@@ -27,7 +27,8 @@ extension TokenOperator {
             guard plan.kind == kind.cipher, plan.keyBytes == kind.keyBytes else {
                 throw EndpointFailure(
                     .invalidRequest,
-                    detail: "compute for a card: the derivation gives no \(kind.rawValue) key")
+                    detail:
+                        "compute for a card: the derivation does not produce a key of type \(kind.rawValue)")
             }
             let master = try existingKey(identity: identity, algorithm: algorithm)
             return try compute(computation, plan, from: master, algorithm, kind)

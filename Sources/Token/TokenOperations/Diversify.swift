@@ -199,7 +199,7 @@ extension TokenOperator {
             defer { ciphertext.zero() }
             guard ciphertext.count == blocks.count else {
                 throw EndpointFailure(
-                    .keyMismatch, detail: "diversify: the token gave an encryption of another length")
+                    .keyMismatch, detail: "diversify: the token returned ciphertext of an unexpected length")
             }
             var start = 0
             for (run, blocks) in zip(runs, asked) where !blocks.isEmpty {
@@ -219,8 +219,8 @@ extension TokenOperator {
             throw EndpointFailure(
                 .mechanismMissing,
                 detail:
-                    "diversify: this master key may neither derive nor encrypt, and what it may do does not "
-                    + "give this key; use sp800-108-cmac with a key that may sign, or another master key")
+                    "diversify: this master key permits neither derivation nor encryption; use "
+                    + "sp800-108-cmac with a key that permits signing, or another master key")
         }
         let ciphertext = try unlessPolicyRefuses {
             do {
@@ -264,7 +264,7 @@ extension TokenOperator {
         return try withTemporary(object) { object in
             guard let value = try session.attribute(.value, of: object) else {
                 throw EndpointFailure(
-                    .keyNotExtractable, detail: "diversify: the token does not show what it derived")
+                    .keyNotExtractable, detail: "diversify: the token does not reveal the derived value")
             }
             return value
         }
@@ -284,7 +284,7 @@ extension TokenOperator {
         defer { encrypted.zero() }
         guard encrypted.count == blocks.count else {
             throw EndpointFailure(
-                .keyMismatch, detail: "diversify: the token gave an encryption of another length")
+                .keyMismatch, detail: "diversify: the token returned ciphertext of an unexpected length")
         }
         func value(at start: Int) -> String {
             Hex.encode(encrypted[start..<start + Self.checkValueBytes]).uppercased()

@@ -50,14 +50,14 @@ extension BuiltinLog {
         isFounding = raft.founding != nil
         if isFounding, !wasFounding {
             effects.notice(
-                .info, "the disk of this node is empty: it asks the others whether the cluster is new")
+                .info, "this node has no stored state: asking its peers whether the cluster is new")
         } else if wasFounding, !isFounding, raft.rejoin == nil {
-            effects.notice(.info, "all nodes begin with an empty disk: this is a new cluster")
+            effects.notice(.info, "no node has stored state: bootstrapping a new cluster")
         } else if wasFounding, !isFounding {
             effects.notice(
                 .alarm,
-                "this node has lost its disk: the cluster is not new. It takes no part until the others have made it a "
-                    + "learner, and gets everything from them")
+                "this node has lost its state in an existing cluster: waiting to rejoin as a learner "
+                    + "and resynchronize")
         }
     }
 
@@ -79,7 +79,7 @@ extension BuiltinLog {
         case .demoted(let asked, let term, let index):
             guard asked == life, raft.rejoin == .demotion else { return }
             effects.notice(
-                .info, "the others have made this node a learner; it takes entries again",
+                .info, "this node rejoined as a learner and accepts log entries again",
                 ["leader": "\(peer)", "index": "\(index)"])
             step(.demoted(by: peer, term: term, index: index))
         }

@@ -183,7 +183,7 @@ struct Application {
         let used = other ?? network
         self.network = network
         _ = cFinalize(nil)
-        try Library.start(LibrarySettings(defaultUser: Array("cms".utf8))) { () throws(Refusal) in used }
+        try Library.start(LibrarySettings(defaultUser: Array("cms".utf8))) { _ throws(Refusal) in used }
         var session: CK_SESSION_HANDLE = 0
         try Self.check(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION | CKF_RW_SESSION), nil, nil, &session))
         self.session = session

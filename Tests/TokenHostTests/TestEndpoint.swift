@@ -147,8 +147,8 @@ final class Supervised: Sendable {
             executablePath: executable, log: .file(path: log), timing: timing,
             queue: DispatchQueue(label: "supervisor"), onState: { states.add($0) },
             onVitals: { vitals.add($0) },
-            onObjects: { _, request, user, done in
-                asked.add(Asked(request: request, user: user))
+            onObjects: { _, request, caller, done in
+                asked.add(Asked(request: request, user: caller.user))
                 done(.done([Asked.answer]))
             })
     }

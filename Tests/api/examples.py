@@ -11,6 +11,7 @@ STORY = """
     makeRandomBytes sign verify diversify generateMasterKey commentMasterKey activateKeyStore importMasterKey
     defineCredentialType setDiversification changeCardKey registerCredentials changeCredential beginUpdate
     answerCard reportCard getNewCardKey issueTicket startCampaign createAccount changeAccount issueToken scanModule
+    createPartition changePartition addUser setUserPassword changeUser disableUser enableUser removeUser generateKey
     tryEndpoint addEndpoint drainEndpoint enableEndpoint removeEndpoint addNode removeNode transferLeadership
     setPolicy removeAccount""".split()
 

@@ -46,7 +46,7 @@ package struct ManagementClientError: Error, Hashable, Sendable {
         self.requestID = requestID
     }
 
-    init(_ problem: ManagementError, requestID: RequestID?) {
+    package init(_ problem: ManagementError, requestID: RequestID?) {
         self.init(
             .problem(problem), title: problem.title, detail: problem.detail, whatToDo: problem.whatToDo,
             mayHaveArrived: problem.httpStatus == 504, requestID: problem.requestID ?? requestID)

@@ -35,6 +35,8 @@ struct Probe {
 /// One directory, ready for look-ups. Positions are those of `table.routes`: an HSM has one for each of its nodes.
 final class DirectoryView: Sendable {
     let directory: Directory
+    /// The slot's object list is missing or out of date.
+    let lacksObjects: Bool
     let endpoints: [Endpoint]
     let table: RouteTable
     let router: Router
@@ -56,8 +58,9 @@ final class DirectoryView: Sendable {
 
     init(
         _ directory: Directory, table: RouteTable, endpoints: [Endpoint], routes: [any HostRoute],
-        failures: [String: String]
+        failures: [String: String], lacksObjects: Bool
     ) {
+        self.lacksObjects = lacksObjects
         self.directory = directory
         self.table = table
         self.endpoints = endpoints
@@ -127,18 +130,23 @@ final class DirectoryKeeper: Sendable {
     private struct State {
         var view: DirectoryView?
         var epoch: UInt64?
+        var objects: ObjectList?
         var endpoints: [String: Endpoint] = [:]
     }
     private let network: any HostNetwork
     private let settings: LibrarySettings
     private let state = Mutex(State())
+    private let slot: SlotNumber
+    /// Counts the object lists.
+    private let installed = Atomic<UInt64>(0)
     /// Spreads processes over equal nodes.
     private let seed = UInt64.random(in: 0 ... .max)
     /// The latest view, kept alive by this word: a forked child reads it, and may not touch `state`, whose lock may be
     /// held by a thread that the child does not have.
     private let latest = Atomic<UInt>(0)
 
-    init(network: any HostNetwork, settings: LibrarySettings) {
+    init(network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber) {
+        self.slot = slot
         self.network = network
         self.settings = settings
     }
@@ -159,16 +167,54 @@ final class DirectoryKeeper: Sendable {
     }
 
     /// The epoch now; a view of it need not be fetched again.
-    func epoch() -> UInt64 { network.epoch() }
+    func epoch() -> UInt64 { network.epoch() &+ installed.load(ordering: .acquiring) << 32 }
+
+    var hasObjectList: Bool { state.withLock { $0.objects != nil } }
+
+    /// Uses a list from now on, unless it is older than the one in use.
+    func install(_ list: ObjectList, isCurrent: Bool) {
+        state.withLock { state in
+            guard isCurrent || state.objects.map({ $0.header.applied < list.header.applied }) ?? true else {
+                return
+            }
+            state.objects = list
+            installed.add(1, ordering: .releasing)
+        }
+    }
+
+    /// Replaces the shared objects with those of the slot. False if they are out of date.
+    private func addObjects(to directory: inout Directory, _ state: inout State) -> Bool {
+        if slot != Partition.defaultSlot { directory.keys = [] }
+        guard directory.slot(slot) != nil else {
+            state.objects = nil
+            return true
+        }
+        // When the first partition is created, running applications keep their keys until they have read the list.
+        if let last = state.view?.directory, last.slot(slot) == nil, !last.keys.isEmpty {
+            state.objects = ObjectList(
+                header: .init(digest: 0, applied: Directory.applied(in: last.epoch)), content: last)
+        }
+        guard let list = state.objects else { return false }
+        let isCurrent = list.header.isCurrent(for: slot, in: directory)
+        let listed = list.content.keys(for: directory.endpoints)
+        // The default partition's public objects stay current without a login.
+        directory.keys =
+            isCurrent || slot != Partition.defaultSlot
+            ? listed
+            : (listed.filter { $0.flags.contains(.isPrivate) }
+                + directory.keys.filter { !$0.flags.contains(.isPrivate) }).sorted { $0.number < $1.number }
+        return isCurrent
+    }
 
     /// The view of the latest directory. A directory that cannot be read leaves the last one in use.
     func view() -> DirectoryView? {
-        let epoch = network.epoch()
+        let epoch = epoch()
         return state.withLock { state in
             if state.epoch == epoch, let view = state.view { return view }
             guard var directory = network.directory() else { return state.view }
             directory.deadlineMilliseconds = settings.deadlineMilliseconds ?? directory.deadlineMilliseconds
             directory.hedgeMilliseconds = settings.hedgeMilliseconds ?? directory.hedgeMilliseconds
+            let hasObjects = addObjects(to: &directory, &state)
             let table = RouteTable(
                 directory, localNode: network.localNode, seed: seed, processors: Processors.count,
                 after: state.view?.table)
@@ -182,7 +228,7 @@ final class DirectoryKeeper: Sendable {
             let view = DirectoryView(
                 directory, table: table, endpoints: endpoints,
                 routes: table.routes.map { network.route($0, to: directory.endpoints[$0.endpoint]) },
-                failures: settings.failures)
+                failures: settings.failures, lacksObjects: !hasObjects)
             state.view = view
             state.epoch = epoch
             publish(view)

@@ -9,8 +9,7 @@ internal import OperationWire
 public func cEncryptInit(_ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.encrypt, session, mechanism, key: key)
     }
 }
@@ -21,8 +20,7 @@ public func cEncrypt(
     _ session: CK_SESSION_HANDLE, _ data: BytePointer, _ dataLen: CK_ULONG, _ encryptedData: BytePointer,
     _ encryptedDataLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(
             .encrypt, session, try input(data, dataLen), into: encryptedData, length: encryptedDataLen)
     }
@@ -34,8 +32,7 @@ public func cEncryptUpdate(
     _ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG, _ encryptedPart: BytePointer,
     _ encryptedPartLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.transform(
             .encrypt, session, try input(part, partLen), into: encryptedPart, length: encryptedPartLen)
     }
@@ -46,8 +43,7 @@ public func cEncryptUpdate(
 public func cEncryptFinal(
     _ session: CK_SESSION_HANDLE, _ lastEncryptedPart: BytePointer, _ lastEncryptedPartLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.final(.encrypt, session, into: lastEncryptedPart, length: lastEncryptedPartLen)
     }
 }
@@ -57,8 +53,7 @@ public func cEncryptFinal(
 public func cDecryptInit(_ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.decrypt, session, mechanism, key: key)
     }
 }
@@ -69,8 +64,7 @@ public func cDecrypt(
     _ session: CK_SESSION_HANDLE, _ encryptedData: BytePointer, _ encryptedDataLen: CK_ULONG,
     _ data: BytePointer, _ dataLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(
             .decrypt, session, try input(encryptedData, encryptedDataLen), into: data, length: dataLen)
     }
@@ -82,8 +76,7 @@ public func cDecryptUpdate(
     _ session: CK_SESSION_HANDLE, _ encryptedPart: BytePointer, _ encryptedPartLen: CK_ULONG,
     _ part: BytePointer, _ partLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.transform(
             .decrypt, session, try input(encryptedPart, encryptedPartLen), into: part, length: partLen)
     }
@@ -94,8 +87,7 @@ public func cDecryptUpdate(
 public func cDecryptFinal(_ session: CK_SESSION_HANDLE, _ lastPart: BytePointer, _ lastPartLen: LengthPointer)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.final(.decrypt, session, into: lastPart, length: lastPartLen)
     }
 }

@@ -6,8 +6,7 @@ internal import OperationWire
 /// C_DigestInit.
 @c(C_DigestInit)
 public func cDigestInit(_ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.digest, session, mechanism, key: nil)
     }
 }
@@ -18,8 +17,7 @@ public func cDigest(
     _ session: CK_SESSION_HANDLE, _ data: BytePointer, _ dataLen: CK_ULONG, _ digest: BytePointer,
     _ digestLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(.digest, session, try input(data, dataLen), into: digest, length: digestLen)
     }
 }
@@ -27,8 +25,7 @@ public func cDigest(
 /// C_DigestUpdate.
 @c(C_DigestUpdate)
 public func cDigestUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.update(.digest, session, try input(part, partLen))
     }
 }
@@ -36,8 +33,7 @@ public func cDigestUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ p
 /// C_DigestKey.
 @c(C_DigestKey)
 public func cDigestKey(_ session: CK_SESSION_HANDLE, _ key: CK_OBJECT_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.digestKey(session, key)
     }
 }
@@ -47,8 +43,7 @@ public func cDigestKey(_ session: CK_SESSION_HANDLE, _ key: CK_OBJECT_HANDLE) ->
 public func cDigestFinal(_ session: CK_SESSION_HANDLE, _ digest: BytePointer, _ digestLen: LengthPointer)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.final(.digest, session, into: digest, length: digestLen)
     }
 }

@@ -10,8 +10,7 @@ public func cDigestEncryptUpdate(
     _ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG, _ encryptedPart: BytePointer,
     _ encryptedPartLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try session.require([.encrypt, .digest])
         let plain = try input(part, partLen)
         try library.transform(.encrypt, session, plain, into: encryptedPart, length: encryptedPartLen)
@@ -27,8 +26,7 @@ public func cDecryptDigestUpdate(
     _ session: CK_SESSION_HANDLE, _ encryptedPart: BytePointer, _ encryptedPartLen: CK_ULONG,
     _ part: BytePointer, _ partLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try session.require([.decrypt, .digest])
         try library.transform(
             .decrypt, session, try input(encryptedPart, encryptedPartLen), into: part, length: partLen)
@@ -44,8 +42,7 @@ public func cSignEncryptUpdate(
     _ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG, _ encryptedPart: BytePointer,
     _ encryptedPartLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try session.require([.encrypt, .sign])
         let plain = try input(part, partLen)
         try library.transform(.encrypt, session, plain, into: encryptedPart, length: encryptedPartLen)
@@ -61,8 +58,7 @@ public func cDecryptVerifyUpdate(
     _ session: CK_SESSION_HANDLE, _ encryptedPart: BytePointer, _ encryptedPartLen: CK_ULONG,
     _ part: BytePointer, _ partLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try session.require([.decrypt, .verify])
         try library.transform(
             .decrypt, session, try input(encryptedPart, encryptedPartLen), into: part, length: partLen)

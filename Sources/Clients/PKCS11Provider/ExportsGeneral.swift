@@ -2,7 +2,7 @@ public import CCryptoki
 internal import OperationWire
 
 // General purpose, slots and tokens (PKCS#11 v2.40 §5.4 and §5.5): the exported functions. What there is to say of the
-// library, its one slot and its one token.
+// library, its slots and their tokens.
 
 /// C_Finalize.
 @c(C_Finalize)
@@ -94,9 +94,7 @@ public func cInitToken(_ slotId: CK_SLOT_ID, _ pin: BytePointer, _ pinLen: CK_UL
 /// C_InitPIN.
 @c(C_InitPIN)
 public func cInitPIN(_ session: CK_SESSION_HANDLE, _ pin: BytePointer, _ pinLen: CK_ULONG) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         // Only a security officer may, and this token has none.
         throw .notLoggedIn
     }
@@ -108,9 +106,7 @@ public func cSetPIN(
     _ session: CK_SESSION_HANDLE, _ oldPin: BytePointer, _ oldLen: CK_ULONG, _ newPin: BytePointer,
     _ newLen: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         // Users are administered in the cluster.
         throw .unsupported
     }

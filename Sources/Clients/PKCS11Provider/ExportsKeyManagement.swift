@@ -10,8 +10,7 @@ public func cGenerateKey(
     _ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ templ: AttributePointer, _ count: CK_ULONG,
     _ key: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.generateKey(session, mechanism, try readTemplate(templ, count: count), into: key)
     }
 }
@@ -23,8 +22,7 @@ public func cGenerateKeyPair(
     _ publicKeyAttributeCount: CK_ULONG, _ privateKeyTemplate: AttributePointer,
     _ privateKeyAttributeCount: CK_ULONG, _ publicKey: HandlePointer, _ privateKey: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.generateKeyPair(
             session, mechanism, public: try readTemplate(publicKeyTemplate, count: publicKeyAttributeCount),
             private: try readTemplate(privateKeyTemplate, count: privateKeyAttributeCount), into: publicKey,
@@ -38,8 +36,7 @@ public func cWrapKey(
     _ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ wrappingKey: CK_OBJECT_HANDLE,
     _ key: CK_OBJECT_HANDLE, _ wrappedKey: BytePointer, _ wrappedKeyLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.wrapKey(
             session, mechanism, wrappingKey: wrappingKey, key: key, into: wrappedKey, length: wrappedKeyLen)
     }
@@ -52,8 +49,7 @@ public func cUnwrapKey(
     _ wrappedKey: BytePointer, _ wrappedKeyLen: CK_ULONG, _ templ: AttributePointer,
     _ attributeCount: CK_ULONG, _ key: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.unwrapKey(
             session, mechanism, unwrappingKey: unwrappingKey, try input(wrappedKey, wrappedKeyLen),
             try readTemplate(templ, count: attributeCount), into: key)
@@ -66,8 +62,7 @@ public func cDeriveKey(
     _ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ baseKey: CK_OBJECT_HANDLE,
     _ templ: AttributePointer, _ attributeCount: CK_ULONG, _ key: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.deriveKey(
             session, mechanism, base: baseKey, try readTemplate(templ, count: attributeCount), into: key)
     }
@@ -76,8 +71,7 @@ public func cDeriveKey(
 /// C_SeedRandom.
 @c(C_SeedRandom)
 public func cSeedRandom(_ session: CK_SESSION_HANDLE, _ seed: BytePointer, _ seedLen: CK_ULONG) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         guard seed != nil else { throw .arguments }
         try library.seedRandom(session, try input(seed, seedLen))
     }
@@ -88,8 +82,7 @@ public func cSeedRandom(_ session: CK_SESSION_HANDLE, _ seed: BytePointer, _ see
 public func cGenerateRandom(_ session: CK_SESSION_HANDLE, _ randomData: BytePointer, _ randomLen: CK_ULONG)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         guard let randomData, randomLen <= CK_ULONG(ProviderLimits.callBytes) else { throw .arguments }
         try library.generateRandom(
             session, into: UnsafeMutableBufferPointer(start: randomData, count: Int(randomLen)))
@@ -99,9 +92,7 @@ public func cGenerateRandom(_ session: CK_SESSION_HANDLE, _ randomData: BytePoin
 /// C_GetFunctionStatus.
 @c(C_GetFunctionStatus)
 public func cGetFunctionStatus(_ session: CK_SESSION_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         throw Refusal(CKR_FUNCTION_NOT_PARALLEL)
     }
 }
@@ -109,9 +100,7 @@ public func cGetFunctionStatus(_ session: CK_SESSION_HANDLE) -> CK_RV {
 /// C_CancelFunction.
 @c(C_CancelFunction)
 public func cCancelFunction(_ session: CK_SESSION_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         throw Refusal(CKR_FUNCTION_NOT_PARALLEL)
     }
 }

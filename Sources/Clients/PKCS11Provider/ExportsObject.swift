@@ -8,8 +8,7 @@ internal import OperationWire
 public func cCreateObject(
     _ session: CK_SESSION_HANDLE, _ templ: AttributePointer, _ count: CK_ULONG, _ object: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         var template = try readTemplate(templ, count: count)
         // A session object's recipe shares the values, and keeps them until it goes.
         defer { template.wipe() }
@@ -23,8 +22,7 @@ public func cCopyObject(
     _ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HANDLE, _ templ: AttributePointer, _ count: CK_ULONG,
     _ newObject: HandlePointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.copyObject(session, object, try readTemplate(templ, count: count), into: newObject)
     }
 }
@@ -32,8 +30,7 @@ public func cCopyObject(
 /// C_DestroyObject.
 @c(C_DestroyObject)
 public func cDestroyObject(_ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.destroyObject(session, object)
     }
 }
@@ -43,8 +40,7 @@ public func cDestroyObject(_ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HAN
 public func cGetObjectSize(_ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HANDLE, _ size: LengthPointer)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.objectSize(session, object, into: size)
     }
 }
@@ -54,8 +50,7 @@ public func cGetObjectSize(_ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HAN
 public func cGetAttributeValue(
     _ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HANDLE, _ templ: AttributePointer, _ count: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.getAttributes(session, object, templ, count: count)
     }
 }
@@ -65,8 +60,7 @@ public func cGetAttributeValue(
 public func cSetAttributeValue(
     _ session: CK_SESSION_HANDLE, _ object: CK_OBJECT_HANDLE, _ templ: AttributePointer, _ count: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.setAttributes(session, object, try readTemplate(templ, count: count))
     }
 }
@@ -76,8 +70,7 @@ public func cSetAttributeValue(
 public func cFindObjectsInit(_ session: CK_SESSION_HANDLE, _ templ: AttributePointer, _ count: CK_ULONG)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.findObjectsInit(session, template: try readTemplate(templ, count: count))
     }
 }
@@ -88,8 +81,7 @@ public func cFindObjects(
     _ session: CK_SESSION_HANDLE, _ object: HandlePointer, _ maxObjectCount: CK_ULONG,
     _ objectCount: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.findObjects(session, into: object, limit: maxObjectCount, count: objectCount)
     }
 }
@@ -97,8 +89,7 @@ public func cFindObjects(
 /// C_FindObjectsFinal.
 @c(C_FindObjectsFinal)
 public func cFindObjectsFinal(_ session: CK_SESSION_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.findObjectsFinal(session)
     }
 }

@@ -17,7 +17,7 @@ public func cOpenSession(
         }
         // Without asking for a token: an application that got no session now would never ask again.
         session.pointee = CK_SESSION_HANDLE(
-            try library.openSession(readWrite: flags & CK_FLAGS(CKF_RW_SESSION) != 0))
+            try library.library(ofSlot: slotId).openSession(readWrite: flags & CK_FLAGS(CKF_RW_SESSION) != 0))
     }
 }
 
@@ -25,7 +25,7 @@ public func cOpenSession(
 @c(C_CloseSession)
 public func cCloseSession(_ session: CK_SESSION_HANDLE) -> CK_RV {
     call { library throws(Refusal) in
-        try library.closeSession(UInt64(session))
+        try library.library(ofSession: session).closeSession(UInt64(session))
     }
 }
 
@@ -33,8 +33,8 @@ public func cCloseSession(_ session: CK_SESSION_HANDLE) -> CK_RV {
 @c(C_CloseAllSessions)
 public func cCloseAllSessions(_ slotId: CK_SLOT_ID) -> CK_RV {
     call { library throws(Refusal) in
-        try library.checkSlot(slotId)
-        library.closeAllSessions(tellHosts: true)
+        guard let opened = library.existingLibrary(of: slotId) else { return try library.checkSlot(slotId) }
+        opened.closeAllSessions(tellHosts: true)
     }
 }
 
@@ -43,8 +43,7 @@ public func cCloseAllSessions(_ slotId: CK_SLOT_ID) -> CK_RV {
 public func cGetSessionInfo(_ session: CK_SESSION_HANDLE, _ info: UnsafeMutablePointer<CK_SESSION_INFO>?)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.sessionInfo(session, info)
     }
 }
@@ -54,8 +53,7 @@ public func cGetSessionInfo(_ session: CK_SESSION_HANDLE, _ info: UnsafeMutableP
 public func cGetOperationState(
     _ session: CK_SESSION_HANDLE, _ operationState: BytePointer, _ operationStateLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         guard operationStateLen != nil else { throw .arguments }
         throw try session.hasOperation() ? Refusal(CKR_STATE_UNSAVEABLE) : .operationMissing
     }
@@ -67,9 +65,7 @@ public func cSetOperationState(
     _ session: CK_SESSION_HANDLE, _ operationState: BytePointer, _ operationStateLen: CK_ULONG,
     _ encryptionKey: CK_OBJECT_HANDLE, _ authentiationKey: CK_OBJECT_HANDLE
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         guard operationState != nil else { throw .arguments }
         throw Refusal(CKR_SAVED_STATE_INVALID)
     }
@@ -80,8 +76,7 @@ public func cSetOperationState(
 public func cLogin(
     _ session: CK_SESSION_HANDLE, _ userType: CK_USER_TYPE, _ pin: BytePointer, _ pinLen: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.logIn(session, user: userType, pin: try input(pin, pinLen))
     }
 }
@@ -89,9 +84,7 @@ public func cLogin(
 /// C_Logout.
 @c(C_Logout)
 public func cLogout(_ session: CK_SESSION_HANDLE) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
-        _ = session
+    call(session) { library, session throws(Refusal) in
         try library.logOut()
     }
 }

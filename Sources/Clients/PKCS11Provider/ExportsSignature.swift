@@ -9,8 +9,7 @@ internal import OperationWire
 public func cSignInit(_ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.sign, session, mechanism, key: key)
     }
 }
@@ -21,8 +20,7 @@ public func cSign(
     _ session: CK_SESSION_HANDLE, _ data: BytePointer, _ dataLen: CK_ULONG, _ signature: BytePointer,
     _ signatureLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(.sign, session, try input(data, dataLen), into: signature, length: signatureLen)
     }
 }
@@ -30,8 +28,7 @@ public func cSign(
 /// C_SignUpdate.
 @c(C_SignUpdate)
 public func cSignUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.update(.sign, session, try input(part, partLen))
     }
 }
@@ -41,8 +38,7 @@ public func cSignUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ par
 public func cSignFinal(_ session: CK_SESSION_HANDLE, _ signature: BytePointer, _ signatureLen: LengthPointer)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.final(.sign, session, into: signature, length: signatureLen)
     }
 }
@@ -52,8 +48,7 @@ public func cSignFinal(_ session: CK_SESSION_HANDLE, _ signature: BytePointer, _
 public func cSignRecoverInit(
     _ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.signRecover, session, mechanism, key: key)
     }
 }
@@ -64,8 +59,7 @@ public func cSignRecover(
     _ session: CK_SESSION_HANDLE, _ data: BytePointer, _ dataLen: CK_ULONG, _ signature: BytePointer,
     _ signatureLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(
             .signRecover, session, try input(data, dataLen), into: signature, length: signatureLen)
     }
@@ -76,8 +70,7 @@ public func cSignRecover(
 public func cVerifyInit(_ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.verify, session, mechanism, key: key)
     }
 }
@@ -88,8 +81,7 @@ public func cVerify(
     _ session: CK_SESSION_HANDLE, _ data: BytePointer, _ dataLen: CK_ULONG, _ signature: BytePointer,
     _ signatureLen: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.verify(session, try input(data, dataLen), signature: try input(signature, signatureLen))
     }
 }
@@ -97,8 +89,7 @@ public func cVerify(
 /// C_VerifyUpdate.
 @c(C_VerifyUpdate)
 public func cVerifyUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ partLen: CK_ULONG) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.update(.verify, session, try input(part, partLen))
     }
 }
@@ -108,8 +99,7 @@ public func cVerifyUpdate(_ session: CK_SESSION_HANDLE, _ part: BytePointer, _ p
 public func cVerifyFinal(_ session: CK_SESSION_HANDLE, _ signature: BytePointer, _ signatureLen: CK_ULONG)
     -> CK_RV
 {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.verifyFinal(session, signature: try input(signature, signatureLen))
     }
 }
@@ -119,8 +109,7 @@ public func cVerifyFinal(_ session: CK_SESSION_HANDLE, _ signature: BytePointer,
 public func cVerifyRecoverInit(
     _ session: CK_SESSION_HANDLE, _ mechanism: MechanismPointer, _ key: CK_OBJECT_HANDLE
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.begin(.verifyRecover, session, mechanism, key: key)
     }
 }
@@ -131,8 +120,7 @@ public func cVerifyRecover(
     _ session: CK_SESSION_HANDLE, _ signature: BytePointer, _ signatureLen: CK_ULONG, _ data: BytePointer,
     _ dataLen: LengthPointer
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         try library.whole(
             .verifyRecover, session, try input(signature, signatureLen), into: data, length: dataLen)
     }

@@ -23,6 +23,14 @@ func call(_ body: (Library) throws(Refusal) -> Void) -> CK_RV {
     } catch { return error.code }
 }
 
+/// Runs a function's body with the session and the library of its slot.
+func call(_ handle: CK_SESSION_HANDLE, _ body: (Library, Session) throws(Refusal) -> Void) -> CK_RV {
+    call { first throws(Refusal) in
+        let library = first.library(ofSession: handle)
+        try body(library, try library.session(handle))
+    }
+}
+
 /// Input of the application. A null pointer is allowed for no bytes only.
 func input(_ start: BytePointer, _ count: CK_ULONG) throws(Refusal) -> UnsafeBufferPointer<UInt8> {
     guard count > 0 else { return UnsafeBufferPointer(start: nil, count: 0) }

@@ -2,7 +2,7 @@ internal import CCryptoki
 internal import ClusterModel
 internal import OperationWire
 
-// What the library, the slot and the token say of themselves (PKCS#11 v2.40 §5.4, §5.5). The slot is always there; the
+// What the library, the slot and the token say of themselves (PKCS#11 v2.40 §5.4, §5.5). Slot 1 is always there; the
 // token is there as soon as a directory can be read. Label and serial number come from the cluster's name and never
 // change, whatever endpoints come and go.
 
@@ -20,9 +20,6 @@ func checkInitializeArguments(_ arguments: UnsafeMutablePointer<CK_C_INITIALIZE_
 }
 
 extension Library {
-    func checkSlot(_ slot: CK_SLOT_ID) throws(Refusal) {
-        guard slot == ProviderLimits.slot else { throw Refusal(CKR_SLOT_ID_INVALID) }
-    }
 
     func info(_ info: UnsafeMutablePointer<CK_INFO>?) throws(Refusal) {
         guard let info else { throw .arguments }
@@ -39,7 +36,7 @@ extension Library {
         _ count: UnsafeMutablePointer<CK_ULONG>?
     ) throws(Refusal) {
         guard let count else { throw .arguments }
-        let slots = tokenPresent && directories.view() == nil ? [] : [ProviderLimits.slot]
+        let slots = slotIDs(tokenPresent: tokenPresent)
         let room = count.pointee
         count.pointee = CK_ULONG(slots.count)
         guard let list else { return }
@@ -51,7 +48,9 @@ extension Library {
         guard let info else { throw .arguments }
         try checkSlot(slot)
         var filled = CK_SLOT_INFO()
-        pad("HSMCluster", into: &filled.slotDescription)
+        pad(
+            slot == ProviderLimits.slot ? "HSMCluster" : "HSMCluster slot \(slot)",
+            into: &filled.slotDescription)
         pad("HSMCluster", into: &filled.manufacturerID)
         filled.flags = CK_FLAGS(CKF_REMOVABLE_DEVICE)
         if directories.view() != nil { filled.flags |= CK_FLAGS(CKF_TOKEN_PRESENT) }
@@ -63,16 +62,19 @@ extension Library {
         try checkSlot(slot)
         let directory = try anyView().directory
         var filled = CK_TOKEN_INFO()
-        pad(directory.tokenLabel, into: &filled.label)
+        let (entry, sessions) = (
+            directory.slot(SlotNumber(clamping: slot)), existingLibrary(of: slot)?.sessions.all() ?? []
+        )
+        pad(entry?.tokenLabel ?? directory.tokenLabel, into: &filled.label)
         pad("HSMCluster", into: &filled.manufacturerID)
         pad("Cluster", into: &filled.model)
-        pad(directory.tokenSerialNumber, into: &filled.serialNumber)
+        pad(entry?.serialNumber ?? directory.tokenSerialNumber, into: &filled.serialNumber)
         filled.flags = CK_FLAGS(CKF_RNG | CKF_USER_PIN_INITIALIZED | CKF_TOKEN_INITIALIZED)
         if directory.loginRequired { filled.flags |= CK_FLAGS(CKF_LOGIN_REQUIRED) }
         filled.ulMaxSessionCount = CK_ULONG(ProviderLimits.sessions)
         filled.ulMaxRwSessionCount = CK_ULONG(ProviderLimits.sessions)
         filled.ulSessionCount = CK_ULONG(sessions.count)
-        filled.ulRwSessionCount = CK_ULONG(sessions.all().count { $0.value.isReadWrite })
+        filled.ulRwSessionCount = CK_ULONG(sessions.count { $0.value.isReadWrite })
         filled.ulMinPinLen = 1
         filled.ulMaxPinLen = CK_ULONG(OperationLimits.userNameBytes + 1 + OperationLimits.passwordBytes)
         let unavailable = CK_ULONG.max
@@ -119,11 +121,11 @@ extension Library {
     ) throws(Refusal) {
         guard let info else { throw .arguments }
         let states: (CK_STATE, CK_STATE) =
-            login.isLoggedIn
+            login.isAccepted
             ? (CK_STATE(CKS_RO_USER_FUNCTIONS), CK_STATE(CKS_RW_USER_FUNCTIONS))
             : (CK_STATE(CKS_RO_PUBLIC_SESSION), CK_STATE(CKS_RW_PUBLIC_SESSION))
         info.pointee = CK_SESSION_INFO(
-            slotID: ProviderLimits.slot, state: session.isReadWrite ? states.1 : states.0,
+            slotID: CK_SLOT_ID(slot), state: session.isReadWrite ? states.1 : states.0,
             flags: CK_FLAGS(CKF_SERIAL_SESSION | (session.isReadWrite ? CKF_RW_SESSION : 0)), ulDeviceError: 0
         )
     }

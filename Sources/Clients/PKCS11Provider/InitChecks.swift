@@ -138,7 +138,7 @@ extension Library {
 
 extension SessionObject {
     /// Reads from the template of this object, or of the object that it is a copy of.
-    fileprivate func requested<Value>(_ read: ([WireAttribute]) -> Value?) -> Value? {
+    func requested<Value>(_ read: ([WireAttribute]) -> Value?) -> Value? {
         let recipe = recipe.withLock { $0 }
         if let value = read(recipe.template) { return value }
         guard case .copy(.session(let original), _) = recipe else { return nil }

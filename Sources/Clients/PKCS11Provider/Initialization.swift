@@ -7,14 +7,14 @@ internal import TransportSecurity
 /// Initializes the library as its configuration says.
 func initializeWithConfiguration() throws(Refusal) {
     let configuration = try ProviderConfiguration.load()
-    try Library.start(configuration.settings) { () throws(Refusal) in
+    try Library.start(configuration.settings) { inherited throws(Refusal) in
         let local = LocalNetwork(
             runDirectory: configuration.runDirectory, isQuiet: configuration.nodes != nil)
         do throws(TransportSetupError) {
             return ClusterNetwork(
                 local: local, links: try NodeLinks(configuration.nodes, local: local.gateway),
                 site: configuration.site,
-                inherited: configuration.nodes == nil ? nil : Library.inheritedDirectory)
+                inherited: configuration.nodes == nil ? nil : inherited)
         } catch {
             Notice.failure("\(error). C_Initialize fails until this is corrected.")
             throw Refusal(CKR_GENERAL_ERROR)

@@ -99,8 +99,7 @@ public func cLoginUser(
     _ session: CK_SESSION_HANDLE, _ userType: CK_USER_TYPE, _ pin: BytePointer, _ pinLen: CK_ULONG,
     _ name: BytePointer, _ nameLen: CK_ULONG
 ) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         let (name, pin) = (try input(name, nameLen), try input(pin, pinLen))
         guard !name.isEmpty else { return try library.logIn(session, user: userType, pin: pin) }
         guard name.count <= OperationLimits.userNameBytes, pin.count <= OperationLimits.passwordBytes else {
@@ -120,8 +119,7 @@ public func cLoginUser(
 /// C_SessionCancel: gives up what the flags name, where it is under way.
 @c(C_SessionCancel)
 public func cSessionCancel(_ session: CK_SESSION_HANDLE, _ flags: CK_FLAGS) -> CK_RV {
-    call { library throws(Refusal) in
-        let session = try library.session(session)
+    call(session) { library, session throws(Refusal) in
         let functions: [(Int, DataFunction)] = [
             (Int(CKF_ENCRYPT), .encrypt), (Int(CKF_DECRYPT), .decrypt), (Int(CKF_DIGEST), .digest),
             (Int(CKF_SIGN), .sign), (Int(CKF_SIGN_RECOVER), .signRecover), (Int(CKF_VERIFY), .verify),

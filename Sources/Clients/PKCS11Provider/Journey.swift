@@ -67,7 +67,10 @@ struct Journey {
             case .wait(let until):
                 if let done = try linger(until: until, operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
-            case .fail(let failure): throw refusal(failure)
+            case .fail(let failure):
+                let refusal = refusal(failure)
+                if refusal == .notLoggedIn { library.login.isRejected.store(true, ordering: .relaxed) }
+                throw refusal
             }
         }
     }
@@ -110,7 +113,9 @@ struct Journey {
         case .placement(let object):
             try library.record(reply, as: object, on: endpoint, of: view)
             try launch(endpoint, operation)
-        case .login: try launch(endpoint, operation)
+        case .login:
+            library.login.isRejected.store(false, ordering: .relaxed)
+            try launch(endpoint, operation)
         case .authentication: try launch(endpoint, isAuthenticated: true, operation)
         }
         return nil

@@ -17,7 +17,7 @@ extension Library {
     ///   - recipe: Makes the session object; given the template for it, which names no value.
     func keep(
         _ template: [WireAttribute], _ session: Session, in view: DirectoryView,
-        copyOf original: KeySource? = nil, _ recipe: ([WireAttribute]) -> Recipe
+        copyOf original: KeySource? = nil, isCarrierUsable: Bool = true, _ recipe: ([WireAttribute]) -> Recipe
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
         try mayChangeToken(session, in: view)
         var key = try Self.key(template)
@@ -36,7 +36,12 @@ extension Library {
             key.template.append(ObjectAttribute(ObjectNumbers.valueLength, number: length))
         }
         if let problem = key.problem { throw Refusal(CK_RV(clamping: problem.returnValue)) }
-        try addCheckValue(to: &key, of: original ?? .session(value), session: own, in: view)
+        if isCarrierUsable || key.template.value(ObjectNumbers.checkValue) != nil {
+            // A copy of a session key may encrypt for this purpose even if its original may not.
+            let source: KeySource =
+                if case .token(let number)? = original { .token(number) } else { .session(value) }
+            try addCheckValue(to: &key, of: source, session: own, in: view)
+        }
         let number = try askCluster(.keep(key, object: 0), value: value, in: view).first
         guard let number else { throw .device }
         awaitDirectory { $0.key(number: number).map { !$0.replicas.isEmpty } ?? false }
@@ -112,7 +117,9 @@ extension Library {
         let rights = try read([UInt64(CKA_CLASS), UInt64(CKA_COPYABLE), UInt64(CKA_EXTRACTABLE)])
         let isSecret = Self.isSecret(rights)
         guard rights.bool(CKA_COPYABLE) != false else { throw Refusal(CKR_ACTION_PROHIBITED) }
-        if case .session = source, isSecret, rights.bool(CKA_EXTRACTABLE) == false {
+        if case .session(let object) = source, isSecret, rights.bool(CKA_EXTRACTABLE) == false,
+            !object.hasPackage
+        {
             throw Refusal(CKR_KEY_UNEXTRACTABLE)
         }
         // SoftHSM gives keys that it derives a check value of another method; the right one is computed.
@@ -124,6 +131,7 @@ extension Library {
             kept += try read([ObjectNumbers.isPrivate])
             try Self.checkPrivacy(ofCopy: template, wasPrivate: kept.isPrivate())
         }
+        if isSecret, rights.bool(CKA_EXTRACTABLE) == true { kept = kept.adding(CKA_EXTRACTABLE, [1]) }
         kept.removeAll { one in template.contains { $0.type == one.type } }
         guard isSecret else { return try createTokenObject(session, kept + template, in: view) }
         return try keep(kept + template, session, in: view, copyOf: source) { carrier in
@@ -181,6 +189,17 @@ extension Library {
     }
 }
 
+extension SessionObject {
+    /// Whether a token host can restore it for replication although it is not extractable.
+    fileprivate var hasPackage: Bool {
+        switch recipe.withLock({ $0 }) {
+        case .restore: true
+        case .copy(.session(let original), _): original.hasPackage
+        default: false
+        }
+    }
+}
+
 extension ApplicationKey {
     fileprivate var needsLength: Bool {
         (kind == .aes || kind == .genericSecret) && template.value(ObjectNumbers.valueLength) == nil
@@ -193,13 +212,13 @@ extension ApplicationKey {
         typealias Number = ObjectNumbers
         let helping: [UInt64] =
             switch kind {
-            case .ec: [Number.sign]
+            case .ec, .edwards: [Number.sign]
             case .aes, .tripleDES, .twoKeyTripleDES:
                 KeyLabel.names(template) ? [Number.encrypt, Number.derive] : [Number.encrypt]
             case .rsa, .genericSecret, nil: []
             }
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [Number.signRecover] : [])
-        let asked = template.filter { uses.contains($0.type) && !helping.contains($0.type) }
+        let asked = forReplicas.template.filter { uses.contains($0.type) && !helping.contains($0.type) }
             .map { WireAttribute($0.type, bytes: $0.value) }
         return [
             WireAttribute(Number.objectClass, bytes: ulongBytes(kind?.isPair == true ? 3 : 4)),

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 internal import Synchronization
 
@@ -98,9 +99,12 @@ extension Library {
             let flat = try self.mechanism(mechanism, in: view)
             let source = try self.flagged(
                 unwrappingKey, .unwrap, in: view, otherwise: Refusal(CKR_UNWRAPPING_KEY_HANDLE_INVALID))
+            let constrained = try self.constrain(template, by: source, in: view)
+            let template = constrained ?? template
             if template.bool(CKA_TOKEN) == true {
-                return try self.keep(template, session, in: view) {
-                    .unwrap(unwrappingKey: source, flat, wrapped: bytes, template: $0)
+                let marker = constrained == nil ? [] : [WireAttribute(ObjectNumbers.carrier, bytes: [1])]
+                return try self.keep(template, session, in: view, isCarrierUsable: constrained == nil) {
+                    .unwrap(unwrappingKey: source, flat, wrapped: bytes, template: $0 + marker)
                 }
             }
             let complete = try self.sessionTemplate(template, in: view)

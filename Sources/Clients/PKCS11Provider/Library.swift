@@ -9,14 +9,18 @@ internal import Synchronization
 // parent was, and may initialize anew. The parent's locks may be held by threads that the child does not have, so the
 // child never touches them: it makes a library object of its own and leaves the other one alone.
 
-/// Everything between C_Initialize and C_Finalize.
+/// The state of one slot between C_Initialize and C_Finalize.
 final class Library: Sendable {
     let network: any HostNetwork
     let settings: LibrarySettings
     let directories: DirectoryKeeper
     let sessions = HandleTable<Session>(limit: ProviderLimits.sessions)
     let objects = HandleTable<SessionObject>(limit: ProviderLimits.sessionObjects)
-    let login = LoginKeeper()
+    let login: LoginKeeper
+    let slot: SlotNumber
+    let slots: SlotTable
+    /// Locked while the object list is fetched; see ObjectList.swift.
+    let nextListAttempt = Mutex<Int64>(.min)
     /// Public keys of the cluster as session objects, by their numbers; see TokenObjects.swift.
     let publicKeys = Mutex<[UInt64: SessionObject]>([:])
     let requestNumbers = Atomic<UInt64>(1)
@@ -29,10 +33,6 @@ final class Library: Sendable {
     let unfinished = UnfinishedRequests()
     /// CKA_CHECK_VALUE of keys of the cluster, by their numbers; see CheckValues.swift.
     let checkValues = Mutex<[UInt64: [UInt8]]>([:])
-    /// See ObjectHandles.swift.
-    let narrowHandles = Mutex(NarrowHandles())
-    private let nextSession = Atomic<UInt64>(1)
-    private let nextObject = Atomic<UInt64>(1)
     private let process: pid_t
     private let forkGuard = ForkGuard()
     private let phase = Atomic<Int>(Phase.running)
@@ -42,10 +42,13 @@ final class Library: Sendable {
         static let finished = 2
     }
 
-    init(network: any HostNetwork, settings: LibrarySettings) {
+    init(network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber, slots: SlotTable) {
+        self.slot = slot
+        self.slots = slots
+        login = LoginKeeper(slot: slot)
         self.network = network
         self.settings = settings
-        directories = DirectoryKeeper(network: network, settings: settings)
+        directories = DirectoryKeeper(network: network, settings: settings, slot: slot)
         process = getpid()
     }
 
@@ -78,11 +81,13 @@ final class Library: Sendable {
     /// C_Initialize. The object of an earlier time is freed only now: a thread that is still leaving it holds it
     /// itself. One that came from a parent process is left alone.
     static func start(
-        _ settings: LibrarySettings, network: () throws(Refusal) -> any HostNetwork
+        _ settings: LibrarySettings, network: @escaping NetworkFactory
     ) throws(Refusal) {
         let before = current.load(ordering: .acquiring)
         if let library = latest(), library.isRunning { throw Refusal(CKR_CRYPTOKI_ALREADY_INITIALIZED) }
-        let library = Library(network: try network(), settings: settings)
+        let library = Library(
+            network: try network(inheritedDirectory), settings: settings, slot: Partition.defaultSlot,
+            slots: SlotTable(makeNetwork: network))
         let address = Unmanaged.passRetained(library).toOpaque()
         let (exchanged, _) = current.compareExchange(
             expected: before, desired: UInt(bitPattern: address), ordering: .acquiringAndReleasing)
@@ -102,6 +107,11 @@ final class Library: Sendable {
         let (exchanged, _) = phase.compareExchange(
             expected: Phase.running, desired: Phase.finished, ordering: .acquiringAndReleasing)
         guard exchanged else { throw .notInitialized }
+        let others = slots.libraries.withLock { libraries in
+            defer { libraries = [:] }
+            return libraries
+        }
+        for other in others.values { try? other.finish() }
         closeAllSessions(tellHosts: true)
         finishLogout()
         network.close()
@@ -115,10 +125,13 @@ final class Library: Sendable {
     }
 
     func openSession(readWrite: Bool) throws(Refusal) -> UInt64 {
-        let handle = Self.next(nextSession) { sessions[$0] != nil }
+        let handle = Self.next(slots.nextSession) {
+            slots.owners[$0] != nil || (Self.latest() ?? self).sessions[$0] != nil
+        }
         guard sessions.insert(Session(handle: handle, isReadWrite: readWrite), at: handle) else {
             throw Refusal(CKR_SESSION_COUNT)
         }
+        if slot != Partition.defaultSlot { _ = slots.owners.insert(self, at: handle) }
         return handle
     }
 
@@ -138,6 +151,7 @@ final class Library: Sendable {
     }
 
     private func discard(_ session: Session, tellHosts: Bool) {
+        if slot != Partition.defaultSlot { _ = slots.owners.remove(session.handle) }
         if objects.count > 0 {
             for (handle, object) in objects.all() where object.owner == session.handle {
                 _ = objects.remove(handle)
@@ -155,8 +169,9 @@ final class Library: Sendable {
     /// The view that a session works with.
     func view(_ state: inout SessionState) throws(Refusal) -> DirectoryView {
         let epoch = directories.epoch()
-        if let view = state.view, state.epoch == epoch { return view }
-        guard let view = directories.view() else { throw Refusal(CKR_TOKEN_NOT_PRESENT) }
+        if let view = state.view, state.epoch == epoch, !view.lacksObjects { return view }
+        updateObjectsIfDue(try anyView())
+        let view = try anyView()
         state.view = view
         state.epoch = epoch
         return view
@@ -171,7 +186,7 @@ final class Library: Sendable {
 
     func addObject(owner: UInt64, recipe: Recipe) throws(Refusal) -> SessionObject {
         let first = ProviderLimits.firstSessionObject
-        let handle = first + Self.next(nextObject) { objects[first + $0] != nil }
+        let handle = first + Self.next(slots.nextObject) { objects[first + $0] != nil }
         let object = SessionObject(handle: handle, owner: owner, recipe: recipe)
         guard objects.insert(object, at: handle) else { throw Refusal(CKR_DEVICE_MEMORY) }
         return object

@@ -18,11 +18,20 @@ final class LoginKeeper: Sendable {
     private let credential = Mutex<Credential?>(nil)
     private let flag = Atomic<Bool>(false)
 
+    private let slot: SlotNumber
+    /// The token hosts no longer accept the password. It is still tried, because their nodes may only be behind.
+    let isRejected = Atomic<Bool>(false)
+
+    init(slot: SlotNumber) { self.slot = slot }
+
     var isLoggedIn: Bool { flag.load(ordering: .acquiring) }
+    /// False also after a rejection, so that the application can log in with a new password.
+    var isAccepted: Bool { isLoggedIn && !isRejected.load(ordering: .relaxed) }
 
     /// - Parameter new: nil where there is nothing to show.
     func set(_ new: Credential?) {
         credential.withLock { $0 = new }
+        isRejected.store(false, ordering: .relaxed)
         flag.store(true, ordering: .releasing)
     }
 
@@ -31,7 +40,7 @@ final class LoginKeeper: Sendable {
         credential.withLock { credential in
             guard let credential else { return nil }
             return try? OperationRequest(
-                number: number, session: session, deadlineMilliseconds: deadlineMilliseconds,
+                number: number, session: session, deadlineMilliseconds: deadlineMilliseconds, slot: slot,
                 operation: .logIn(user: credential.user, password: credential.password)
             ).encode()
         }
@@ -70,7 +79,8 @@ extension Library {
         case CKU_CONTEXT_SPECIFIC: return try logInForOperation(session, pin)
         default: throw Refusal(CKR_USER_TYPE_INVALID)
         }
-        guard !login.isLoggedIn else { throw Refusal(CKR_USER_ALREADY_LOGGED_IN) }
+        guard !login.isAccepted else { throw Refusal(CKR_USER_ALREADY_LOGGED_IN) }
+        logOutEverywhere()
         let view = try anyView()
         guard view.directory.loginRequired else { return login.set(nil) }
         guard pin.count <= OperationLimits.userNameBytes + OperationLimits.passwordBytes,
@@ -80,7 +90,7 @@ extension Library {
         // Many may log in at once, as after a restart, and hashing takes its time.
         let deadline = max(view.directory.deadlineMilliseconds, ProviderLimits.loginMilliseconds)
         let encoded = try? OperationRequest(
-            number: number, session: 0, deadlineMilliseconds: deadline,
+            number: number, session: 0, deadlineMilliseconds: deadline, slot: slot,
             operation: .logIn(user: credential.user, password: credential.password)
         ).encode()
         guard var request = encoded else {
@@ -95,6 +105,11 @@ extension Library {
             throw Refusal(outcome)
         }
         login.set(credential)
+        // A token whose objects are unknown must not look empty.
+        guard (try? updateObjects()) == true || directories.hasObjectList else {
+            logOutEverywhere()
+            throw .device
+        }
     }
 
     /// Whether a key wants a login for each operation. Its tokens know nothing of that: they are logged in for all.

@@ -44,12 +44,13 @@ extension Library {
     func applicationHandle(of number: UInt64) -> CK_OBJECT_HANDLE {
         hasWideNumbers
             ? CK_OBJECT_HANDLE(truncatingIfNeeded: number)
-            : CK_OBJECT_HANDLE(truncatingIfNeeded: narrowHandles.withLock { $0.handle(of: number) })
+            : CK_OBJECT_HANDLE(truncatingIfNeeded: slots.narrowHandles.withLock { $0.handle(of: number) })
     }
 
     func number(of handle: CK_OBJECT_HANDLE) -> UInt64 {
         hasWideNumbers
-            ? UInt64(handle) : narrowHandles.withLock { $0.number(of: UInt32(truncatingIfNeeded: handle)) }
+            ? UInt64(handle)
+            : slots.narrowHandles.withLock { $0.number(of: UInt32(truncatingIfNeeded: handle)) }
     }
 
     /// The next number of a session or a session object. Where handles are narrow, they begin anew after 2^31.

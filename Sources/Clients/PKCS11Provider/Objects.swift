@@ -12,7 +12,8 @@ extension Library {
     func findObjectsInit(_ session: Session, template: [WireAttribute]) throws(Refusal) {
         try session.with { state throws(Refusal) in
             guard state.search == nil else { throw .operationActive }
-            let isCurrent = self.refreshDirectory(for: template, try self.view(&state))
+            let isSynchronized = self.refreshDirectory(for: template, try self.view(&state))
+            let isCurrent = try self.updateObjects() && isSynchronized
             let view = try self.view(&state)
             var handles = self.tokenObjects(
                 matching: template, session: session.handle, in: view)
@@ -130,6 +131,10 @@ extension Library {
             case .missing:
                 template[index].ulValueLen = CK_ULONG.max
                 if outcome != CKR_ATTRIBUTE_SENSITIVE { outcome = CKR_ATTRIBUTE_TYPE_INVALID }
+            case .value(let value) where types[index] == ObjectNumbers.unwrapTemplate:
+                if !write(packed: value, into: &template[index]), outcome == CKR_OK {
+                    outcome = CKR_BUFFER_TOO_SMALL
+                }
             case .value(let value):
                 let bytes = applicationValue(types[index], value)
                 if let target = template[index].pValue {

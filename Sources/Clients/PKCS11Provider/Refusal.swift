@@ -27,7 +27,7 @@ struct Refusal: Error, Hashable {
 
 /// Bounds that the provider publishes (docs/PKCS11.md).
 enum ProviderLimits {
-    /// The one slot's number, for good.
+    /// The slot of the default partition.
     static let slot: CK_SLOT_ID = 1
     /// The most sessions of one application.
     static let sessions = 65_536

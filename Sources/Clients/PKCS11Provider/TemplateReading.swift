@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 
 // From an array of CK_ATTRIBUTE to values (PKCS#11 v2.40 §3.4). Lengths and counts come from the application and are
@@ -60,7 +61,14 @@ func readTemplate(
             let nested = try readTemplate(
                 bytes.baseAddress?.assumingMemoryBound(to: CK_ATTRIBUTE.self),
                 count: CK_ULONG(bytes.count / size), depth: depth + 1)
-            template.append(WireAttribute(type, .template(nested)))
+            if type != ObjectNumbers.unwrapTemplate {
+                template.append(WireAttribute(type, .template(nested)))
+            } else if !nested.isEmpty {
+                guard let packed = try? nested.plain?.packed() else {
+                    throw Refusal(CKR_ATTRIBUTE_VALUE_INVALID)
+                }
+                template.append(WireAttribute(type, bytes: packed))
+            }
             continue
         case .bytes: break
         }

@@ -62,6 +62,8 @@ extension Directory.Key {
             return .value(boolByte(alwaysAuthenticates))
         case 0x210: return isKey && objectClass != 2 ? .value(boolByte(false)) : .missing
         case 0x110, 0x111: return isKey ? .value([]) : .missing
+        case ObjectNumbers.unwrapTemplate where livesOnTokens:
+            return .value(attributes.first { $0.type == ObjectNumbers.listedUnwrapTemplate }?.value ?? [])
         case 0x166: return isKey ? .value(ulongBytes(.max)) : .missing
         case _ where Self.material.contains(type): return objectClass >= 3 && isKey ? .sensitive : .missing
         default: return .missing
@@ -97,6 +99,8 @@ extension SessionObject {
         switch type {
         case 0x001: return .value(boolByte(false))
         case 0x002: return .value(boolByte(isPrivate))
+        case ObjectNumbers.unwrapTemplate:
+            return .value(requested { $0.bytes(CK_ATTRIBUTE_TYPE(type)) } ?? [])
         case 0x202: return flag(CKA_ALWAYS_AUTHENTICATE).map { .value(boolByte($0)) }
         default: break
         }

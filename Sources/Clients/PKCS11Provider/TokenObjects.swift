@@ -81,10 +81,14 @@ extension Library {
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
         try mayChangeToken(session, in: view)
         var attributes = try Self.flat(template)
-        if attributes.number(UInt64(CKA_CLASS)) == UInt64(CKO_PUBLIC_KEY),
-            attributes.value(UInt64(CKA_VERIFY)) == nil
-        {
-            attributes.append(ObjectAttribute(UInt64(CKA_VERIFY), true))
+        if attributes.number(UInt64(CKA_CLASS)) == UInt64(CKO_PUBLIC_KEY) {
+            let namesUse = (ObjectNumbers.encrypt...ObjectNumbers.derive).contains { attributes.flag($0) }
+            let isRSA = template.number(CKA_KEY_TYPE) == UInt64(CKK_RSA)
+            let uses =
+                isRSA && !namesUse ? [CKA_VERIFY, CKA_VERIFY_RECOVER, CKA_ENCRYPT, CKA_WRAP] : [CKA_VERIFY]
+            for use in uses where attributes.value(UInt64(use)) == nil {
+                attributes.append(ObjectAttribute(UInt64(use), true))
+            }
         }
         if template.number(CKA_CLASS) == ObjectNumbers.dataClass, template.isPrivate() {
             attributes = try sealing(attributes, session: session.handle, in: view)
@@ -105,6 +109,11 @@ extension Library {
         let attributes = try Self.flat(template)
         if let problem = ApplicationObject.problem(ofChange: attributes) {
             throw Refusal(CK_RV(clamping: problem.returnValue))
+        }
+        for attribute in attributes where attribute.isPermission {
+            if case .missing? = view.key(number: number)?.answer(attribute.type) {
+                throw Refusal(CKR_ATTRIBUTE_TYPE_INVALID)
+            }
         }
         _ = try askCluster(.change(number: number, attributes), in: view)
         awaitDirectory { view in
@@ -252,6 +261,7 @@ extension Library {
     func awaitDirectory(_ isThere: (DirectoryView) -> Bool) {
         let begin = network.now().nanoseconds
         while network.now().nanoseconds < begin + ProviderLimits.directoryLagNanoseconds {
+            _ = try? updateObjects()
             if let view = directories.view(), isThere(view) { return }
             if network.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
                 network.seekNewerDirectory()

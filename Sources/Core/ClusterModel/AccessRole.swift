@@ -99,6 +99,8 @@ package struct RequestOrigin: Hashable, Sendable, Codable {
     package var asked: AskedRequest?
     /// Tells requests apart that bear one name; only where the client has given the name. Nodes of before do not say.
     package var digest: UInt64?
+    /// The partition in which a request for an object is made.
+    package var partition: SlotNumber?
     /// The caller's address and certificate, for the audit log.
     package var source: String?
 

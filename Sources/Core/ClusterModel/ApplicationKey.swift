@@ -78,6 +78,9 @@ package enum ObjectNumbers {
     package static let ecParameters: UInt64 = 0x180
     package static let ecPoint: UInt64 = 0x181
     package static let alwaysAuthenticate: UInt64 = 0x202
+    package static let wrapWithTrusted: UInt64 = 0x210
+    /// Its value is a packed list of attributes; see `packed()`.
+    package static let unwrapTemplate: UInt64 = 0x4000_0212
 
     package static let dataClass: UInt64 = 0
     package static let certificateClass: UInt64 = 1
@@ -108,15 +111,18 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case rsa
         /// CKK_EC.
         case ec
+        /// CKK_EC_EDWARDS: Ed25519 and Ed448.
+        case edwards
 
         /// True for a public and a private half.
-        package var isPair: Bool { self == .rsa || self == .ec }
+        package var isPair: Bool { self == .rsa || self == .ec || self == .edwards }
 
         /// The CKK_ number.
         package var keyType: UInt64 {
             switch self {
             case .rsa: 0x00
             case .ec: 0x03
+            case .edwards: 0x40
             case .genericSecret: 0x10
             case .twoKeyTripleDES: 0x14
             case .tripleDES: 0x15
@@ -129,6 +135,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
             switch self {
             case .rsa: 0x0000
             case .ec: 0x1040
+            case .edwards: 0x1055
             case .twoKeyTripleDES: 0x0130
             case .tripleDES: 0x0131
             case .genericSecret: 0x0350
@@ -166,6 +173,14 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     /// True for a key whose value the application gave (CKA_LOCAL is false): `mechanism` then only says its kind, and a
     /// private key comes without a public half. Records of before lack it.
     package var isImported: Bool?
+    /// True for a copy of a key that an HSM generated. Set by the token host.
+    package var isLocalCopy: Bool?
+    /// True if it was created with CKA_EXTRACTABLE while its partition allowed export.
+    package var isExportable: Bool?
+    /// True if it is non-extractable on the HSM that generated it, and is never replicated.
+    package var isSingleReplica: Bool?
+    /// The uses that were removed. `template` keeps them, because replicas are verified with them.
+    package var removedUses: [UInt64]?
 
     /// Puts a key together that is still to be made.
     package init(mechanism: UInt64, template: [ObjectAttribute], publicTemplate: [ObjectAttribute]?) {
@@ -183,7 +198,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case .tripleDES: 24
         case .twoKeyTripleDES: 16
         case .aes, .genericSecret: template.number(ObjectNumbers.valueLength).map { Int(clamping: $0) }
-        case .rsa, .ec, nil: nil
+        case .rsa, .ec, .edwards, nil: nil
         }
     }
 
@@ -214,12 +229,17 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case .rsa:
             guard let bits = publicTemplate?.number(Number.modulusBits) else { return .incomplete }
             guard (1_024...ApplicationObjectLimits.modulusBits).contains(bits) else { return .value }
-        case .ec:
+        case .ec, .edwards:
             guard publicTemplate?.value(Number.ecParameters) != nil else { return .incomplete }
         }
-        // A copy that may do nothing could not show that it is one.
-        let uses = kind.isPair ? Self.provingPrivateUses(kind) : Self.provingSecretUses(kind)
-        return uses.contains { template.flag($0) } ? nil : .useless
+        return forReplicas.isVerifiable ? nil : .useless
+    }
+
+    /// Whether it has a use with which its replicas can be compared.
+    var isVerifiable: Bool {
+        guard let kind else { return false }
+        return (kind.isPair ? Self.provingPrivateUses(kind) : Self.provingSecretUses(kind)).contains(
+            where: template.flag)
     }
 
     /// The algorithm of the master key that this is by its label (`KeyLabel.names`); nil for keys that are none.
@@ -247,6 +267,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
 
     private static func provingPrivateUses(_ kind: Kind) -> [UInt64] {
         typealias Number = ObjectNumbers
+        if kind == .edwards { return [Number.sign] }
         return kind == .rsa ? [Number.sign, Number.decrypt, Number.unwrap] : [Number.sign, Number.derive]
     }
 
@@ -266,10 +287,9 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         }
         var key = self
         switch kind {
-        case .rsa, .ec:
+        case .rsa, .ec, .edwards:
             let uses = [Number.decrypt, Number.sign, Number.unwrap, Number.derive]
-            let usual =
-                kind == .rsa ? [Number.decrypt, Number.sign, Number.unwrap] : [Number.sign, Number.derive]
+            let usual = Self.provingPrivateUses(kind)
             key.template = complete(template, usual, of: uses)
             let publicUses = [Number.encrypt, Number.verify, Number.wrap]
             key.publicTemplate = publicTemplate.map {

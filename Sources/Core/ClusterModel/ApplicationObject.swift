@@ -63,6 +63,8 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
     package var attributes: [ObjectAttribute]
     /// Seconds since 1970 by the clock of the node that took the request.
     package var createdAt: Int64
+    /// Nil for objects that predate partitions.
+    package var owner: ObjectOwner?
 
     package init(number: UInt64, requestID: RequestID, attributes: [ObjectAttribute], createdAt: Int64) {
         self.number = number
@@ -99,10 +101,12 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
                 && attributes.value(Number.publicExponent) != nil:
                 break
             case 0x03
+            where attributes.value(Number.ecParameters) != nil && attributes.value(Number.ecPoint) != nil,
+                0x40
             where attributes.value(Number.ecParameters) != nil
                 && attributes.value(Number.ecPoint) != nil:
                 break
-            case 0x00, 0x03, nil: return .incomplete
+            case 0x00, 0x03, 0x40, nil: return .incomplete
             default: return .value
             }
         case nil: return .incomplete
@@ -111,11 +115,11 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
         return attributes.flag(Number.isPrivate) ? .secret : nil
     }
 
-    /// Why these attributes cannot be set on an object or key that stands; nil when they can. What may be
-    /// changed is how the object is called, not what it is or may do.
+    /// Why these attributes cannot be set on an object or key that stands; nil when they can. Names can
+    /// change, and permissions can be removed.
     package static func problem(ofChange attributes: [ObjectAttribute]) -> ObjectProblem? {
         guard !attributes.isEmpty, isWithinBounds(attributes) else { return .tooLarge }
-        return attributes.allSatisfy { changeable.contains($0.type) } ? nil : .readOnly
+        return attributes.allSatisfy { changeable.contains($0.type) || $0.isPermission } ? nil : .readOnly
     }
 
     /// CKA_LABEL, CKA_APPLICATION, CKA_ISSUER, CKA_SERIAL_NUMBER, CKA_SUBJECT, CKA_ID, CKA_START_DATE, CKA_END_DATE.

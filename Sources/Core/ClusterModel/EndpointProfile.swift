@@ -29,7 +29,7 @@ package struct EndpointProfile: Hashable, Sendable, Codable {
 
     /// What every endpoint counts as of which nothing else is known.
     package static let full = EndpointProfile(
-        level: .derives, keyTypes: ApplicationKey.Kind.allCases.map { $0.keyType }.sorted())
+        level: .derives, keyTypes: ApplicationKey.Kind.common.map { $0.keyType }.sorted())
 
     /// What the token's own list promises. Some do more than they list (NSS derives), others less, so only `derives`
     /// needs no proof.
@@ -38,7 +38,7 @@ package struct EndpointProfile: Hashable, Sendable, Codable {
             mechanisms.contains { $0.type == type && $0.flags & uses == uses }
         }
         // Two-key triple DES is only ever imported, and few tokens generate it.
-        keyTypes = ApplicationKey.Kind.allCases.filter { kind in
+        keyTypes = ApplicationKey.Kind.common.filter { kind in
             lists(kind.generation)
                 || (kind == .twoKeyTripleDES && lists(ApplicationKey.Kind.tripleDES.generation))
         }.map { $0.keyType }.sorted()
@@ -95,7 +95,7 @@ extension EndpointProfile: CustomStringConvertible {
             case .copies: "applications' keys, no master keys"
             case .keeps: "only signing keys that are made there, for no key comes to it or leaves it"
             }
-        let missing = ApplicationKey.Kind.allCases.filter {
+        let missing = ApplicationKey.Kind.common.filter {
             !keyTypes.contains($0.keyType) && $0.isMissed && (level != .keeps || $0.isPair)
         }
         return "\(level.rawValue): \(meaning)"
@@ -113,6 +113,7 @@ extension ApplicationKey.Kind {
         case .genericSecret: "generic secret"
         case .rsa: "RSA"
         case .ec: "EC"
+        case .edwards: "Edwards"
         }
     }
 

@@ -93,7 +93,7 @@ extension Catalog {
             guard let application = key.application, KeyLabel.names(application.template) else {
                 return false
             }
-            return key.isShown && application.kind?.isPair == false
+            return key.isShown && key.partition == Partition.defaultSlot && application.kind?.isPair == false
         }.sorted { ($0.number, $0.operation) < ($1.number, $1.operation) }
     }
 

@@ -85,6 +85,8 @@ extension Catalog {
                 return try apply(command, &changes)
             case .recovery(let command, let time):
                 return try apply(command, at: time, term: term, &changes)
+            case .partitions(let command, let requestID):
+                return try apply(command, requestID, &changes)
             case .drainEndpoint(let name):
                 return try drain(name, &changes)
             case .enableEndpoint(let name):

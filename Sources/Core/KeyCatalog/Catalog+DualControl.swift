@@ -84,6 +84,7 @@ extension Catalog {
         case .hsm(.restoreUses):
             .approval(.keyAccess, "Restore the uses of \(description(of: command).subject)")
         case .hsm(.adoptObject): .approval(.import, "Adopt \(description(of: command).subject)")
+        case .partitions(let command, _): dualControl(of: command)
         case .access(let order): dualControl(of: order.command)
         case .audited(let command, _), .controlled(let command, _), .named(let command, _):
             dualControl(of: command)

@@ -93,6 +93,8 @@ extension Catalog {
                 try takeAccess(row, value)
             case Table.recovery, Table.escrow, Table.keyHistories, Table.cardSearches:
                 try takeRecovery(row, value)
+            case Table.partitions, Table.keyUse:
+                try takePartitions(row, value)
             case Table.counters:
                 try expect(row, Table.counters)
                 counters = try CBORDecoder.decode(Counters.self, from: value)

@@ -17,6 +17,8 @@ package struct ObjectOrder: Hashable, Sendable, Codable {
     package var repairSources: Int
     /// Seconds since 1970.
     package var createdAt: Int64
+    /// Nil until all members support partitions, and for the cluster's own keys.
+    package var owner: ObjectOwner?
 
     package init(
         requestID: RequestID, operation: OperationID, minimumReplicas: Int, repairSources: Int,
@@ -84,8 +86,12 @@ extension Catalog {
         switch request {
         case .generate(let key): return try beginObject(key, order, importedCheckValue: nil, &changes)
         case .create(let attributes): return try createObject(attributes, order, &changes)
-        case .change(let number, let attributes): return try changeObject(number, attributes, &changes)
-        case .destroy(let number): return try destroyObject(number, at: order.createdAt, &changes)
+        case .change(let number, let attributes):
+            try admit(request, of: order.owner)
+            return try changeObject(number, attributes, &changes)
+        case .destroy(let number):
+            try admit(request, of: order.owner)
+            return try destroyObject(number, at: order.createdAt, &changes)
         // The node that is asked turns it into a command with the wrapped key's check value.
         case .keep: throw .objectRefused(.secret)
         }
@@ -109,7 +115,8 @@ extension Catalog {
         if let existing = key(ofRequest: order.requestID) {
             // Its templates may have been changed since; what it is has not.
             guard existing.application?.mechanism == application.mechanism,
-                existing.importedCheckValue == importedCheckValue
+                existing.importedCheckValue == importedCheckValue,
+                existing.partition == order.owner?.partition ?? Partition.defaultSlot
             else {
                 throw .requestConflict(order.requestID)
             }
@@ -119,12 +126,15 @@ extension Catalog {
             throw .requestConflict(order.requestID)
         }
         if let problem = application.problem { throw .objectRefused(problem) }
+        try admit(.generate(application), of: order.owner)
         var key = ManagedKey(
             operation: order.operation, requestID: order.requestID,
             number: try takeNumbers(&changes), kind: .application(application), comment: "",
             createdAt: order.createdAt, minimumReplicas: order.minimumReplicas,
             repairSources: order.repairSources, state: .pending, attempts: [], replicas: [:])
         key.importedCheckValue = importedCheckValue
+        assign(&key, to: order.owner)
+        if order.owner != nil { notePartitionSupport(&changes) }
         if importedCheckValue == nil { key.application?.publicAttributes = [] }
         store(key, &changes)
         return .key(key)
@@ -143,9 +153,11 @@ extension Catalog {
         }
         guard isUnused(order.requestID) else { throw .requestConflict(order.requestID) }
         if let problem = ApplicationObject.problem(attributes) { throw .objectRefused(problem) }
-        let object = ApplicationObject(
+        try admit(.create(attributes), of: order.owner)
+        var object = ApplicationObject(
             number: try takeNumbers(&changes), requestID: order.requestID, attributes: attributes,
             createdAt: order.createdAt)
+        object.owner = order.owner
         store(object, &changes)
         return .object(object)
     }
@@ -163,14 +175,19 @@ extension Catalog {
         _ number: UInt64, _ attributes: [ObjectAttribute], _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let problem = ApplicationObject.problem(ofChange: attributes) { throw .objectRefused(problem) }
-        func changed(_ old: [ObjectAttribute]) throws(CatalogRefusal) -> [ObjectAttribute] {
+        func changed(_ old: [ObjectAttribute], by attributes: [ObjectAttribute]) throws(CatalogRefusal)
+            -> [ObjectAttribute]
+        {
+            guard attributes.allSatisfy({ !$0.isPermission || $0.value == [0] || old.flag($0.type) }) else {
+                throw .partition(.permissionAdded)
+            }
             var new = old
             for attribute in attributes { new.set(attribute) }
             guard ApplicationObject.isWithinBounds(new) else { throw .objectRefused(.tooLarge) }
             return new
         }
         if var object = objects[number] {
-            object.attributes = try changed(object.attributes)
+            object.attributes = try changed(object.attributes, by: attributes)
             store(object, &changes)
             return .done
         }
@@ -179,15 +196,19 @@ extension Catalog {
         }
         var key = shown
         if isPublicHalf {
-            key.application?.publicTemplate = try changed(application.publicTemplate ?? [])
+            key.application?.publicTemplate = try changed(application.publicTemplate ?? [], by: attributes)
         } else {
-            key.application?.template = try changed(application.template)
+            key.application?.template = try changed(
+                application.template, by: attributes.filter { !$0.isPermission })
+            for permission in attributes where permission.isPermission {
+                try key.application?.restrict(permission)
+            }
         }
         store(key, &changes)
         return .done
     }
 
-    private mutating func destroyObject(
+    mutating func destroyObject(
         _ number: UInt64, at time: Int64, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if objects.removeValue(forKey: number) != nil {
@@ -225,7 +246,7 @@ extension Catalog {
         return .key(key)
     }
 
-    private mutating func store(_ record: ApplicationObject, _ changes: inout [RowChange]) {
+    mutating func store(_ record: ApplicationObject, _ changes: inout [RowChange]) {
         objects[record.number] = record
         changes.append(row(Table.objects, "\(record.number)", record))
     }

@@ -13,7 +13,8 @@ extension Catalog {
 
     /// Whether a copy of the key can come to the endpoint.
     package func canHold(_ key: ManagedKey, on name: EndpointName) -> Bool {
-        guard let profile = endpoints[name]?.profile else { return true }
+        if key.isSingleReplica { return key.generated?.endpoint == name }
+        guard let profile = endpoints[name]?.profile else { return key.application?.kind != .edwards }
         switch key.kind {
         case .master(_, let algorithm, _): return profile.holdsMasterKeys(algorithm)
         case .application(let application): return application.kind.map(profile.takesCopies) ?? false
@@ -58,6 +59,7 @@ extension Catalog {
     /// token which no key leaves.
     package func endpointsAble(toHold application: ApplicationKey, _ minimum: Int) -> [EndpointName] {
         guard let kind = application.kind else { return presentEndpoints }
+        if application.isSingleReplica == true { return presentEndpoints.filter { generates(kind, on: $0) } }
         let isMadeThere = minimum == 1 && application.isImported != true
         return presentEndpoints.filter { name in
             let profile = profile(of: name)
@@ -68,6 +70,13 @@ extension Catalog {
     /// Whether the endpoint can make the key.
     package func canMake(_ key: ManagedKey, on name: EndpointName) -> Bool {
         guard let application = key.application else { return canHold(key, on: name) }
+        if key.isSingleReplica, let kind = application.kind { return generates(kind, on: name) }
         return application.kind.map(profile(of: name).makes) ?? false
+    }
+
+    /// Whether the endpoint generates such keys, even if it cannot wrap them.
+    private func generates(_ kind: ApplicationKey.Kind, on name: EndpointName) -> Bool {
+        guard kind == .edwards else { return profile(of: name).makes(kind) }
+        return endpoints[name]?.mechanisms?.contains { $0.type == kind.generation } ?? true
     }
 }

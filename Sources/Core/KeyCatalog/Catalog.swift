@@ -26,6 +26,9 @@ package struct Catalog: Hashable, Sendable {
     var requests = RequestNotes()
     /// Certificates, public keys and data of applications, by number.
     package internal(set) var objects: [UInt64: ApplicationObject] = [:]
+    package internal(set) var partitions = PartitionRegistry()
+    /// Separate from `keys`, so that counting does not republish the directory.
+    package internal(set) var keyUse: [OperationID: [KeyUseCount]] = [:]
     /// Cards: their types, methods, updates and campaigns.
     package internal(set) var credentials = CredentialRegistry()
     /// Accounts, tokens' hashes, policy and approvals.
@@ -200,6 +203,7 @@ extension Catalog {
         for object in objectsInOrder { rows.append(row(Table.objects, "\(object.number)", object)) }
         rows += credentialRows
         rows += accessRows
+        rows += partitionRows
         rows += recoveryRows
         if let membership { rows.append(row(Table.membership, "membership", membership)) }
         if !topology.isEmpty { rows.append(row(Table.topology, Table.topology, topology)) }

@@ -68,6 +68,8 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case forgetNode(NodeID)
     /// Record where nodes and HSMs are, or declare a site down.
     case topology(TopologyCommand)
+    /// Change partitions or application users, or manage their keys.
+    case partitions(PartitionCommand, RequestID)
     /// Change token ownership, recovery keys or the state of a key.
     case recovery(RecoveryCommand, at: Int64)
     case hsm(HSMCommand)
@@ -142,6 +144,10 @@ extension CatalogCommand {
             intent.isFactoryKey == true ? 9 : intent.label == nil ? 6 : 7
         case .commentKey: 9
         case .addKeyStore(let order): order.usage == nil ? 6 : 7
+        case .partitions: PartitionCommand.version
+        case .object(_, let order) where order.owner != nil,
+            .keepObject(_, let order, _) where order.owner != nil:
+            PartitionCommand.version
         case .keepObject: 7
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
@@ -193,6 +199,7 @@ extension Catalog {
         case .abandonKeyStore(let name): ("key-store.given-up", name)
         case .removeKeyStore(let name): ("key-store.remove", name)
         case .topology(let command): command.auditEntry
+        case .partitions(let command, _): description(of: command)
         case .recovery(let command, _): description(of: command)
         case .hsm(let command): description(of: command)
         case .noteTransfer: ("leadership.transfer", "")

@@ -87,6 +87,7 @@ package enum CatalogRefusal: Error, Hashable, Sendable, Codable {
     case credential(CredentialRefusal)
     /// Who asks may not, or not alone; or accounts cannot be changed like this.
     case access(AccessRefusal)
+    case partition(PartitionRefusal)
     /// A key state or token ownership forbids it.
     case recovery(RecoveryRefusal)
 }

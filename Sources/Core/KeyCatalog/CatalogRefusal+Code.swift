@@ -36,6 +36,7 @@ extension CatalogRefusal {
         case .sealOutdated: "seal-outdated"
         case .credential(let refusal): refusal.code
         case .access(let refusal): refusal.code
+        case .partition(let refusal): refusal.code
         }
     }
 }

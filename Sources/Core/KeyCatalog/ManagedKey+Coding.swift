@@ -5,7 +5,7 @@ import ClusterModel
 
 extension ManagedKey: Codable {
     package enum CodingKeys: String, CodingKey {
-        case keyStore, algorithm, usage, application
+        case keyStore, algorithm, usage, application, owner
         case lifecycle
         case operation, requestID, number, comment, createdAt, minimumReplicas, repairSources, state,
             attempts, generated, importedCheckValue, replicas, sealed, adopted, labelText, template, sequence,
@@ -42,6 +42,7 @@ extension ManagedKey: Codable {
         adopted = try optional(.adopted)
         labelText = try optional(.labelText)
         template = try optional(.template)
+        owner = try optional(.owner)
         sequence = try optional(.sequence)
         isFactoryKey = try optional(.isFactoryKey)
         lifecycle = try optional(.lifecycle)
@@ -70,6 +71,7 @@ extension ManagedKey: Codable {
         try row.encodeIfPresent(adopted, forKey: .adopted)
         try row.encodeIfPresent(labelText, forKey: .labelText)
         try row.encodeIfPresent(template, forKey: .template)
+        try row.encodeIfPresent(owner, forKey: .owner)
         try row.encodeIfPresent(sequence, forKey: .sequence)
         try row.encodeIfPresent(isFactoryKey, forKey: .isFactoryKey)
         try row.encodeIfPresent(lifecycle, forKey: .lifecycle)

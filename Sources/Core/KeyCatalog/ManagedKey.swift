@@ -45,6 +45,8 @@ package struct ManagedKey: Hashable, Sendable {
     /// True for the factory key of a supplier's cards: it is kept like a master key, and never the one in use. Rows of
     /// before lack it.
     package var isFactoryKey: Bool?
+    /// Nil for master keys and for keys that predate partitions.
+    package var owner: ObjectOwner?
     /// Its state and deletion; nil for an active key with default settings.
     package var lifecycle: KeyLifecycle?
 

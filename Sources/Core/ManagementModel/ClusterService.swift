@@ -20,11 +20,13 @@ package struct ClusterService: Sendable {
     package var keyUse: any KeyService
     package var cards: any CredentialService
     package var access: any AccessService
+    package var partitions: any PartitionService
     package var recovery: any RecoveryService
 
     package init(
         nodes: any NodeService, endpoints: any EndpointService, keys: any KeyStoreService,
         keyUse: any KeyService, cards: any CredentialService, access: any AccessService,
+        partitions: any PartitionService,
         recovery: any RecoveryService
     ) {
         self.nodes = nodes
@@ -33,6 +35,7 @@ package struct ClusterService: Sendable {
         self.keyUse = keyUse
         self.cards = cards
         self.access = access
+        self.partitions = partitions
         self.recovery = recovery
     }
 }

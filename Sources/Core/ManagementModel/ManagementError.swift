@@ -161,7 +161,7 @@ extension ManagementError.Code {
             .derivationFailed,
             .upgradePending, .credentialUnknown, .credentialConflict, .credentialState, .cardAtRisk,
             .ticketRefused,
-        ] + keyStoreCodes + recoveryCodes + accessCodes + interfaceCodes
+        ] + keyStoreCodes + partitionCodes + recoveryCodes + accessCodes + interfaceCodes
 
     struct Facts {
         var httpStatus: Int
@@ -353,7 +353,8 @@ extension ManagementError.Code {
             Facts(
                 httpStatus: 415, retryable: false, title: "Unsupported media type",
                 whatToDo: "Send the header 'Content-Type: application/json'.")
-        default: keyStoreFacts ?? recoveryFacts ?? accessFacts ?? interfaceFacts ?? internalFacts
+        default:
+            keyStoreFacts ?? partitionFacts ?? recoveryFacts ?? accessFacts ?? interfaceFacts ?? internalFacts
         }
     }
 

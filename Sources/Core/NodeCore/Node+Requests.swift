@@ -135,7 +135,10 @@ extension Node {
             .adoptKey:
             stepCustody(
                 .asked(
-                    request, KeyCustody.Asking(ticket: ticket, freshIdentifier: fresh, askedAt: askedAt)))
+                    request,
+                    KeyCustody.Asking(
+                        ticket: ticket, freshIdentifier: fresh, askedAt: askedAt,
+                        owner: owner(for: request, of: origins[ticket]))))
         case .readCatalog, .readCredentials, .readAccess, .readAudit, .confirmRead:
             let token = ids.next()
             leading?.reads[token] = PendingRead(ticket: ticket, request: request)
@@ -183,6 +186,8 @@ extension Node {
         case .removeKeyStore(let name): propose(.removeKeyStore(name), for: .client(ticket))
         case .reseal(let order, _): propose(.reseal(order), for: .client(ticket))
         case .decideNumbering(let numbering): propose(.decideNumbering(numbering), for: .client(ticket))
+        case .change(.partitions) where !membersWithoutPartitions.isEmpty:
+            answer(ticket, .refused(.upgradePending(membersWithoutPartitions)))
         case .change(let command): propose(command, for: .client(ticket))
         }
     }

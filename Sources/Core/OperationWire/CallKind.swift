@@ -37,7 +37,7 @@ extension Operation {
         case .derive, .deriveValue, .diversify: .derive
         case .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .restore: .generate
         case .randomBytes: .random
-        case .clients, .cancel, .objects, .keep, .logIn, .logOut, .closeSession: nil
+        case .clients, .listObjects, .cancel, .objects, .keep, .logIn, .logOut, .closeSession: nil
         default: .other
         }
     }

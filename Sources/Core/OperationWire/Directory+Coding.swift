@@ -29,6 +29,7 @@ extension Directory {
             body.write(mechanism.flags)
         }
         var keys = keys
+        if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
         if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
         body.write(UInt32(keys.count))
@@ -88,6 +89,10 @@ extension Directory {
         }
         if let last = keys.last, last.carriesTopology {
             topology = try last.topology()
+            keys.removeLast()
+        }
+        if let last = keys.last, last.carriesSlots {
+            slots = try last.slots()
             keys.removeLast()
         }
     }

@@ -31,6 +31,8 @@ package struct Directory: Hashable, Sendable {
     package var keys: [Key]
     /// Nil in the directory of a node that does not relay calls.
     package var topology: RouteTopology?
+    /// Includes the default partition only if its private objects are omitted from `keys`.
+    package var slots: [Slot] = []
 
     /// A mechanism that some endpoints have, with the widest key sizes and all flags.
     package struct Offer: Hashable, Sendable {
@@ -159,6 +161,8 @@ package struct Directory: Hashable, Sendable {
         package var attributes: [Attribute]
         /// In the order of their endpoints. A key without a replica in service is still listed.
         package var replicas: [Replica]
+        /// Used by the node to divide the objects. It is not encoded.
+        package var partition = Partition.defaultSlot
 
         package init(
             number: UInt64, objectClass: UInt64, keyType: UInt64, label: String, identifier: [UInt8],

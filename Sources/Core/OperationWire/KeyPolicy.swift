@@ -39,6 +39,8 @@ package struct KeyPolicy: Hashable, Sendable {
     package var storageKey: [UInt8]?
     /// The request with which a token host asks its node to generate the storage key.
     package var storageKeyRequest: RequestID?
+    /// `ApplicationAccess` in CBOR; empty if node.yaml alone decides who may log in.
+    package var access: [UInt8] = []
 
     package init() {}
 
@@ -49,8 +51,9 @@ package struct KeyPolicy: Hashable, Sendable {
         var writer = ByteWriter(capacity: 4_096 + keys.count * 160)
         writer.append(Self.magic)
         writer.write(appliedIndex)
-        writer.write(UInt32(keys.count))
-        for (identifier, attributes) in keys {
+        let entries = storedEntries
+        writer.write(UInt32(entries.count))
+        for (identifier, attributes) in entries {
             writer.write(identifier)
             try attributes.encode(into: &writer)
         }
@@ -85,7 +88,7 @@ package struct KeyPolicy: Hashable, Sendable {
         appliedIndex = try reader.uint64()
         for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) {
             let identifier = try reader.bytes(limit: OperationLimits.identifierBytes)
-            keys[identifier] = try [ObjectAttribute](from: &reader)
+            takeEntry(identifier, try [ObjectAttribute](from: &reader))
         }
         for _ in 0..<(try reader.count(limit: DirectoryLimits.mechanisms)) {
             allowedDerivations.append(try reader.uint64())

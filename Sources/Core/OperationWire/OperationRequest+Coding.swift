@@ -67,6 +67,7 @@ private enum Tag: UInt8 {
     case streamRest
     case diversify
     case generatePackaged, restore, sealData, openData
+    case listObjects
 }
 
 extension Operation {
@@ -214,6 +215,9 @@ extension Operation {
         case .openData(let sealed):
             tag(.openData)
             try data(sealed, limit: OperationLimits.attributeBytes)
+        case .listObjects(let page):
+            tag(.listObjects)
+            writer.write(page)
         case .clients: tag(.clients)
         case .diversify(let identity, let algorithm, let requests, let reveals):
             guard requests.count <= OperationLimits.derivations else { throw .tooLarge }
@@ -326,6 +330,7 @@ extension Operation {
         case .restore: self = .restore(try reader.bytes(limit: OperationLimits.packageBytes))
         case .sealData: self = .sealData(try reader.bytes(limit: OperationLimits.attributeBytes))
         case .openData: self = .openData(try reader.bytes(limit: OperationLimits.attributeBytes))
+        case .listObjects: self = .listObjects(page: try reader.uint32())
         case .clients: self = .clients
         case .diversifyOne, .diversify:
             let identity = try reader.bytes(limit: OperationLimits.identifierBytes)

@@ -104,6 +104,8 @@ package enum Operation: Hashable, Sendable {
     /// Derives cards' keys from the master key with this CKA_ID. For the node only. Replied to with `.derived`, in the
     /// same order, or with the first failure.
     case diversify(identity: [UInt8], algorithm: KeyAlgorithm, [DiversificationRequest], reveals: Bool)
+    /// One page of the object list of the user's partition, as `.bytes`. Later pages belong to the same list as page 0.
+    case listObjects(page: UInt32)
     /// Which applications are connected. Replied to with `.bytes`, a list of `ClientReport`.
     case clients
     /// The client no longer waits for this request; work not yet begun is dropped.

@@ -50,7 +50,7 @@ extension Operation {
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .generateKey,
             .generateKeyPair,
             .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel,
-            .generatePackaged, .restore, .sealData, .openData:
+            .generatePackaged, .restore, .sealData, .openData, .listObjects:
             []
         }
     }

@@ -10,13 +10,25 @@ internal import Synchronization
 struct ClaimedLane {
     let connection: HostConnection
     let lane: Int
+    let load: ClientGroup.Load
 }
 
 /// What a client says of itself, for people to read. It may say anything.
 package final class RingClientNotes: Sendable {
     private let rings: SharedMemory
 
-    init(_ rings: SharedMemory) { self.rings = rings }
+    private let group = Atomic<Int>(0)
+    private let regroup: @Sendable (Int) -> Void
+
+    init(_ rings: SharedMemory, regroup: @escaping @Sendable (Int) -> Void) {
+        self.rings = rings
+        self.regroup = regroup
+    }
+
+    /// Called by the service to choose whose share of the workers the client uses. Clients start in group 0.
+    package func join(group number: Int) {
+        if group.exchange(number, ordering: .relaxed) != number { regroup(number) }
+    }
 
     /// How often it has turned away from this host so far.
     package var failovers: UInt64 { rings.load64(RingLayout.failovers) }
@@ -159,6 +171,7 @@ final class HostConnection: Sendable {
 final class HostShared: Sendable {
     struct Table {
         var connections: [HostConnection] = []
+        var groups: [ClientGroup] = []
         var nextNumber: UInt64 = 1
     }
 
@@ -172,6 +185,8 @@ final class HostShared: Sendable {
     let generation = Atomic<Int>(0)
     /// Workers that sleep, or are about to.
     let parked = Atomic<Int>(0)
+    /// Workers whose request has run for too long.
+    let stuck = Atomic<Int>(0)
     let mustStop = Atomic<Bool>(false)
     /// When the last request was served, in nanoseconds of `RingClock`.
     let servedAt = Atomic<Int64>(0)
@@ -196,7 +211,10 @@ final class HostShared: Sendable {
     }
 
     func add(_ connection: HostConnection) {
-        table.withLock { $0.connections.append(connection) }
+        table.withLock { table in
+            table.connections.append(connection)
+            table.groups.add(connection, to: 0)
+        }
         generation.add(1, ordering: .sequentiallyConsistent)
         _ = CSharedMemory_epoll_add(bells, connection.bell)
         // A request may have been there before the bell was in the set.
@@ -206,7 +224,10 @@ final class HostShared: Sendable {
     func remove(_ connection: HostConnection) {
         connection.condemn()
         _ = CSharedMemory_epoll_remove(bells, connection.bell)
-        table.withLock { $0.connections.removeAll { $0 === connection } }
+        table.withLock { table in
+            table.connections.removeAll { $0 === connection }
+            table.groups.remove(connection)
+        }
         generation.add(1, ordering: .sequentiallyConsistent)
     }
 }

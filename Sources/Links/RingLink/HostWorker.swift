@@ -106,13 +106,14 @@ struct HostWorker {
     private let shared: HostShared
     private let worker: any RingWorker
     private let record: WorkerRecord
-    /// The most requests of one client at once while there are others.
+    /// The most requests of one client, or one group, at once while there are others.
     private let share: Int
     private let all: Int
     private let workers: Int
     private let scratch = UnsafeMutableRawBufferPointer.allocate(
         byteCount: RingLimits.messageBytes, alignment: 16)
     private var connections: [HostConnection] = []
+    private var groups: [ClientGroup] = []
     private var generation = -1
     private var next = 0
     private var isWatching = false
@@ -143,6 +144,7 @@ struct HostWorker {
                     shared.wakeOne()
                 }
                 serve(claimed)
+                claimed.load.serving.subtract(1, ordering: .relaxed)
             } else if !startWatching() || !watch() {
                 park()
             }
@@ -173,24 +175,34 @@ struct HostWorker {
     private mutating func refresh() {
         let present = shared.generation.load(ordering: .sequentiallyConsistent)
         guard present != generation else { return }
-        connections = shared.table.withLock { $0.connections }
+        (connections, groups) = shared.table.withLock { ($0.connections, $0.groups) }
         generation = present
     }
 
-    /// One client after the other has its turn, so that none can crowd the others out.
+    /// Serves the group that has the fewest workers. Groups with equally many take turns.
     private mutating func claim() -> ClaimedLane? {
         refresh()
-        for step in 0..<connections.count {
-            let index = (next + step) % connections.count
-            if let lane = connections[index].claim(limit: limit) {
-                next = index + 1
-                return ClaimedLane(connection: connections[index], lane: lane)
-            }
+        guard groups.count > 1 else { return groups.first?.claim(limit: limit) }
+        var (chosen, fewest): (Int?, Int) = (nil, groupShare)
+        for step in 0..<groups.count {
+            let index = (next + step) % groups.count
+            let serving = groups[index].load.serving.load(ordering: .relaxed)
+            if serving < fewest, groups[index].hasWork(limit: limit) { (chosen, fewest) = (index, serving) }
         }
-        return nil
+        guard let chosen else { return nil }
+        next = chosen + 1
+        return groups[chosen].claim(limit: limit)
     }
 
-    private var hasWork: Bool { connections.contains { $0.hasWork(limit: limit) } }
+    /// One worker stays free for other groups. Workers that are stuck in a call do not count.
+    private var groupShare: Int { share + shared.stuck.load(ordering: .relaxed) }
+
+    private var hasWork: Bool {
+        groups.contains {
+            $0.hasWork(limit: limit)
+                && (groups.count == 1 || $0.load.serving.load(ordering: .relaxed) < groupShare)
+        }
+    }
 
     private mutating func startWatching() -> Bool {
         if !isWatching { isWatching = shared.page.memory.swap32(HealthLayout.watching, 0, 1) }
@@ -233,7 +245,7 @@ struct HostWorker {
         guard !hasWork else { return }
         worker.rest()
         // A parked thread must not keep the memory of clients that are gone.
-        connections = []
+        (connections, groups) = ([], [])
         generation = -1
         _ = CSharedMemory_epoll_wait(shared.bells, -1)
     }

@@ -175,6 +175,7 @@ package final class RingServer: Sendable {
             }
             return (records.count, stuck)
         }
+        if shared.stuck.exchange(stuck, ordering: .relaxed) < stuck { shared.wakeOne() }
         if stuck > 0, all - stuck < settings.workers, all < 2 * settings.workers { try? startWorker() }
     }
 
@@ -312,7 +313,8 @@ package final class RingServer: Sendable {
         let connection = HostConnection(
             number: number, peer: guest.peer, rings: rings, bell: bell, socket: guest.socket)
         guest.connection = connection
-        service.connected(number, guest.peer, RingClientNotes(rings))
+        service.connected(
+            number, guest.peer, RingClientNotes(rings) { [shared] in shared.move(number, to: $0) })
         shared.add(connection)
         let answer = HostHello(.welcome).encoded
         let sent = CSharedMemory_send(

@@ -43,6 +43,8 @@ package struct TokenHostVitals: Hashable, Sendable, Codable {
     package var openingMilliseconds: UInt64
     /// Resident memory in kibibytes.
     package var residentKibibytes: UInt64
+    /// Nil if nothing has happened since the last pong.
+    package var activity: ApplicationActivity?
     package init(
         busyThreads: Int, stuckThreads: Int, queuedRequests: Int, longestCallMilliseconds: UInt64,
         openingMilliseconds: UInt64 = 0, residentKibibytes: UInt64
@@ -94,7 +96,7 @@ package enum TokenHostMessage: Hashable, Sendable, Codable {
     case pong(sequence: UInt64, vitals: TokenHostVitals)
     /// The token host: an application asks the cluster for this. Repeating it changes nothing more. The user is whom
     /// the application has logged in as; token hosts of before do not say.
-    case objects(RequestID, ObjectRequest, user: String? = nil)
+    case objects(RequestID, ObjectRequest, user: String? = nil, caller: ApplicationCaller? = nil)
     /// The node: what became of it.
     case objectsDone(RequestID, ObjectOutcome)
 }

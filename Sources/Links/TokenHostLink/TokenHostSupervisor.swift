@@ -55,7 +55,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     /// Told what an application asks of the cluster, and as whom it has logged in; calls back once, from any thread.
     package typealias ObjectHandler =
         @Sendable (
-            RequestID, ObjectRequest, _ user: String?, @escaping @Sendable (ObjectOutcome) -> Void
+            RequestID, ObjectRequest, ApplicationCaller, @escaping @Sendable (ObjectOutcome) -> Void
         ) -> Void
     private let stepTimer: any DispatchSourceTimer
 
@@ -267,8 +267,8 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         case (.serving(let link), .pong(_, let vitals)):
             link.unansweredTicks = 0
             judge(vitals, link)
-        case (.serving(let link), .objects(let id, let request, let user)):
-            pass(id, request, of: user, from: link)
+        case (.serving(let link), .objects(let id, let request, let user, let caller)):
+            pass(id, request, of: caller ?? ApplicationCaller(user: user), from: link)
         case (.greeting(let link), _), (.serving(let link), _):
             lose(link, "it violated the protocol", signal: SIGKILL)
         default: break
@@ -276,14 +276,16 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     }
 
     /// Asks the cluster for an application. If the link is lost meanwhile, nobody waits for the answer.
-    private func pass(_ id: RequestID, _ request: ObjectRequest, of user: String?, from link: Link) {
+    private func pass(
+        _ id: RequestID, _ request: ObjectRequest, of caller: ApplicationCaller, from link: Link
+    ) {
         guard let onObjects else {
             // CKR_FUNCTION_NOT_SUPPORTED.
             let outcome = ObjectOutcome.refused(returnValue: 0x54, reason: "not served here")
             return transmit(.objectsDone(id, outcome), on: link)
         }
         let asker = ObjectIdentifier(link)
-        onObjects(id, request, user) { outcome in
+        onObjects(id, request, caller) { outcome in
             self.queue.async { self.answer(id, outcome, asker) }
         }
     }

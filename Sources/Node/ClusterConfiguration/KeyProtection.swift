@@ -7,6 +7,11 @@ package struct KeyProtection: Hashable, Sendable {
     /// Whether generated session keys are wrapped for the other endpoints.
     package var sessionKeyFailover = true
 
+    /// Whether PKCS#11 users must be named in `revealDerivedKeys` to compute with master keys.
+    package var restrictsMasterKeys = false
+    /// Vendor-defined attributes that token keys may have although the cluster does not enforce them.
+    package var ignoredAttributes: [UInt64] = []
+
     /// Concatenation, XOR and extraction: the derived key contains the input key or a part of it.
     private static let revealingDerivations: ClosedRange<UInt64> = 0x360...0x365
     private static let derivationLimit = 256
@@ -19,15 +24,37 @@ package struct KeyProtection: Hashable, Sendable {
             value, file: root.file, key: "keyProtection",
             expected: "'keyProtection: { allowDerivations: [0x393] }'")
         allowedDerivations = try Self.derivations(&section)
-        if let text = try section.optionalText("sessionKeyFailover", example: "false") {
-            guard let isEnabled = Bool(text) else {
-                throw section.failure(
-                    "sessionKeyFailover", at: nil, "expected true or false",
-                    "Write 'sessionKeyFailover: false'.")
-            }
-            sessionKeyFailover = isEnabled
-        }
+        sessionKeyFailover = try Self.flag("sessionKeyFailover", &section) ?? true
+        restrictsMasterKeys = try Self.flag("restrictMasterKeys", &section) ?? false
+        ignoredAttributes = try Self.attributes(&section)
         try section.finish()
+    }
+
+    private static func flag(_ key: String, _ section: inout MappingReader) throws(ConfigurationError)
+        -> Bool?
+    {
+        guard let text = try section.optionalText(key, example: "false") else { return nil }
+        guard let value = Bool(text) else {
+            throw section.failure(key, at: nil, "it is neither true nor false", "Write '\(key): false'.")
+        }
+        return value
+    }
+
+    private static func attributes(_ section: inout MappingReader) throws(ConfigurationError) -> [UInt64] {
+        let (key, example) = ("ignoreAttributes", "[0x80001000]")
+        guard section.optional(key) != nil else { return [] }
+        var types: [UInt64] = []
+        for element in try section.list(key, upTo: derivationLimit, example: example) {
+            let text = try section.text(of: element, key, example: example)
+            guard text.hasPrefix("0x"), let type = UInt64(text.dropFirst(2), radix: 16), type >= 0x8000_0000
+            else {
+                throw section.failure(
+                    key, at: element.line, "this is not a vendor-defined attribute",
+                    "Write the CKA_ number in hexadecimal, 0x80000000 or higher.")
+            }
+            types.append(type)
+        }
+        return types
     }
 
     private static func derivations(_ section: inout MappingReader) throws(ConfigurationError) -> [UInt64] {

@@ -194,13 +194,7 @@ package struct NodeConfiguration: Hashable, Sendable {
 
     /// Somebody who may use keys through applications.
     package struct User: Hashable, Sendable {
-        /// What a user may do.
-        package enum Role: String, Hashable, Sendable, CaseIterable {
-            /// Uses keys.
-            case user
-            /// Reads attributes and verifies.
-            case observer
-        }
+        package typealias Role = ApplicationUser.Role
         /// The name, unique.
         package var name: String
         /// What the user may do.
@@ -298,12 +292,6 @@ extension NodeConfiguration {
         let hasNewAddresses = try flag("newAddresses", &root)
         let allowsTLS12 = try flag("allowTLS12", &root)
         let users = try UserRules.users(&root)
-        // Over the network no kernel says who it is: a certificate alone must not be enough to use keys.
-        guard listen.applications == nil || !users.isEmpty else {
-            throw root.failure(
-                "listen.applications", at: nil, "remote applications must log in, but no users are defined",
-                "Define a user: 'applications: { users: [{ name: payments, … }] }'.")
-        }
         let revealers = try UserRules.clients(&root, "revealDerivedKeys") ?? []
         let importers = try UserRules.clients(&root, "importMasterKeys")
         let keyProtection = try KeyProtection(&root)

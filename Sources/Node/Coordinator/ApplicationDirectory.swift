@@ -15,7 +15,9 @@ extension DirectoryPublisher {
             guard let application = key.application, let kind = application.kind else { return [] }
             var shown: [Directory.Key] = []
             if key.isShown { shown.append(self.key(key, application, kind, positions)) }
+            if key.isShown, key.isExportable(in: catalog.partitions) { shown[0].flags.insert(.extractable) }
             if key.isPublicHalfShown { shown.append(publicHalf(key, application, kind)) }
+            for index in shown.indices { shown[index].partition = key.partition }
             return shown
         }
         return (keys + catalog.objectsInOrder.map(object)).sorted { $0.number < $1.number }
@@ -27,11 +29,8 @@ extension DirectoryPublisher {
         _ key: ManagedKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind,
         _ positions: [EndpointName: UInt32]
     ) -> Directory.Key {
-        let template = application.template
-        var flags = uses(template)
-        flags.formUnion(
-            application.isImported == true
-                ? [.isPrivate, .sensitive] : [.isPrivate, .sensitive, .alwaysSensitive, .local])
+        let template = application.effectiveTemplate
+        let flags = uses(template).union([.isPrivate, .sensitive]).union(key.historyFlags)
         var attributes = further(template, beyond: managed)
         for attribute in application.publicAttributes where attribute.type != Number.ecPoint {
             attributes.append(.init(type: attribute.type, value: attribute.value))
@@ -42,7 +41,7 @@ extension DirectoryPublisher {
             keyType: kind.keyType, label: label(template), identifier: template.value(Number.id) ?? [],
             length: UInt64(application.secretBytes ?? 0), flags: flags,
             attributes: attributes + permissions(template)
-                + (application.isImported == true ? [] : [generatedBy(application.mechanism)]),
+                + (flags.contains(.local) ? [generatedBy(application.mechanism)] : []),
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identity) }
             })
@@ -70,12 +69,14 @@ extension DirectoryPublisher {
         let objectClass = given.number(Number.objectClass) ?? 0
         let isCertificate = objectClass == Number.certificateClass
         let isPrivate = objectClass == Number.dataClass && given.value(Number.sealedValue) != nil
-        return Directory.Key(
+        var entry = Directory.Key(
             number: object.number, objectClass: objectClass,
             keyType: given.number(isCertificate ? Number.certificateType : Number.keyType) ?? 0,
             label: label(given), identifier: given.value(Number.id) ?? [], length: bits(given),
             flags: uses(given).union(isPrivate ? .isPrivate : []),
             attributes: further(given, beyond: managed) + permissions(given), replicas: [])
+        entry.partition = object.partition
+        return entry
     }
 
     /// What the fields of an entry or its flags say, or what is so for all objects of applications.
@@ -106,7 +107,11 @@ extension DirectoryPublisher {
         // it is.
         attributes.filter { !known.contains($0.type) || $0.type == Number.label && !isText($0.value) }
             .prefix(DirectoryLimits.attributes - 8)
-            .map { Directory.Attribute(type: $0.type, value: $0.value) }
+            .map {
+                Directory.Attribute(
+                    type: $0.type == Number.unwrapTemplate ? Number.listedUnwrapTemplate : $0.type,
+                    value: $0.value)
+            }
     }
 
     private static func isText(_ label: [UInt8]) -> Bool { String(validating: label, as: UTF8.self) != nil }

@@ -25,6 +25,7 @@ package final class Coordinator: Sendable {
     private let space: DiskSpace
     private let writer: DurableWriter
     private let hosts: EndpointHosts
+    private let activity: ActivityRecorder
     private let logStore: LogStore
     private let catalogStore: CatalogStore
     private let publisher: DirectoryPublisher
@@ -114,15 +115,16 @@ package final class Coordinator: Sendable {
             },
             onSnapshot: { event in queue.async { loop.take(event) } },
             onFailure: { error in queue.async { loop.halt("\(error)") } })
+        activity = ActivityRecorder(loop: loop)
         hosts = EndpointHosts(
             configuration: configuration, program: tokenHostProgram, requestSocket: tokenHostSocket,
             queue: queue,
-            logger: logger,
+            logger: logger, activity: activity,
             onState: { endpoint, state in loop.take(state, of: endpoint) },
             onObjects: { endpoint in
-                { id, request, user, done in
+                { id, request, caller, done in
                     loop.askForObjects(
-                        id, request, of: user, importers: configuration.importers, through: endpoint, done)
+                        id, request, of: caller, configuration, through: endpoint, done)
                 }
             })
         let gatewaySettings = GatewaySettings(configuration)
@@ -135,7 +137,7 @@ package final class Coordinator: Sendable {
         let handle = NodeHandle(
             configuration: configuration, loop: loop,
             calls: EndpointCalls(rings: ownRings, gateway: gateway, logger: logger),
-            keyBoard: publisher.board, logger: logger,
+            keyBoard: publisher.board, activity: activity, logger: logger,
             validity: { transport.validity })
         cards = ClusterCards(handle: handle)
         keys = ClusterKeys(handle: handle)
@@ -144,7 +146,8 @@ package final class Coordinator: Sendable {
             nodes: ClusterNodes(
                 handle: handle, elections: elections, rings: ownRings, auditReader: auditReader),
             endpoints: ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys: keys,
-            keyUse: cards.keyUse, cards: cards, access: access, recovery: ClusterRecovery(handle: handle))
+            keyUse: cards.keyUse, cards: cards, access: access, partitions: ClusterPartitions(handle: handle),
+            recovery: ClusterRecovery(handle: handle))
     }
 
     /// Opens the stores; on a full disk, once more with the room of the reserve.
@@ -214,7 +217,7 @@ package final class Coordinator: Sendable {
     /// Begins to take part. `onRole` is called, from the node's queue, with every change of role or leader.
     /// - Throws: `TransportSetupError` when the port for peers cannot be opened.
     package func start(onRole: @escaping @Sendable (RoleSummary) -> Void = { _ in }) throws {
-        let (publisher, hosts) = (publisher, hosts)
+        let (publisher, hosts, activity) = (publisher, hosts, activity)
         let bridge = GatewayBridge(transport: transport, loop: loop, publisher: publisher)
         let catchUp = catchUpRunner
         loop.queue.sync {
@@ -231,6 +234,7 @@ package final class Coordinator: Sendable {
                         await withCheckedContinuation { done in bridge.synchronize { _ in done.resume() } }
                     }
                 }
+                activity.flush(node)
                 ownRings.keep(node.endpointNames)
                 if node.isLeader, node.catalog.runningCampaign != nil {
                     campaigns.begin { await cards.runCampaign() }

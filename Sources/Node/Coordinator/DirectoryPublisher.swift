@@ -14,7 +14,7 @@ import TokenHostLink
 
 /// Publishes the directory of one node. `consider` is called on the node's queue.
 final class DirectoryPublisher: @unchecked Sendable {
-    // Safe: `inputs`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch` and
+    // Safe: `inputs`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch`, `lists` and
     // `isWritten` only on `writing`, which is serial.
 
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
@@ -26,12 +26,14 @@ final class DirectoryPublisher: @unchecked Sendable {
         var served: [ServedEndpoint]
         var mechanisms: [[MechanismDescription]?]
         var topology: RouteTopology
+        var partitions: PartitionRegistry
 
         init(_ node: Node) {
             (keys, objects, endpoints) = (node.catalog.keys, node.catalog.objects, node.catalog.endpoints)
             served = node.servedEndpoints
             mechanisms = node.allEndpointNames.map(node.mechanisms(of:))
             topology = RouteTopology(node)
+            partitions = node.catalog.partitions
         }
     }
 
@@ -49,6 +51,8 @@ final class DirectoryPublisher: @unchecked Sendable {
     private var pulse: PulseFile?
     private var epoch: UInt64 = 0
     private var isWritten = false
+    private var lists: ObjectListFiles
+    private var isConfirmed = false
     private let onWritten: @Sendable () -> Void
 
     init(configuration: NodeConfiguration, logger: Logger, onWritten: @escaping @Sendable () -> Void)
@@ -62,6 +66,8 @@ final class DirectoryPublisher: @unchecked Sendable {
         previous = try? Directory(
             decoding: SystemFile.read(
                 runDirectory + "/" + PulsePage.directoryFileName, bound: DirectoryLimits.fileBytes))
+        lists = ObjectListFiles(runDirectory: runDirectory)
+        previous = previous.map(lists.joined)
         published = previous
         let pulse = try PulseFile(path: runDirectory + "/" + PulsePage.fileName)
         epoch = pulse.epoch
@@ -70,7 +76,7 @@ final class DirectoryPublisher: @unchecked Sendable {
 
     /// Publishes a new directory if something in it has changed.
     func consider(_ node: Node) {
-        policy.consider(node)
+        policy.consider(node, mayBeBehind: !isConfirmed)
         if let previous, node.appliedIndex.rawValue >= Directory.applied(in: previous.epoch) {
             endCatchingUp()
         }
@@ -79,6 +85,7 @@ final class DirectoryPublisher: @unchecked Sendable {
         inputs = now
         var directory = Self.directory(configuration, node)
         directory.topology = now.topology
+        directory.slots = now.partitions.slots(cluster: configuration.cluster)
         if let previous { directory.restoreCatalogState(from: previous) }
         // While no HSM is in service, calls must fail as unavailable and not for an unknown mechanism.
         if directory.mechanisms.isEmpty, directory.offers.isEmpty {
@@ -93,7 +100,7 @@ final class DirectoryPublisher: @unchecked Sendable {
     }
 
     /// The catalog on disk trails the log, so after a crash a node knows less than it has published.
-    var isCatchingUp: Bool { previous != nil }
+    var isCatchingUp: Bool { previous != nil || policy.isCatchingUp }
 
     private func endCatchingUp() {
         if previous.take() != nil { inputs = nil }
@@ -101,6 +108,7 @@ final class DirectoryPublisher: @unchecked Sendable {
 
     /// Publishes the state of a node that a quorum has confirmed as current; `completion` says whether it is on file.
     func publish(current node: Node, completion: @escaping @Sendable (Bool) -> Void) {
+        isConfirmed = true
         endCatchingUp()
         consider(node)
         writing.async { completion(self.isWritten) }
@@ -115,6 +123,7 @@ final class DirectoryPublisher: @unchecked Sendable {
         directory.epoch = Directory.epoch(after: epoch, applied: applied.rawValue)
         let path = runDirectory + "/" + PulsePage.directoryFileName
         do {
+            try lists.separate(from: &directory)
             try Self.replace(path, with: try directory.encode())
         } catch {
             return logger.error(
@@ -193,7 +202,7 @@ extension DirectoryPublisher {
             tokenSerialNumber: serialNumber(configuration.cluster),
             deadlineMilliseconds: UInt32(clamping: configuration.routing.deadline.wholeMilliseconds),
             hedgeMilliseconds: UInt32(clamping: configuration.routing.hedge.wholeMilliseconds),
-            loginRequired: !configuration.users.isEmpty,
+            loginRequired: !configuration.users.isEmpty || node.catalog.partitions.requiresLogin,
             endpoints: endpoints.map { endpoint in
                 let routing = configuration.routing.endpoint(endpoint.name)
                 let service: Directory.Endpoint.Service = routing.isStandby ? .standby : .inService
@@ -298,7 +307,8 @@ extension DirectoryPublisher {
             number: key.handle, objectClass: secretKeyClass, keyType: keyType(key.algorithm),
             label: key.label,
             identifier: key.template.map { $0.value(ObjectNumbers.id) ?? [] } ?? identifier,
-            length: UInt64(key.algorithm.keyBytes), flags: uses(asked).union([.isPrivate, .sensitive]),
+            length: UInt64(key.algorithm.keyBytes),
+            flags: uses(asked).union([.isPrivate, .sensitive]).union(key.historyFlags),
             attributes: attributes,
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identifier) }

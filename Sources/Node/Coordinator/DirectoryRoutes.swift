@@ -30,14 +30,8 @@ extension Directory {
         for case (let position?, let other) in zip(positions, newer.endpoints) {
             endpoints[position].service = other.service
         }
-        keys = newer.keys.map { key in
-            var key = key
-            key.replicas = key.replicas.compactMap { replica in
-                positions[Int(replica.endpoint)].map {
-                    Key.Replica(endpoint: UInt32($0), identifier: replica.identifier)
-                }
-            }
-            return key
-        }
+        keys = newer.keys(for: endpoints)
+        slots = newer.slots
+        loginRequired = loginRequired || newer.loginRequired
     }
 }

@@ -16,11 +16,12 @@ final class KeyPolicyPublisher: Sendable {
     private struct Inputs: Equatable {
         var keys: [OperationID: ManagedKey]
         var endpoints: [EndpointName: EndpointRecord]
+        var partitions: PartitionRegistry
         var isCatchingUp: Bool
     }
 
     private let path: String
-    private let settings: KeyProtection
+    private let configuration: NodeConfiguration
     private let logger: Logger
     private let queue: DispatchQueue
     /// The policy from before the node started. A restarted node's catalog can be behind it.
@@ -34,16 +35,17 @@ final class KeyPolicyPublisher: Sendable {
         self.path = path
         self.queue = queue
         self.logger = logger
-        settings = configuration.keyProtection
+        self.configuration = configuration
         previous =
             (try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))) ?? KeyPolicy()
     }
 
-    func consider(_ node: Node) {
+    /// - Parameter mayBeBehind: No quorum has confirmed the node's state since it started.
+    func consider(_ node: Node, mayBeBehind: Bool) {
         let applied = node.appliedIndex.rawValue
         let current = Inputs(
             keys: node.catalog.keys, endpoints: node.catalog.endpoints,
-            isCatchingUp: applied < previous.appliedIndex)
+            partitions: node.catalog.partitions, isCatchingUp: mayBeBehind && applied < previous.appliedIndex)
         let hasChanged = inputs.withLock { inputs in
             defer { inputs = current }
             return inputs != current
@@ -51,11 +53,15 @@ final class KeyPolicyPublisher: Sendable {
         guard hasChanged else { return }
         let catalog = node.catalog
         queue.async { [self] in
-            var policy = KeyPolicy(catalog, settings)
-            if current.isCatchingUp { policy.retainKeys(of: previous, undecidedIn: catalog) }
-            write(policy, applied: max(applied, previous.appliedIndex))
+            var policy = KeyPolicy(catalog, configuration.keyProtection)
+            policy.access = ApplicationAccess(catalog, configuration).encoded
+            // An older catalog would lack keys, and would restore users and permissions that were removed.
+            if current.isCatchingUp { (policy.keys, policy.access) = (previous.keys, previous.access) }
+            write(policy, applied: current.isCatchingUp ? previous.appliedIndex : applied)
         }
     }
+
+    var isCatchingUp: Bool { inputs.withLock { $0?.isCatchingUp == true } }
 
     private func write(_ policy: KeyPolicy, applied: UInt64) {
         guard written.withLock({ $0 != policy }) else { return }
@@ -77,7 +83,7 @@ final class KeyPolicyPublisher: Sendable {
 extension KeyPolicy {
     private static let enforced = Set(ObjectNumbers.encrypt...ObjectNumbers.derive).union([
         ObjectNumbers.modifiable, ObjectNumbers.copyable, ObjectNumbers.destroyable,
-        ObjectNumbers.allowedMechanisms, ObjectNumbers.storedAlwaysAuthenticate,
+        ObjectNumbers.allowedMechanisms, ObjectNumbers.storedAlwaysAuthenticate, ObjectNumbers.unwrapTemplate,
     ])
 
     fileprivate init(_ catalog: Catalog, _ settings: KeyProtection) {
@@ -85,7 +91,7 @@ extension KeyPolicy {
         for key in catalog.keys.values
         where key.state == .usable && !key.isDeleted && !key.isInternal && key.isFactoryKey != true {
             guard let identity = key.generated?.identity else { continue }
-            var rules: [ObjectAttribute] = []
+            var rules = key.partitionRules(in: catalog.partitions)
             // A copy of a master key would escape the master key list and its rules.
             if key.application == nil { rules.append(ObjectAttribute(ObjectNumbers.copyable, false)) }
             for attribute in key.requestedAttributes
@@ -111,19 +117,12 @@ extension KeyPolicy {
         storageKeyRequest = catalog.storageKeyRequest
     }
 
-    /// Keeps the keys whose activation the catalog has not replayed yet.
-    fileprivate mutating func retainKeys(of previous: KeyPolicy, undecidedIn catalog: Catalog) {
-        for (identifier, rules) in previous.keys {
-            guard let identity = KeyIdentity(bytes: identifier) else { continue }
-            if catalog.keys[identity.operation]?.state ?? .pending == .pending { keys[identifier] = rules }
-        }
-    }
 }
 
 extension ManagedKey {
     /// The template that the key was created with, or the equivalent of its uses if it had none.
     var requestedAttributes: [ObjectAttribute] {
-        application?.template ?? template
+        application?.effectiveTemplate ?? template
             ?? KeyUsage.attributes.filter { master?.usage.contains($0.use) == true }
             .flatMap { $0.types.map { ObjectAttribute($0, true) } }
     }

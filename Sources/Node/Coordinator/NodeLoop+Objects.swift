@@ -1,3 +1,4 @@
+import ClusterConfiguration
 import ClusterModel
 import KeyCatalog
 import Logging
@@ -12,12 +13,10 @@ extension NodeLoop {
     private static let packaging = Duration.seconds(10)
 
     /// Asks the cluster for an application; `done` is called once. May be called from any thread.
-    /// - Parameters:
-    ///   - user: whom the application has logged in as, where there are users.
-    ///   - importers: the users who may import master keys; nil for all.
-    ///   - endpoint: the one whose token host passes the request on, and has the object that it may name.
+    /// - Parameter endpoint: the one whose token host passes the request on, and has the object that it may name.
     func askForObjects(
-        _ id: RequestID, _ request: ObjectRequest, of user: String?, importers: [String]?,
+        _ id: RequestID, _ request: ObjectRequest, of caller: ApplicationCaller,
+        _ configuration: NodeConfiguration,
         through endpoint: EndpointName,
         _ done: @escaping @Sendable (ObjectOutcome) -> Void
     ) {
@@ -26,23 +25,28 @@ extension NodeLoop {
         guard !id.isReserved else {
             return done(.refused(returnValue: 0x06, reason: "the request id is not free"))
         }
-        let origin = RequestOrigin(
-            actor: ["application", user].compactMap(\.self).joined(separator: " "), roles: [], requestID: id)
+        let origin = RequestOrigin(caller, id)
         let finish: @Sendable (ObjectOutcome) -> Void = { outcome in
             if case .refused(_, let reason) = outcome {
                 self.logger.warning(
                     "a token object of an application was refused: \(reason)",
-                    metadata: ["request": "\(id)", "what": "\(request.name)", "user": "\(user ?? "")"])
+                    metadata: ["request": "\(id)", "what": "\(request.name)", "user": "\(caller.user ?? "")"])
             }
             done(outcome)
         }
-        if let rejection = request.rejection(for: user, importers: importers) { return finish(rejection) }
+        if let rejection = request.rejection(for: caller, configuration) { return finish(rejection) }
         queue.async {
+            guard self.catalog.partitions.letsManageKeys(caller) else {
+                return finish(
+                    .refused(
+                        returnValue: ObjectOutcome.ReturnValue.actionProhibited,
+                        reason: "the user may not manage keys"))
+            }
             guard case .keep(let key, let object) = request else {
                 let asked = ClientRequest.objects(request, requestID: id)
                 return self.ask(asked, Identifier128.fresh(), origin, finish)
             }
-            self.package(id, key, object, from: endpoint) { packaged in
+            self.package(id, key, object, in: caller.partition, from: endpoint) { packaged in
                 switch packaged {
                 // One identifier for request and operation: whoever wraps the key again computes the same proof.
                 case .success(let imported): self.ask(imported, id, origin, finish)
@@ -109,12 +113,16 @@ extension NodeLoop {
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on
     /// it.
     private func package(
-        _ id: RequestID, _ key: ApplicationKey, _ object: UInt64, from endpoint: EndpointName,
+        _ id: RequestID, _ key: ApplicationKey, _ object: UInt64, in slot: SlotNumber,
+        from endpoint: EndpointName,
         _ done: @escaping @Sendable (Result<ClientRequest, EndpointFailure>) -> Void
     ) {
         let targets = snapshot.catalog.importTargets
+        var replica = key.forReplicas
+        // Only in the default partition does the label select the proof of a master key.
+        if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == ObjectNumbers.label } }
         let packaging = ObjectPackaging(
-            object: object, key: key, challenge: id.challenge,
+            object: object, key: replica, challenge: id.challenge,
             destinations: targets.compactMap(\.transportKey))
         call(endpoint, .packageObject(packaging), deadline: Self.packaging) { result in
             let imported = result.flatMap { reply -> Result<ClientRequest, EndpointFailure> in
@@ -125,6 +133,22 @@ extension NodeLoop {
             }
             self.queue.async { done(imported) }
         }
+    }
+}
+
+extension RequestOrigin {
+    fileprivate init(_ caller: ApplicationCaller, _ id: RequestID) {
+        self.init(actor: caller.actor, roles: [], requestID: id)
+        (partition, source) = (caller.partition, caller.source)
+    }
+}
+
+extension PartitionRegistry {
+    /// Repeats the token host's check, because an older one knows only the users in node.yaml.
+    fileprivate func letsManageKeys(_ caller: ApplicationCaller) -> Bool {
+        guard let name = caller.user else { return !requiresLogin }
+        guard let user = users[name] else { return !removedUsers.contains(name) }
+        return user.role == .user && user.isDisabled != true && user.partition == caller.partition
     }
 }
 
@@ -207,7 +231,8 @@ extension ObjectOutcome {
     private static func number(_ refusal: CatalogRefusal) -> UInt64 {
         switch refusal {
         case .objectUnknown: ReturnValue.objectHandleInvalid
-        case .tooManyObjects: ReturnValue.deviceMemory
+        case .partition(.permissionAdded): ObjectProblem.readOnly.returnValue
+        case .tooManyObjects, .partition(.quotaExceeded): ReturnValue.deviceMemory
         // Attributes that never change are rejected before the leader is asked, so the object itself is protected.
         case .objectRefused(.readOnly): ReturnValue.actionProhibited
         case .objectRefused(let problem): problem.returnValue

@@ -1,3 +1,4 @@
+import ClusterConfiguration
 import ClusterModel
 import OperationWire
 
@@ -8,17 +9,19 @@ extension ObjectRequest {
     private typealias Number = ObjectNumbers
 
     /// The rejection of this request, or nil if it may go to the leader.
-    /// - Parameter importers: The value of `importMasterKeys`.
-    func rejection(for user: String?, importers: [String]?) -> ObjectOutcome? {
-        switch self {
+    func rejection(for caller: ApplicationCaller, _ configuration: NodeConfiguration) -> ObjectOutcome? {
+        let ignored = configuration.keyProtection.ignoredAttributes
+        return switch self {
         case .keep(let key, object: _)
-        where key.masterAlgorithm != nil && importers?.contains(where: { $0 == user }) == false:
+        where key.masterAlgorithm != nil && caller.partition == Partition.defaultSlot
+            && configuration.importers?.contains(where: { $0 == caller.user }) == false:
             .refused(
                 returnValue: ObjectOutcome.ReturnValue.actionProhibited,
                 reason: "importMasterKeys in node.yaml does not name this application user")
         case .generate(let key), .keep(let key, object: _):
             Self.unenforceable(key.template, isPrivateKey: key.kind?.isPair == true)
                 ?? Self.unenforceable(key.publicTemplate ?? [], isPrivateKey: false)
+                ?? Self.vendorDefined(key.template + (key.publicTemplate ?? []), except: ignored)
         case .create(let attributes):
             Self.unencrypted(attributes) ?? Self.unenforceable(attributes, isPrivateKey: false)
         case .change(_, let attributes):
@@ -46,7 +49,8 @@ extension ObjectRequest {
     private static func unenforceable(_ template: [ObjectAttribute], isPrivateKey: Bool) -> ObjectOutcome? {
         let unsupported = template.first { attribute in
             switch attribute.type {
-            case Number.nestedTemplates: true
+            case Number.unwrapTemplate: (try? [ObjectAttribute](packed: attribute.value)) == nil
+            case Number.nestedTemplates, Number.listedUnwrapTemplate: true
             case Number.storedAlwaysAuthenticate: !isPrivateKey
             case Number.allowedMechanisms:
                 !attribute.value.count.isMultiple(of: 8) || attribute.value.count > 8 * allowedMechanismLimit
@@ -59,6 +63,27 @@ extension ObjectRequest {
             .refused(
                 returnValue: ObjectProblem.inconsistent.returnValue,
                 reason: "attribute 0x\(String($0.type, radix: 16)) cannot be enforced for this object")
+        }
+    }
+
+    /// A vendor attribute may restrict the key, and it would not reach the HSMs.
+    private static func vendorDefined(_ template: [ObjectAttribute], except ignored: [UInt64])
+        -> ObjectOutcome?
+    {
+        let unknown = template.map(\.type).first { type in
+            switch type {
+            // NSS stores its own bookkeeping: CKA_NSS_* and CKA_NSS_DB.
+            case ..<0x8000_0000, Number.storedAlwaysAuthenticate, 0xCE53_4350...0xCE53_6FFF, 0xD5A0_DB00:
+                false
+            default: !ignored.contains(type)
+            }
+        }
+        return unknown.map {
+            .refused(
+                returnValue: ObjectProblem.inconsistent.returnValue,
+                reason:
+                    "vendor attribute 0x\(String($0, radix: 16)) cannot be enforced; if it is no restriction, "
+                    + "add it to keyProtection.ignoreAttributes in node.yaml")
         }
     }
 

@@ -120,14 +120,7 @@ enum StateDirectory {
             sessionThreads: endpoint.sessions ?? TokenHostLimits.defaultSessionThreads,
             socketPath: "\(directory)/socket",
             credentialRecordPath: "\(directory)/\(credentialFile)",
-            users: users.map { user in
-                let role: ApplicationUser.Role =
-                    switch user.role {
-                    case .user: .user
-                    case .observer: .observer
-                    }
-                return ApplicationUser(name: user.name, role: role, passwordHash: user.passwordHash)
-            })
+            users: users.map(ApplicationUser.init))
         configuration.keyPolicyPath = keyPolicy(in: state)
         configuration.defersLogins = true
         configuration.failureVendor = routing.vendor(ofModule: endpoint.module)

@@ -12,7 +12,7 @@ struct ListPage {
     static let most = 1_000
 
     private let after: String?
-    private let limit: Int?
+    let limit: Int?
 
     /// Throws `invalid-request` when the limit is no number from 1 to `most`.
     init(_ request: Request) throws(ManagementError) {

@@ -39,7 +39,7 @@ struct HSMCluster: AsyncParsableCommand {
         version: "hsmcluster \(SoftwareVersion.current)",
         subcommands: [
             Status.self, Nodes.self, Sites.self, Endpoints.self, Connections.self, KeyStore.self,
-            MasterKey.self,
+            MasterKey.self, Partitions.self, Keys.self,
             Credentials.self, Cards.self, Diversify.self, Certificates.self, Access.self, Approvals.self,
             Policy.self, CeremonyCommand.self,
             Audit.self, BackupCommands.self, RecoveryKeys.self, Doctor.self,

@@ -1,4 +1,4 @@
-// `hsmcluster users`: for now the hashes of applications' passwords, for node.yaml.
+// `hsmcluster users`: the command group, and reading and hashing passwords.
 
 import ArgumentParser
 import Foundation
@@ -6,9 +6,13 @@ import PKCS11
 import PasswordHash
 
 /// `hsmcluster users`.
-struct Users: ParsableCommand {
+struct Users: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Manage the passwords of PKCS#11 application users.", subcommands: [UsersHash.self])
+        abstract: "Manage the users that PKCS#11 applications log in as.",
+        subcommands: [
+            List.self, Add.self, Passwd.self, Change.self, Disable.self, Enable.self, Remove.self,
+            Import.self, UsersHash.self,
+        ])
 }
 
 /// `hsmcluster users hash`.
@@ -26,7 +30,7 @@ struct UsersHash: ParsableCommand {
 
     func run() throws {
         do throws(CommandFailure) {
-            print(try make())
+            print(try Self.make())
         } catch {
             error.report(.text)
             throw ExitCode(error.exitStatus)
@@ -38,7 +42,7 @@ struct UsersHash: ParsableCommand {
         return try Secret.firstLine(of: .standardInput)
     }
 
-    private func make() throws(CommandFailure) -> String {
+    static func make() throws(CommandFailure) -> String {
         let isTerminal = isatty(STDIN_FILENO) == 1
         let password = try Self.password(isTerminal: isTerminal)
         if isTerminal {

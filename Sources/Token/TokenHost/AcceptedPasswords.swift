@@ -1,3 +1,4 @@
+import ClusterModel
 import PKCS11
 import PasswordHash
 
@@ -21,7 +22,11 @@ final class AcceptedPasswords: Sendable {
         var bytes: [UInt8] = password.withUnsafeBytes { Array($0) }
         if let copy = SecretBytes(moving: &bytes) {
             let entry = Entry(copy)
-            entries.change { $0[hash] = entry }
+            entries.change { entries in
+                // Each user has at most two valid passwords; the rest have been replaced.
+                if entries.count > 2 * PartitionLimits.users { entries = [:] }
+                entries[hash] = entry
+            }
         }
         return true
     }

@@ -1,4 +1,5 @@
 import ClusterModel
+import Glibc
 import OperationWire
 import PKCS11
 import RingLink
@@ -47,6 +48,12 @@ final class DataClient: Sendable {
         var history: [ObjectAttribute] = []
         /// See `SessionKeyPackage`.
         var sealedPackage: [UInt8]?
+        /// The package of the generated key that this is a copy of.
+        var packageOfOriginal: [UInt8]?
+        /// CKA_UNWRAP_TEMPLATE, packed.
+        var unwrapTemplate: [UInt8]?
+        /// Set for a carrier: the unwrapping key requires these attributes of the token key that it becomes.
+        var requiredAttributes: [ObjectAttribute]?
         var supplied = SuppliedKey()
     }
 
@@ -60,8 +67,12 @@ final class DataClient: Sendable {
         /// Operations in pieces, each with the application's session that it belongs to.
         var streams: [UInt64: (owner: UInt64, stream: Monitor<DataStream>)] = [:]
         var isGone = false
-        var role: ApplicationUser.Role?
-        var userName: [UInt8] = []
+        var login: UserLogin?
+        /// Set by the first login. A connection never changes its partition, so its session objects cannot either.
+        var partition: SlotNumber?
+        var counter: UseCounter?
+        /// The object list that it is reading.
+        var objectList: [UInt8] = []
         /// Sessions whose request was rejected for lack of a login.
         var awaitingAuthentication: Set<UInt64> = []
         /// Sessions that may use a CKA_ALWAYS_AUTHENTICATE key once.
@@ -69,6 +80,8 @@ final class DataClient: Sendable {
     }
     private let shared = Monitor<State>(State())
     private let requests = Atomic<UInt64>(0)
+    private let nextLoginCheck = Atomic<Int64>(.min)
+    private static let loginCheckNanoseconds: Int64 = 100_000_000
     private let peer: RingPeer
     private let notes: RingClientNotes
 
@@ -96,7 +109,8 @@ final class DataClient: Sendable {
     var report: ClientReport {
         shared.look { state in
             ClientReport(
-                process: UInt32(bitPattern: peer.process), user: peer.user, name: state.userName,
+                process: UInt32(bitPattern: peer.process), user: peer.user,
+                name: Array((state.login?.claim.name ?? "").utf8),
                 requests: requests.load(ordering: .relaxed), sessions: UInt32(clamping: state.owners.count),
                 objects: UInt32(clamping: state.objects.count),
                 streams: UInt32(clamping: state.streams.count), failovers: notes.failovers,
@@ -151,15 +165,79 @@ final class DataClient: Sendable {
     }
 
     /// What the user may do who has logged in; nil for nobody.
-    var role: ApplicationUser.Role? { shared.look { $0.role } }
-    func logIn(as role: ApplicationUser.Role, _ name: [UInt8], session: UInt64) {
+    var role: ApplicationUser.Role? { shared.look { $0.login?.role } }
+    var partition: SlotNumber { shared.look { $0.partition } ?? Partition.defaultSlot }
+    var usesOlderProvider: Bool { shared.look { $0.login?.claim.isOlderProvider == true } }
+
+    /// The client name in its certificate. Only a node is trusted to state it.
+    func certificate(among nodes: Monitor<[UInt64: Int32]>) -> String? {
+        let (account, prefix) = (account(among: nodes), "\(CertificateName.Holder.client(""))")
+        return account.hasPrefix(prefix) ? String(account.dropFirst(prefix.count)) : nil
+    }
+
+    /// Whether it is a process of the service's user or of root, and not an application behind a node.
+    func isOperator(among nodes: Monitor<[UInt64: Int32]>) -> Bool {
+        (peer.user == 0 || peer.user == geteuid()) && !nodes.look { $0.values.contains(peer.process) }
+    }
+
+    func caller(among nodes: Monitor<[UInt64: Int32]>) -> ApplicationCaller {
+        let isRemote = nodes.look { $0.values.contains(peer.process) }
+        // Without the process ID and the port, so that repeated events can be aggregated.
+        let address = notes.origin.split(separator: " ").last.map {
+            $0[..<($0.lastIndex(of: ":") ?? $0.endIndex)]
+        }
+        let source = isRemote ? "\(account(among: nodes)) at \(address ?? "")" : "local user \(peer.user)"
+        return ApplicationCaller(user: user, partition: partition, source: source)
+    }
+
+    func counter(_ make: () -> UseCounter) -> UseCounter {
+        if let known = shared.look({ $0.counter }) { return known }
+        let made = make()
+        shared.change { $0.counter = made }
+        return made
+    }
+
+    /// One page of `list`, or of the list that was passed with the first page.
+    func page(_ page: Int, of list: [UInt8]?) -> [UInt8] {
         shared.change { state in
-            state.role = role
-            state.userName = name
+            let (whole, size) = (list ?? state.objectList, ObjectListHeader.pageBytes)
+            let bytes = Array(whole.dropFirst(page * size).prefix(size))
+            state.objectList = bytes.count < size ? [] : whole
+            return bytes
+        }
+    }
+
+    /// Applies changes to the user. If the login is no longer valid, all sessions end with their objects.
+    func checkLogin(in users: UserDirectory) {
+        let now = RingClock.now()
+        guard now >= nextLoginCheck.load(ordering: .acquiring), let login = shared.look({ $0.login }) else {
+            return
+        }
+        let current = users.candidates(for: login.claim).first { $0.passwordHash == login.passwordHash }
+        let hasEnded = shared.change { state in
+            guard state.login?.passwordHash == login.passwordHash, state.login?.claim.name == login.claim.name
+            else { return false }
+            state.login = current
+            return current == nil
+        }
+        if hasEnded {
+            _ = logOut()
+            forgetObjects()
+        }
+        nextLoginCheck.store(now + Self.loginCheckNanoseconds, ordering: .releasing)
+    }
+
+    /// False if the connection belongs to another partition.
+    func logIn(_ login: UserLogin, session: UInt64) -> Bool {
+        defer { notes.join(group: Int(partition - Partition.defaultSlot)) }
+        return shared.change { state in
+            guard state.partition ?? login.claim.slot == login.claim.slot else { return false }
+            (state.login, state.partition, state.counter) = (login, login.claim.slot, nil)
             if state.authenticated.count > DataLimits.sessions { state.authenticated = [] }
             state.authenticated.formUnion(state.awaitingAuthentication)
             state.awaitingAuthentication = []
             if session != 0 { state.authenticated.insert(session) }
+            return true
         }
     }
 
@@ -182,8 +260,7 @@ final class DataClient: Sendable {
     /// destroys.
     func logOut() -> [Owned] {
         let (ended, streams) = shared.change { state in
-            state.role = nil
-            state.userName = []
+            (state.login, state.counter, state.objectList) = (nil, nil, [])
             state.authenticated = []
             let ended = state.objects.filter(\.value.isPrivate)
             for number in ended.keys { state.objects[number] = nil }
@@ -206,7 +283,7 @@ final class DataClient: Sendable {
 
     /// Whom the application has logged in as.
     var user: String? {
-        shared.look { $0.userName.isEmpty ? nil : String(decoding: $0.userName, as: UTF8.self) }
+        shared.look { $0.login?.claim.name }
     }
 
     func owned(_ object: UInt) -> Owned? { shared.look { $0.objects[object] } }
@@ -252,8 +329,6 @@ final class DataClients: Sendable {
     func forgetObjects() {
         for client in shared.look({ Array($0.values) }) { client.forgetObjects() }
     }
-    /// All of them, in the order in which they came.
-    func reports() -> [ClientReport] {
-        shared.look { clients in clients.sorted { $0.key < $1.key }.map(\.value.report) }
-    }
+    /// In the order in which they connected.
+    var all: [DataClient] { shared.look { clients in clients.sorted { $0.key < $1.key }.map(\.value) } }
 }

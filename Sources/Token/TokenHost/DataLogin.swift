@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import PKCS11
 import PasswordHash
@@ -42,15 +43,18 @@ final class DataLogin: Sendable {
     /// A login that waits for its turn.
     private final class Attempt: Sendable {
         let sender: Sender
+        let candidates: [UserLogin]
         let password: SecretBytes
         let deadline: HostInstant
-        let answer: @Sendable (ApplicationUser.Role?) -> Void
+        let answer: @Sendable (UserLogin?) -> Void
 
         init(
-            _ sender: Sender, _ password: consuming SecretBytes, _ deadline: HostInstant,
-            _ answer: @escaping @Sendable (ApplicationUser.Role?) -> Void
+            _ sender: Sender, _ candidates: [UserLogin], _ password: consuming SecretBytes,
+            _ deadline: HostInstant,
+            _ answer: @escaping @Sendable (UserLogin?) -> Void
         ) {
             self.sender = sender
+            self.candidates = candidates
             self.password = password
             self.deadline = deadline
             self.answer = answer
@@ -60,6 +64,8 @@ final class DataLogin: Sendable {
             password.withUnsafeBytes { bytes in
                 var hasher = Hasher()
                 hasher.combine(bytes: bytes)
+                // A rejected password can become valid when the user changes.
+                hasher.combine(candidates.map(\.passwordHash))
                 return hasher.finalize()
             }
         }
@@ -71,30 +77,34 @@ final class DataLogin: Sendable {
         var isAtWork = false
     }
 
-    private let users: [ApplicationUser]
+    let users: UserDirectory
     private let accepted = AcceptedPasswords()
     private let shared = Monitor<State>(State())
 
-    init(users: [ApplicationUser]) { self.users = users }
+    init(users: UserDirectory) { self.users = users }
 
     /// True when applications have to log in.
-    var isRequired: Bool { !users.isEmpty }
+    var isRequired: Bool { users.requiresLogin }
 
     /// Checks a password, which is wiped.
     /// - Parameters:
     ///   - account: Whose wrong passwords count together.
-    ///   - answer: Called once, on any thread, with the user's role; nil when user or password is wrong.
+    ///   - answer: Called once, on any thread, with the login; nil when user or password is wrong.
     func logIn(
-        user: [UInt8], password: inout [UInt8], from account: String, until deadline: HostInstant,
-        answer: @escaping @Sendable (ApplicationUser.Role?) -> Void
+        _ claim: LoginClaim, password: inout [UInt8], from account: String, until deadline: HostInstant,
+        answer: @escaping @Sendable (UserLogin?) -> Void
     ) {
         // Where nobody has to log in, whoever does so all the same is let in.
         let secret = SecretBytes(moving: &password)
-        guard isRequired else { return answer(.user) }
+        _ = users.policy?.reload()
+        guard isRequired else {
+            return answer(
+                claim.slot == Partition.defaultSlot
+                    ? UserLogin(claim: claim, role: .user, passwordHash: "") : nil)
+        }
         guard let secret else { return answer(nil) }
-        let name = String(decoding: user, as: UTF8.self)
-        let sender = Sender(user: users.contains { $0.name == name } ? name : "", account: account)
-        let attempt = Attempt(sender, secret, deadline, answer)
+        let sender = Sender(user: users.user(named: claim.name)?.name ?? "", account: account)
+        let attempt = Attempt(sender, users.candidates(for: claim), secret, deadline, answer)
         let (isWrong, mustStart) = shared.change { state in
             let isKnown = state.counts[sender]?.wrong.contains(attempt.fingerprint) == true
             guard !isKnown, state.queue.count < Self.waiting else { return (isKnown, false) }
@@ -111,13 +121,12 @@ final class DataLogin: Sendable {
     private func work() {
         while let attempt = next() {
             guard HostInstant.now < attempt.deadline else { continue }
-            let user = users.first { $0.name == attempt.sender.user }
-            let isRight =
-                user.map { accepted.matches(attempt.password, $0.passwordHash) }
-                ?? PasswordHash.matches(attempt.password, users[0].passwordHash)
-            let role = isRight ? user?.role : nil
+            let login = attempt.candidates.first { accepted.matches(attempt.password, $0.passwordHash) }
+            if attempt.candidates.isEmpty, let decoy = users.decoyHash {
+                _ = PasswordHash.matches(attempt.password, decoy)
+            }
             shared.change { state in
-                if role == nil {
+                if login == nil {
                     state.counts[attempt.sender, default: Count()].add(attempt.fingerprint)
                 } else {
                     state.counts[attempt.sender] = nil
@@ -126,7 +135,7 @@ final class DataLogin: Sendable {
                     state.counts = state.counts.filter { $0.value.until > HostInstant.now }
                 }
             }
-            attempt.answer(role)
+            attempt.answer(login)
         }
     }
 

@@ -14,7 +14,9 @@ extension DataWorker {
         guard case .hostObject(let number, service.incarnation) = reference,
             let owned = client.owned(UInt(number))
         else { throw .objectHandle }
-        guard owned.rulesOfOriginal == nil else { throw DataRefusal(.actionProhibited) }
+        guard owned.rulesOfOriginal == nil, owned.requiredAttributes == nil else {
+            throw DataRefusal(.actionProhibited)
+        }
         return (UInt(number), owned)
     }
 
@@ -29,7 +31,8 @@ extension DataWorker {
         else { throw DataRefusal(.attributeReadOnly) }
         let changes = try DataTranslation.template(template)
         // Some modules would turn the session object into a token object.
-        guard !requested.flag(ObjectNumbers.token) else { throw DataRefusal(.attributeReadOnly) }
+        guard !requested.flag(ObjectNumbers.token), requested.value(ObjectNumbers.unwrapTemplate) == nil
+        else { throw DataRefusal(.attributeReadOnly) }
         let sealed = try owned.sealedPackage.map { try repackage($0, changing: template) }
         try run(owner(owned.session, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
         guard let sealed else { return .none }
@@ -61,7 +64,10 @@ extension DataWorker {
     }
 
     /// Makes session objects, in a session that belongs to this client alone.
-    func make(_ operation: OperationWire.Operation, session: UInt64, _ client: DataClient) throws
+    func make(
+        _ operation: OperationWire.Operation, session: UInt64, _ client: DataClient,
+        requiring required: [ObjectAttribute]? = nil
+    ) throws
         -> OperationReply.Body
     {
         let maker = try maker(operation, client)
@@ -81,6 +87,9 @@ extension DataWorker {
                 needsAuthentication: original?.needsAuthentication == true
                     || template.flag(ObjectNumbers.alwaysAuthenticate),
                 isWeak: original?.isWeak ?? OfferedObject.isWeak(template), history: original?.history ?? [],
+                packageOfOriginal: original?.sealedPackage ?? original?.packageOfOriginal,
+                unwrapTemplate: original?.unwrapTemplate ?? template.value(ObjectNumbers.unwrapTemplate),
+                requiredAttributes: required,
                 supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []))
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)

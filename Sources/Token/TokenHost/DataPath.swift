@@ -19,6 +19,7 @@ final class DataPath: Sendable {
     private let endpoint: EndpointName
     private let policy: KeyPolicyFile?
     private let shared = Monitor<RingServer?>(nil)
+    private let service = Monitor<DataService?>(nil)
     /// The processes of the nodes that are linked, by their links.
     let nodes = Monitor<[UInt64: Int32]>([:])
 
@@ -39,8 +40,10 @@ final class DataPath: Sendable {
     func start() {
         let incarnation = UInt64.random(in: 1 ... .max)
         let service = DataService(
-            custodian: custodian, incarnation: incarnation, login: DataLogin(users: users), desk: desk,
+            custodian: custodian, incarnation: incarnation,
+            login: DataLogin(users: UserDirectory(configured: users, policy: policy)), desk: desk,
             nodes: nodes, endpoint: endpoint, policy: policy)
+        self.service.change { $0 = service }
         do throws(RingServerError) {
             let server = try RingServer(
                 settings: RingServerSettings(
@@ -68,6 +71,12 @@ final class DataPath: Sendable {
         }
     }
 
+    func takeActivity() -> ApplicationActivity? {
+        guard let service = service.look({ $0 }) else { return nil }
+        if service.clients.all.contains(where: \.usesOlderProvider) { service.activity.noteOlderProvider() }
+        return service.activity.take()
+    }
+
     /// What its threads are doing.
     func vitals() -> (busy: Int, longestMilliseconds: Int64) {
         guard let vitals = shared.look({ $0?.vitals() }) else { return (0, 0) }
@@ -91,6 +100,7 @@ final class DataService: RingService {
     let incarnation: UInt64
     let login: DataLogin
     let clients = DataClients()
+    let activity = ActivityLog()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName

@@ -11,8 +11,12 @@ extension DataClient {
         let role = role
         guard role != .user, isAboutPrivateThings(operation) else { return }
         guard role != nil else { throw DataRefusal(.userNotLoggedIn) }
+        guard role == .observer else {
+            if operation.managesTokenObjects { throw DataRefusal(.actionProhibited) }
+            return
+        }
         switch operation {
-        case .getAttributes, .objectSize, .data(.verify, key: _, _, input: _, signature: _),
+        case .getAttributes, .listObjects, .objectSize, .data(.verify, key: _, _, input: _, signature: _),
             .streamBegin(_, .verify, key: _, _):
             return
         default: throw DataRefusal(.keyFunctionNotPermitted)
@@ -23,7 +27,7 @@ extension DataClient {
         switch operation {
         // What all applications see is changed by users only.
         case .objects, .keep: true
-        case .sealData, .openData: true
+        case .sealData, .openData, .listObjects: true
         default: operation.objects.contains(where: isPrivate) || operation.privacyOfMade.contains(true)
         }
     }
@@ -33,6 +37,16 @@ extension DataClient {
         switch object {
         case .clusterKey: true
         case .hostObject(let handle, _): owned(UInt(handle))?.isPrivate ?? false
+        }
+    }
+}
+
+extension OperationWire.Operation {
+    /// Whether it creates, changes, copies, exports or destroys a token object.
+    fileprivate var managesTokenObjects: Bool {
+        switch self {
+        case .objects, .keep, .sealData, .copyObject(.clusterKey, _), .wrap(_, _, key: .clusterKey): true
+        default: false
         }
     }
 }

@@ -69,7 +69,13 @@ enum DataTranslation {
     static func template(_ wire: [WireAttribute]) throws(DataRefusal) -> Template {
         var template = Template()
         // CKA_ALWAYS_AUTHENTICATE is enforced by the token host: the HSM would ask for its own PIN.
+        // So is CKA_UNWRAP_TEMPLATE.
         for attribute in wire where attribute.type != ObjectNumbers.alwaysAuthenticate {
+            if attribute.type == ObjectNumbers.unwrapTemplate, case .bytes(let bytes) = attribute.value,
+                (try? [ObjectAttribute](packed: bytes)) != nil
+            {
+                continue
+            }
             // The module would read the bytes of a nested template as pointers.
             guard case .bytes(let bytes) = attribute.value,
                 !ObjectNumbers.nestedTemplates.contains(attribute.type)

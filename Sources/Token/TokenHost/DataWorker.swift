@@ -28,26 +28,28 @@ final class DataWorker: RingWorker {
     /// The last request was a login, which another thread carries out.
     private var login:
         (
-            number: UInt64, session: UInt64, user: [UInt8], password: [UInt8], client: DataClient,
+            number: UInt64, session: UInt64, claim: LoginClaim, password: [UInt8], client: DataClient,
             deadline: Int64
         )?
+
+    /// The cluster key that the current request computes with, and how many times.
+    var usedKey: (identifier: [UInt8], count: Int)?
 
     func rest() {}
 
     func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool {
         guard var login else { return false }
         self.login = nil
-        let (number, session, user, client) = (login.number, login.session, login.user, login.client)
-        let answer = makeAnswer()
+        let (number, session, claim, client) = (login.number, login.session, login.claim, login.client)
+        let (answer, service, deadline) = (makeAnswer(), service, end(login.deadline))
         service.login.logIn(
-            user: user, password: &login.password, from: client.account(among: service.nodes),
-            until: end(login.deadline)
-        ) { role in
-            if let role { client.logIn(as: role, user, session: session) }
-            let value = role == nil ? ReturnValue.pinIncorrect : .ok
-            let reply = OperationReply(
-                number: number, returnValue: UInt64(value.rawValue), origin: .tokenHost)
-            answer.give((try? reply.encode()) ?? [])
+            claim, password: &login.password, from: client.account(among: service.nodes), until: deadline
+        ) { accepted in
+            service.complete(claim, as: accepted, of: client, session: session, until: deadline) { value in
+                let reply = OperationReply(
+                    number: number, returnValue: UInt64(value.rawValue), origin: .tokenHost)
+                answer.give((try? reply.encode()) ?? [])
+            }
         }
         return true
     }
@@ -65,7 +67,11 @@ final class DataWorker: RingWorker {
         if case .logIn(let user, let password) = decoded.operation, let client = service.clients.find(client)
         {
             client.noteRequest()
-            login = (decoded.number, decoded.session, user, password, client, deadline)
+            let claim = LoginClaim(
+                name: String(decoding: user, as: UTF8.self), slot: decoded.loginSlot ?? Partition.defaultSlot,
+                certificate: client.certificate(among: service.nodes),
+                isOlderProvider: decoded.loginSlot == nil)
+            login = (decoded.number, decoded.session, claim, password, client, deadline)
             lastDeed = nil
             return
         }
@@ -94,7 +100,9 @@ final class DataWorker: RingWorker {
         var state = Recovery()
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
+                usedKey = nil
                 let body = try perform(request, client)
+                if let usedKey { service.count(usedKey.count, usesOf: usedKey.identifier, by: client) }
                 // So that the time does not tell whether the padding was right.
                 if request.operation.removesPadding { _ = stillWorks() }
                 return reply(.ok, .module, body)
@@ -302,6 +310,9 @@ final class DataWorker: RingWorker {
             return .bytes(
                 try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism))
         case .getAttributes(let reference, let types):
+            if types == [ObjectNumbers.valueLength], let carrier = carrier(reference, client) {
+                return .attributes(try attributes(carrier, types))
+            }
             let history = (try? ownObject(reference, client))?.owned.history ?? []
             return .attributes(
                 try attributes(try find(reference, client, .objectHandle), types).map { result in
@@ -312,7 +323,8 @@ final class DataWorker: RingWorker {
             client.close(request.session)
             return .none
         case .cancel: return .none
-        case .clients: return .bytes(ClientReport.encode(service.clients.reports()))
+        case .clients: return .bytes(ClientReport.encode(service.reports(for: client)))
+        case .listObjects(let page): return try service.listObjects(page: page, for: client)
         case .objects(let id, let objects): return try ask(id, client) { objects }
         case .keep(let id, let key, let reference):
             return try ask(id, client) { try offer(reference, as: key, client) }
@@ -323,18 +335,19 @@ final class DataWorker: RingWorker {
                 try? run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
             }
             return .none
-        case .derive, .unwrap, .generateKey, .generateKeyPair, .createObject, .copyObject:
+        case .unwrap: return try unwrap(request.operation, session: request.session, client)
+        case .derive, .generateKey, .generateKeyPair, .createObject, .copyObject:
             return try make(request.operation, session: request.session, client)
         case .generatePackaged(let generation, let mayDefer):
             return try generatePackaged(generation, mayDefer: mayDefer, session: request.session, client)
         case .restore(let sealed): return try restore(sealed, session: request.session, client)
         case .sealData(let value):
             switch try prepareStorageKey() {
-            case .ready: return .bytes(try seal(value, as: .dataObject))
+            case .ready: return .bytes(try seal(value, as: .dataObject, in: client.partition))
             case .pending: return .none
             case .unavailable: throw DataRefusal(.deviceError)
             }
-        case .openData(let sealed): return .bytes(try unseal(sealed, as: .dataObject))
+        case .openData(let sealed): return .bytes(try openData(sealed, in: client.partition))
         case .deriveValue(let base, let wire, let template):
             let make = try maker(.derive(base: base, wire, template: template), client)
             let own = try ownSession()
@@ -356,6 +369,7 @@ final class DataWorker: RingWorker {
                 UInt64(try ownSession().session.size(of: try find(reference, client, .objectHandle))))
         case .diversify(let identity, let algorithm, let requests, let reveals):
             guard client.isNode(among: service.nodes) else { throw DataRefusal(.functionNotSupported) }
+            usedKey = (identity, requests.count)
             return .derived(try derive(identity, algorithm, requests, reveals))
         case .streamBegin, .streamUpdate, .streamUpdateKey, .streamEnd, .streamRest, .streamAbandon:
             return try stream(request, client)

@@ -13,7 +13,7 @@ enum HostEvent: Sendable {
     /// The token's state has changed.
     case state(TokenHostState)
     /// An application asks the cluster for something, logged in as this user.
-    case objects(RequestID, ObjectRequest, user: String?)
+    case objects(RequestID, ObjectRequest, ApplicationCaller)
     /// Only a fresh process can help.
     case restartWanted(reason: String)
     /// SIGTERM, or a test's wish.

@@ -12,7 +12,7 @@ extension DataWorker {
     func ask(
         _ id: RequestID, _ client: DataClient, _ request: () throws -> ObjectRequest
     ) throws -> OperationReply.Body {
-        switch try service.desk.outcome(of: id, for: client.user, request) {
+        switch try service.desk.outcome(of: id, for: client.caller(among: service.nodes), request) {
         case .pending: return .none
         case .done(let numbers): return .handles(numbers, incarnation: 0)
         case .refused(let value, _): throw DataRefusal(ReturnValue(rawValue: UInt(value)))
@@ -24,15 +24,63 @@ extension DataWorker {
         _ reference: ObjectReference, as key: ApplicationKey, _ client: DataClient
     ) throws -> ObjectRequest {
         guard case .hostObject(let handle, let incarnation) = reference, incarnation == service.incarnation,
-            let owned = client.owned(UInt(handle))
+            var owned = client.owned(UInt(handle))
         else { throw DataRefusal.objectHandle }
         guard !owned.isWeak || key.masterAlgorithm == nil else { throw DataRefusal(.actionProhibited) }
         var key = key
+        if let required = owned.requiredAttributes { try Self.impose(required, on: &key.template) }
+        if let packed = owned.unwrapTemplate {
+            try Self.impose([ObjectAttribute(ObjectNumbers.unwrapTemplate, packed)], on: &key.template)
+        }
+        if let sealed = owned.packageOfOriginal {
+            owned = try extractableCopy(of: owned, from: sealed, client)
+        }
         if let rules = owned.rulesOfOriginal { try Self.inherit(rules, into: &key.template) }
+        if (owned.history + (owned.rulesOfOriginal ?? [])).flag(ObjectNumbers.local) {
+            key.isLocalCopy = true
+        }
         if owned.needsAuthentication {
             key.template.set(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
         }
         return .keep(key, object: owned.supplied.offer(owned.handle))
+    }
+
+    private static func impose(_ required: [ObjectAttribute], on template: inout [ObjectAttribute])
+        throws(DataRefusal)
+    {
+        var stored = required.filter {
+            $0.type != ObjectNumbers.token && $0.type != ObjectNumbers.alwaysAuthenticate
+        }
+        if required.flag(ObjectNumbers.alwaysAuthenticate) {
+            stored.append(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
+        }
+        guard required.value(ObjectNumbers.token) != [0], let complete = template.requiring(stored) else {
+            throw DataRefusal(.templateInconsistent)
+        }
+        template = complete
+    }
+
+    /// Restores a non-extractable session key in a form that can be replicated. The client cannot use that object, and
+    /// the token key is not exportable.
+    private func extractableCopy(of owned: DataClient.Owned, from sealed: [UInt8], _ client: DataClient)
+        throws -> DataClient.Owned
+    {
+        typealias Number = ObjectNumbers
+        let actual = try attributes(owned.handle, Self.uses + [Number.extractable]).compactMap { result in
+            result.value.map { ObjectAttribute(result.type, $0) }
+        }
+        guard !actual.flag(Number.extractable) else { return owned }
+        var (content, copy) = (try unsealPackage(sealed), owned)
+        copy.rulesOfOriginal = actual + content.template.filter { $0.type == Number.allowedMechanisms }
+        content.template.removeAll {
+            [Number.allowedMechanisms, Number.wrapWithTrusted, Number.modifiable].contains($0.type)
+        }
+        for attribute in actual { content.template.set(attribute) }
+        content.template.set(ObjectAttribute(Number.extractable, true))
+        let owner = try owner(owned.session, client)
+        copy.handle = try instantiate(content, in: owner)
+        _ = try register([copy], in: owner, client)
+        return copy
     }
 
     /// A copy may do no more than its original. CKA_MODIFIABLE and CKA_DESTROYABLE protect the object, not the key, so
@@ -40,7 +88,13 @@ extension DataWorker {
     private static func inherit(_ rules: [ObjectAttribute], into template: inout [ObjectAttribute])
         throws(DataRefusal)
     {
-        for rule in rules where !uses.contains(rule.type) && template.value(rule.type) == nil {
+        let notInherited =
+            uses + [ObjectNumbers.partitionRule, ObjectNumbers.masterKeyRule, ObjectNumbers.local]
+        try impose(rules.filter { $0.type == ObjectNumbers.unwrapTemplate }, on: &template)
+        if !rules.flag(ObjectNumbers.extractable) {
+            template.removeAll { $0.type == ObjectNumbers.extractable }
+        }
+        for rule in rules where !notInherited.contains(rule.type) && template.value(rule.type) == nil {
             template.append(rule)
         }
         let authentication = ObjectNumbers.storedAlwaysAuthenticate
@@ -67,7 +121,7 @@ extension DataWorker {
             of: original, types.map(\.type) + [AttributeKey<Bool>.extractable.type])
         // Other endpoints may have a copy that can be wrapped.
         guard attributes[.extractable] == true else { throw DataRefusal(.keyUnextractable) }
-        return try rules(ofKey: identifier)
+        return try rules(ofKey: identifier, for: client)
             ?? types.map { ObjectAttribute(UInt64($0.type.rawValue), attributes[$0] == true) }
     }
 

@@ -24,6 +24,7 @@ extension DataWorker {
     func authorize(_ request: OperationRequest, _ client: DataClient) throws(DataRefusal) {
         let isNode = client.isNode(among: service.nodes)
         if service.login.isRequired, !isNode {
+            client.checkLogin(in: service.login.users)
             do {
                 try client.checkPermission(for: request.operation)
             } catch {
@@ -35,8 +36,12 @@ extension DataWorker {
             let needsAuthentication: Bool
             switch reference {
             case .clusterKey(_, let identifier):
-                let rules = try rules(ofKey: identifier)
+                let rules = try rules(ofKey: identifier, for: client)
                 try check(role, rules)
+                if case .key(let permission, _) = role {
+                    if !isNode, permission != ObjectNumbers.verify { try checkMasterKeyUser(rules, client) }
+                    usedKey = (identifier, 1)
+                }
                 needsAuthentication = rules?.flag(ObjectNumbers.storedAlwaysAuthenticate) == true
             case .hostObject(let number, _):
                 needsAuthentication = client.owned(UInt(number))?.needsAuthentication == true
@@ -52,11 +57,27 @@ extension DataWorker {
     }
 
     /// The uses and restrictions of a cluster key. Nil if this token host was started by an older node, which
-    /// publishes no policy.
-    func rules(ofKey identifier: [UInt8]) throws(DataRefusal) -> [ObjectAttribute]? {
+    /// publishes no policy. A key of another partition is treated like one that does not exist.
+    func rules(ofKey identifier: [UInt8], for client: DataClient) throws(DataRefusal) -> [ObjectAttribute]? {
         guard let policy = service.policy else { return nil }
-        guard let rules = policy.wait(for: { $0.keys[identifier] }) else { throw .keyHandle }
+        let slot = UInt64(client.partition)
+        let rules = policy.wait { policy in
+            policy.keys[identifier].flatMap {
+                $0.number(ObjectNumbers.partitionRule) ?? UInt64(Partition.defaultSlot) == slot ? $0 : nil
+            }
+        }
+        guard let rules else { throw .keyHandle }
         return rules
+    }
+
+    /// Whatever a master key computes can be a card key.
+    private func checkMasterKeyUser(_ rules: [ObjectAttribute]?, _ client: DataClient) throws(DataRefusal) {
+        guard rules?.flag(ObjectNumbers.masterKeyRule) == true,
+            let allowed = service.policy?.access.masterKeyUsers
+        else { return }
+        guard service.login.isRequired, let user = client.user, allowed.contains(user) else {
+            throw DataRefusal(.keyFunctionNotPermitted)
+        }
     }
 
     private func check(_ role: KeyRole, _ rules: [ObjectAttribute]?) throws(DataRefusal) {
@@ -74,7 +95,8 @@ extension DataWorker {
         case .inspected: break
         case .parameter: throw DataRefusal(.keyFunctionNotPermitted)
         case .digested: throw DataRefusal(Self.keyIndigestible)
-        case .wrapped: throw DataRefusal(.keyUnextractable)
+        case .wrapped:
+            guard rules?.flag(ObjectNumbers.extractable) == true else { throw DataRefusal(.keyUnextractable) }
         case .modified: throw DataRefusal(.actionProhibited)
         }
     }
@@ -113,7 +135,7 @@ extension OperationWire.Operation {
             return [(object, .modified)]
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
             .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
-            .openData:
+            .openData, .listObjects:
             return []
         }
     }

@@ -1,3 +1,4 @@
+import ClusterModel
 import Glibc
 import OperationWire
 import RingLink
@@ -10,6 +11,7 @@ import TokenHostLink
 final class KeyPolicyFile: Sendable {
     private struct State {
         var policy = KeyPolicy()
+        var access = ApplicationAccess()
         var fingerprint: [UInt64]?
     }
 
@@ -19,15 +21,36 @@ final class KeyPolicyFile: Sendable {
     private static let pollMicroseconds: UInt32 = 5_000
 
     private let path: String
-    private let state = Mutex(State())
+    private let state = UnfairMutex(State())
+    private let lists = Mutex<[SlotNumber: (fingerprint: [UInt64]?, bytes: [UInt8])]>([:])
     private let reloading = Mutex(())
     private let nextRefresh = Atomic<Int64>(.min)
 
     init(path: String) { self.path = path }
 
-    /// The policy, at most `refreshNanoseconds` old. A key's rules never change, so only its removal can be late.
+    /// The policy, at most `refreshNanoseconds` old.
     var current: KeyPolicy {
         RingClock.now() < nextRefresh.load(ordering: .relaxed) ? state.withLock { $0.policy } : reload()
+    }
+
+    /// The users and partitions, as recent as `current`.
+    var access: ApplicationAccess {
+        if RingClock.now() >= nextRefresh.load(ordering: .relaxed) { _ = reload() }
+        return state.withLock { $0.access }
+    }
+
+    /// The object list of a partition, which the node writes next to the policy.
+    func objectList(of slot: SlotNumber) -> [UInt8]? {
+        let directory = path[...(path.lastIndex(of: "/") ?? path.startIndex)]
+        let file = directory + ObjectListHeader.fileName(slot)
+        let fingerprint = SystemFile.fingerprint(String(file))
+        return lists.withLock { lists in
+            if let known = lists[slot], known.fingerprint == fingerprint { return known.bytes }
+            lists[slot] = (try? SystemFile.read(String(file), bound: DirectoryLimits.fileBytes)).map {
+                (fingerprint, $0)
+            }
+            return lists[slot]?.bytes
+        }
     }
 
     /// Looks a value up, and waits briefly for a newer policy if it is missing.
@@ -47,9 +70,11 @@ final class KeyPolicyFile: Sendable {
         reloading.withLock { _ in
             let fingerprint = SystemFile.fingerprint(path)
             guard state.withLock({ $0.fingerprint != fingerprint }),
-                let policy = try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))
+                let policy = try? KeyPolicy(
+                    decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes)),
+                let access = try? ApplicationAccess(decoding: policy.access)
             else { return }
-            state.withLock { $0 = State(policy: policy, fingerprint: fingerprint) }
+            state.withLock { $0 = State(policy: policy, access: access, fingerprint: fingerprint) }
         }
         return state.withLock { $0.policy }
     }

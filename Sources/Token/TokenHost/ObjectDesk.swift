@@ -9,7 +9,7 @@ import TokenHostLink
 
 /// The requests of applications to the cluster. Used from any thread.
 final class ObjectDesk: Sendable {
-    /// The most requests that are kept.
+    /// The most requests that are kept for each partition.
     static let requests = 1_024
     /// How long an end is kept for a client that has not asked for it yet.
     static let keptMilliseconds: Int64 = 60_000
@@ -18,6 +18,7 @@ final class ObjectDesk: Sendable {
 
     private struct Entry {
         var since: HostInstant
+        var partition: SlotNumber
         /// The link that it was sent over.
         var link: UInt64?
         var outcome: ObjectOutcome?
@@ -29,24 +30,33 @@ final class ObjectDesk: Sendable {
 
     /// What has become of a request of a user; one that is new is put together and passed on.
     func outcome(
-        of id: RequestID, for user: String?, _ request: () throws -> ObjectRequest
+        of id: RequestID, for caller: ApplicationCaller, _ request: () throws -> ObjectRequest
     ) rethrows -> ObjectOutcome {
-        if let outcome = entries.change({ Self.outcome(of: id, &$0) }) { return outcome }
+        if let outcome = entries.change({ Self.outcome(of: id, in: caller.partition, &$0) }) {
+            return outcome
+        }
         let request = try request()
         let hasRoom = entries.change { entries in
             Self.makeRoom(&entries)
-            guard entries.count < Self.requests else { return false }
-            entries[id] = Entry(since: HostInstant.now)
+            guard entries.values.count(where: { $0.partition == caller.partition }) < Self.requests else {
+                return false
+            }
+            entries[id] = Entry(since: HostInstant.now, partition: caller.partition)
             return true
         }
         guard hasRoom else { return .refused(returnValue: 0x31, reason: "too many requests") }
-        inbox.post(.objects(id, request, user: user))
+        inbox.post(.objects(id, request, caller))
         return .pending
     }
 
     /// Nil for a request that is not known here.
-    private static func outcome(of id: RequestID, _ entries: inout [RequestID: Entry]) -> ObjectOutcome? {
+    private static func outcome(
+        of id: RequestID, in partition: SlotNumber, _ entries: inout [RequestID: Entry]
+    ) -> ObjectOutcome? {
         guard let entry = entries[id] else { return nil }
+        guard entry.partition == partition else {
+            return .refused(returnValue: deviceError, reason: "request ID in use")
+        }
         // A refusal is told once: whoever repeats the request wants it tried again.
         if case .refused? = entry.outcome { entries[id] = nil }
         return entry.outcome ?? .pending

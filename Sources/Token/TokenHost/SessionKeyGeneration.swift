@@ -166,7 +166,8 @@ extension DataWorker {
             result.value.map { ObjectAttribute(result.type, $0) }
         }
         var content = SessionKeyPackage(
-            user: client.user, template: requested.filter { !Self.generationOnly.contains($0.type) },
+            user: client.user, partition: client.partition,
+            template: requested.filter { !Self.generationOnly.contains($0.type) },
             history: actual.filter { Self.historical.contains($0.type) })
         for attribute in actual where !Self.historical.contains(attribute.type) && !attribute.value.isEmpty {
             // The HSM's policy can override the template, but the locks were not part of it.

@@ -11,6 +11,8 @@ import WireFormat
 struct SessionKeyPackage: Codable {
     /// The user who generated the key. Only that user can restore a private object.
     var user: String?
+    /// That user's partition; nil for the default one.
+    var partition: SlotNumber?
     /// The complete template. For a public key it includes the value.
     var template: [ObjectAttribute]
     /// See `DataClient.Owned.history`.
@@ -25,7 +27,7 @@ struct SessionKeyPackage: Codable {
         DataClient.Owned(
             handle: handle, session: session, isPrivate: template.flag(ObjectNumbers.isPrivate),
             needsAuthentication: template.flag(ObjectNumbers.alwaysAuthenticate), history: history,
-            sealedPackage: sealed)
+            sealedPackage: sealed, unwrapTemplate: template.value(ObjectNumbers.unwrapTemplate))
     }
 }
 
@@ -33,9 +35,12 @@ extension DataWorker {
     /// Restores a session object from its package.
     func restore(_ sealed: [UInt8], session: UInt64, _ client: DataClient) throws -> OperationReply.Body {
         let content = try unsealPackage(sealed)
+        if content.user != nil, content.partition ?? Partition.defaultSlot != client.partition {
+            throw DataRefusal(client.role == nil ? .userNotLoggedIn : .keyFunctionNotPermitted)
+        }
         if service.login.isRequired, content.template.flag(ObjectNumbers.isPrivate) {
             guard client.role != nil else { throw DataRefusal(.userNotLoggedIn) }
-            guard client.role == .user, client.user == content.user else {
+            guard client.role != .observer, client.user == content.user else {
                 throw DataRefusal(.keyFunctionNotPermitted)
             }
         }
@@ -65,7 +70,7 @@ extension DataWorker {
         return sealed
     }
 
-    private func unsealPackage(_ sealed: [UInt8]) throws -> SessionKeyPackage {
+    func unsealPackage(_ sealed: [UInt8]) throws -> SessionKeyPackage {
         try CBORDecoder.decode(SessionKeyPackage.self, from: try unseal(sealed, as: .sessionKey))
     }
 

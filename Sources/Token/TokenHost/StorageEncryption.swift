@@ -11,6 +11,11 @@ import SoftwareVault
 enum SealedContent: UInt8 {
     case dataObject = 1
     case sessionKey
+
+    /// Messages from before partitions belong to the default one.
+    fileprivate func associatedData(_ slot: SlotNumber) -> [UInt8] {
+        [rawValue] + (slot == Partition.defaultSlot ? [] : ByteOrder.bigEndian(UInt64(slot)))
+    }
 }
 
 /// Whether this token host can use the storage key.
@@ -41,33 +46,46 @@ extension DataWorker {
         guard let id = file.current.storageKeyRequest, service.storageKeyRetry.look({ $0 <= HostInstant.now })
         else { return .unavailable }
         // The node recognizes the request by its ID and supplies the template.
-        guard case .refused = service.desk.outcome(of: id, for: nil, { .create([]) }) else { return .pending }
+        guard case .refused = service.desk.outcome(of: id, for: ApplicationCaller(user: nil), { .create([]) })
+        else { return .pending }
         service.storageKeyRetry.change {
             $0 = HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds)
         }
         return .unavailable
     }
 
-    func seal(_ plaintext: [UInt8], as content: SealedContent) throws -> [UInt8] {
+    func seal(_ plaintext: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)
+        throws -> [UInt8]
+    {
         let salt = (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max))
         }
         var key = try messageKey(salt)
         defer { key.zero() }
         return try [Self.sealVersion] + salt
-            + SoftwareVault.seal(plaintext, under: key, bound: [content.rawValue])
+            + SoftwareVault.seal(plaintext, under: key, bound: content.associatedData(slot))
     }
 
-    func unseal(_ message: [UInt8], as content: SealedContent) throws -> [UInt8] {
+    func unseal(_ message: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)
+        throws -> [UInt8]
+    {
         guard message.first == Self.sealVersion, message.count > Self.saltBytes else {
             throw DataRefusal(.encryptedDataInvalid)
         }
         var key = try messageKey(Array(message[1...Self.saltBytes]))
         defer { key.zero() }
         let sealed = Array(message.dropFirst(1 + Self.saltBytes))
-        guard let plaintext = SoftwareVault.open(sealed, under: key, bound: [content.rawValue]) else {
+        guard let plaintext = SoftwareVault.open(sealed, under: key, bound: content.associatedData(slot))
+        else {
             throw DataRefusal(.encryptedDataInvalid)
         }
         return plaintext
+    }
+
+    /// Decrypts private data for the partition that it was created in, or that an administrator has moved it to.
+    func openData(_ message: [UInt8], in slot: SlotNumber) throws -> [UInt8] {
+        let moved = service.policy?.access.movedData[ApplicationAccess.name(ofSealed: message)]
+        guard moved?.partition ?? slot == slot else { throw DataRefusal(.encryptedDataInvalid) }
+        return try unseal(message, as: .dataObject, in: moved?.firstPartition ?? slot)
     }
 
     private func messageKey(_ salt: [UInt8]) throws -> [UInt8] {

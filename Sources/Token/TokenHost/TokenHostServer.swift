@@ -189,7 +189,9 @@ package final class TokenHostServer {
             _ = connection.send(.state(state))
         case .ping(let sequence) where connection.isGreeted:
             if configuration.defersLogins == true { custodian.deferLogins() }
-            _ = connection.send(.pong(sequence: sequence, vitals: vitals()))
+            var vitals = vitals()
+            vitals.activity = dataPath.takeActivity()
+            _ = connection.send(.pong(sequence: sequence, vitals: vitals))
         case .request(let id, let request, let deadline) where connection.isGreeted:
             accept(request, id: id, deadlineMilliseconds: deadline, connection)
         case .objectsDone(let id, let outcome) where connection.isGreeted:
@@ -231,14 +233,14 @@ package final class TokenHostServer {
     }
 
     /// Passes an application's request on to the node that has been linked longest.
-    private func ask(_ id: RequestID, _ request: ObjectRequest, user: String?) {
+    private func ask(_ id: RequestID, _ request: ObjectRequest, for caller: ApplicationCaller) {
         let greeted = connections.values.filter { $0.isGreeted && $0.fault == nil }
         guard let node = greeted.min(by: { $0.number < $1.number }) else {
             log.line("an application requested a token object, but no node is connected: start hsmclusterd")
             return desk.settle(id, .refused(returnValue: ObjectDesk.deviceError, reason: "no node"))
         }
         desk.sent(id, over: node.number)
-        guard node.send(.objects(id, request, user: user)) else {
+        guard node.send(.objects(id, request, user: caller.user, caller: caller)) else {
             return desk.settle(id, .refused(returnValue: ObjectDesk.deviceError, reason: "too large"))
         }
     }
@@ -277,7 +279,7 @@ package final class TokenHostServer {
             for connection in connections.values where connection.isGreeted {
                 _ = connection.send(.state(news))
             }
-        case .objects(let id, let request, let user): ask(id, request, user: user)
+        case .objects(let id, let request, let caller): ask(id, request, for: caller)
         case .restartWanted(let reason):
             log.line("exiting for a restart: \(reason)")
             beginDraining(status: ExitStatus.restartWanted)

@@ -80,6 +80,7 @@ extension TokenOperator {
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey,
         _ attributes: [ObjectAttribute], _ challenge: [UInt8]
     ) throws -> KeyProof {
+        if kind == .edwards { return Self.proof(try edwardsFingerprint(of: key, challenge)) }
         try demandHalves(key, kind, asked, attributes, challenge)
         let bytes = attributes.flatMap { ByteOrder.bigEndian($0.type) + $0.value }
         return Self.proof(try session.digest(bytes, using: .digest(.sha256)))

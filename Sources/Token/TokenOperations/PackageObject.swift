@@ -123,6 +123,10 @@ extension TokenOperator {
         guard let parameters = try session.attribute(.ecParameters, of: key) else {
             throw EndpointFailure(.keyMismatch, detail: "the token does not report the curve of a key")
         }
+        // The point of an Edwards key cannot be recovered from signatures.
+        if try session.attribute(.keyType, of: key)?.rawValue == UInt(ApplicationKey.Kind.edwards.keyType) {
+            return [ObjectAttribute(ObjectNumbers.ecParameters, parameters)]
+        }
         var possible: Set<[UInt8]>?
         for _ in 0..<Self.signaturesForPoint {
             let digest = try session.randomBytes(HashFunction.sha256.digestBytes)

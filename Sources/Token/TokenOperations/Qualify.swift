@@ -116,6 +116,9 @@ final class TrialRun {
             }
         }
         if exports { try tryPrivateExport(to: destination) }
+        if exports, try hsm.wrapsEdwardsKeys(for: destination) {
+            result.profile.keyTypes.append(ApplicationKey.Kind.edwards.keyType)
+        }
         try trial("create a public object", .alwaysPrivate) {
             var template = WrappingKeyTemplate.publicKey(destination)
             template[.private] = false

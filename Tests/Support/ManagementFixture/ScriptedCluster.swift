@@ -12,7 +12,8 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
     /// All of it.
     package nonisolated var service: ClusterService {
         ClusterService(
-            nodes: self, endpoints: self, keys: self, keyUse: self, cards: self, access: self, recovery: self)
+            nodes: self, endpoints: self, keys: self, keyUse: self, cards: self, access: self,
+            partitions: ScriptedPartitions(), recovery: self)
     }
 
     /// What to do with the next calls.

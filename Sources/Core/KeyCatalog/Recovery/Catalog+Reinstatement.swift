@@ -40,6 +40,7 @@ extension Catalog {
         var key = found
         key.replicas = key.replicas.filter { endpoints[$0.key]?.takesPart == true }
         recovery.cause?.reason = "found on the HSMs"
+        try readmit(&key, known: known, wasFound: true)
         try admit(key, known: known, becomesCurrent: true, &changes)
     }
 
@@ -70,6 +71,7 @@ extension Catalog {
             ((known ?? saved).generated?.identity.attempt ?? 0) &+ UInt16(CatalogLimits.attempts + 1)
         key.generated?.identity = KeyIdentity(operation: key.operation, term: term, attempt: attempt)
         recovery.cause?.reason = "restored from a backup"
+        try readmit(&key, known: known, wasFound: false)
         try admit(key, known: known, becomesCurrent: false, &changes)
     }
 

@@ -43,6 +43,9 @@ extension KeyCustody {
         var freshIdentifier: Identifier128
         /// Seconds since 1970.
         var askedAt: Int64
+        var owner: ObjectOwner?
+
+        var partition: SlotNumber { owner?.partition ?? Partition.defaultSlot }
     }
 
     /// What was proposed.

@@ -25,16 +25,14 @@ extension KeyCustody {
         _ request: ClientRequest.ImportKey, _ application: ApplicationKey, _ asking: Asking
     ) {
         guard hold(request, for: asking.ticket) else { return }
-        switch masterKey(application, request.requestID) {
+        switch masterKey(application, request.requestID, in: asking.partition) {
         case .success(let generate)?:
             startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
         case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
         case nil:
-            startObject(
-                application, request.requestID, for: asking.ticket,
-                .keepObject(
-                    application, objectOrder(request.requestID, asking),
-                    keyCheckValue: request.keyCheckValue))
+            startObject(application, request.requestID, asking) {
+                .keepObject($0, $1, keyCheckValue: request.keyCheckValue)
+            }
         }
     }
 

@@ -7,19 +7,24 @@ extension KeyCustody {
     mutating func startObjects(_ request: ObjectRequest, _ requestID: RequestID, _ asking: Asking) {
         switch request {
         case .generate(let application):
-            switch masterKey(application, requestID) {
+            switch masterKey(application, requestID, in: asking.partition) {
             case .success(let generate)?: startGeneration(generate, asking)
             case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
             case nil:
-                startObject(
-                    application, requestID, for: asking.ticket,
-                    .object(request, objectOrder(requestID, asking)))
+                startObject(application, requestID, asking) { .object(.generate($0), $1) }
             }
+        // First, so that neither an error nor an approval request reveals another partition's object.
+        case .change(let number, _)
+        where catalog.partition(ofObject: number) ?? asking.partition != asking.partition,
+            .destroy(let number)
+        where catalog.partition(ofObject: number) ?? asking.partition != asking.partition:
+            answer(asking.ticket, .refused(.catalog(.objectUnknown(number))))
         case .change(let number, _) where catalog.denies(ObjectNumbers.modifiable, ofObject: number),
             .destroy(let number) where catalog.denies(ObjectNumbers.destroyable, ofObject: number):
             answer(asking.ticket, .refused(.catalog(.objectRefused(.readOnly))))
         // Whoever renames a key to a master key's label would get round the numbering.
-        case .change(let number, let attributes) where KeyLabel.names(attributes) && isSecretKey(number):
+        case .change(let number, let attributes)
+        where asking.partition == Partition.defaultSlot && KeyLabel.names(attributes) && isSecretKey(number):
             answer(asking.ticket, .refused(.catalog(.objectRefused(.masterLabel))))
         case .create, .change, .destroy, .keep:
             submit(.object(request, objectOrder(requestID, asking)), for: asking.ticket)
@@ -28,10 +33,12 @@ extension KeyCustody {
 
     /// What makes the master key that an application's key is by its label; nil for other keys. One that can be none is
     /// refused.
-    func masterKey(_ application: ApplicationKey, _ requestID: RequestID) -> Result<
+    func masterKey(_ application: ApplicationKey, _ requestID: RequestID, in slot: SlotNumber) -> Result<
         ClientRequest.GenerateKey, ObjectProblem
     >? {
-        guard application.kind?.isPair == false, KeyLabel.names(application.template) else { return nil }
+        guard slot == Partition.defaultSlot, application.kind?.isPair == false,
+            KeyLabel.names(application.template)
+        else { return nil }
         guard let algorithm = application.masterAlgorithm else { return .failure(.masterLabel) }
         return .success(
             ClientRequest.GenerateKey(
@@ -45,48 +52,75 @@ extension KeyCustody {
 
     /// Has the log make an application's own key, or goes on waiting for it.
     mutating func startObject(
-        _ application: ApplicationKey, _ requestID: RequestID, for ticket: Ticket, _ command: CatalogCommand
+        _ application: ApplicationKey, _ requestID: RequestID, _ asking: Asking,
+        command: (ApplicationKey, ObjectOrder) -> CatalogCommand
     ) {
-        if let key = catalog.key(ofRequest: requestID), key.application?.mechanism == application.mechanism {
+        let ticket = asking.ticket
+        if let key = catalog.key(ofRequest: requestID), key.application?.mechanism == application.mechanism,
+            key.partition == asking.partition
+        {
             return awaitKey(key, for: ticket)
         }
-        if let kind = application.kind,
+        var (application, order) = (application, objectOrder(requestID, asking))
+        // An older node would not store it.
+        if order.owner == nil { application.isLocalCopy = nil }
+        if needsSingleReplica(application, asking) {
+            application.isSingleReplica = true
+            (order.minimumReplicas, order.repairSources) = (1, 0)
+        }
+        if application.isSingleReplica != true, let kind = application.kind,
             let refusal = policyRefusal(
                 KeyShape(kind, isMasterKey: false, isImported: application.isImported == true),
-                minimum: settings.minimumReplicas)
+                minimum: order.minimumReplicas)
         {
             // The audit key can be replaced, so one replica is better than an unsigned log.
-            guard requestID.isReserved, kind.isPair, case .object(let request, var order) = command else {
+            guard requestID.isReserved, kind.isPair else {
                 return answer(ticket, .refused(refusal))
             }
             order.minimumReplicas = 1
-            return submit(.object(request, order), for: ticket)
+            return submit(command(application, order), for: ticket)
         }
         // A leader that has just begun may not know its own token hosts yet; then the saga waits for them.
-        let able = catalog.endpointsAble(toHold: application, settings.minimumReplicas)
-        guard able.count >= settings.minimumReplicas || able.count == catalog.presentEndpoints.count else {
+        let able = catalog.endpointsAble(toHold: application, order.minimumReplicas)
+        guard able.count >= order.minimumReplicas || able.count == catalog.presentEndpoints.count else {
             return answer(ticket, .refused(.catalog(.objectRefused(.mechanism))))
         }
         let usable = catalog.endpointsInService.filter { known.isUsable($0) && able.contains($0) }
         let isSettled = moment.now - since >= settings.leaderPatience
-        guard usable.count >= settings.minimumReplicas || !isSettled else {
+        guard usable.count >= order.minimumReplicas || !isSettled else {
             return answer(
-                ticket, .refused(.notEnoughEndpoints(inService: usable, needed: settings.minimumReplicas)))
+                ticket, .refused(.notEnoughEndpoints(inService: usable, needed: order.minimumReplicas)))
         }
-        let unavailable = missingSites(covered: usable, able: able)
+        let unavailable = application.isSingleReplica == true ? [] : missingSites(covered: usable, able: able)
         guard unavailable.isEmpty || !isSettled else {
             return answer(ticket, .refused(.sitesUnavailable(unavailable)))
         }
-        guard catalog.pendingKeys.count < settings.pendingRequests else {
+        guard
+            catalog.pendingKeys.count(where: { $0.partition == asking.partition }) < settings.pendingRequests
+        else {
             return answer(ticket, .refused(.overloaded))
         }
-        submit(command, for: ticket)
+        submit(command(application, order), for: ticket)
+    }
+
+    /// Whether too few HSMs can replicate the key, and its partition accepts that.
+    private func needsSingleReplica(_ key: ApplicationKey, _ asking: Asking) -> Bool {
+        guard asking.owner != nil, catalog.partitions[asking.partition]?.allowsSingleReplica == true,
+            key.isImported != true, let kind = key.kind
+        else { return false }
+        let able = catalog.endpointsAble(toHold: key, settings.minimumReplicas)
+        let shape = KeyShape(kind, isMasterKey: false, isImported: false)
+        return able.count < min(settings.minimumReplicas, catalog.presentEndpoints.count)
+            || catalog.policyObstacle(
+                to: shape, minimum: settings.minimumReplicas, among: catalog.presentEndpoints) != nil
     }
 
     func objectOrder(_ requestID: RequestID, _ asking: Asking) -> ObjectOrder {
-        ObjectOrder(
+        var order = ObjectOrder(
             requestID: requestID, operation: asking.freshIdentifier,
             minimumReplicas: settings.minimumReplicas,
             repairSources: settings.repairSources, createdAt: asking.askedAt)
+        order.owner = asking.owner
+        return order
     }
 }

@@ -14,12 +14,13 @@ extension ManagedKey {
         case .application(let key):
             .application(
                 ObjectSpecification(
-                    identity: identity.bytes, label: label, key: key, isExtractable: isExtractable))
+                    identity: identity.bytes, label: label, key: key.forReplicas, isExtractable: isExtractable
+                ))
         }
     }
 
     func generation(_ identity: KeyIdentity, isExtractable: Bool) -> EndpointRequest {
-        .generate(specification(identity, isExtractable: isExtractable))
+        .generate(specification(identity, isExtractable: isExtractable && !isSingleReplica))
     }
 
     package func proving(_ identity: KeyIdentity) -> EndpointRequest {

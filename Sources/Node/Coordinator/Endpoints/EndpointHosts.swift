@@ -57,6 +57,7 @@ final class EndpointHosts: @unchecked Sendable {
     private let onState: @Sendable (ServedEndpoint, TokenHostState) -> Void
     /// Told what applications ask of the cluster, from any queue, with the endpoint whose token host passes it on.
     private let onObjects: @Sendable (EndpointName) -> TokenHostSupervisor.ObjectHandler
+    private let activity: ActivityRecorder
     private var hosts: [EndpointName: Host] = [:]
     private var wanted: [ServedEndpoint] = []
     /// Endpoints whose former token host has not ended yet: two would fight over the socket.
@@ -69,7 +70,7 @@ final class EndpointHosts: @unchecked Sendable {
 
     init(
         configuration: NodeConfiguration, program: String, requestSocket: String?, queue: DispatchQueue,
-        logger: Logger,
+        logger: Logger, activity: ActivityRecorder,
         onState: @escaping @Sendable (ServedEndpoint, TokenHostState) -> Void,
         onObjects: @escaping @Sendable (EndpointName) -> TokenHostSupervisor.ObjectHandler
     ) {
@@ -79,6 +80,7 @@ final class EndpointHosts: @unchecked Sendable {
         self.queue = queue
         self.logger = logger
         self.onState = onState
+        self.activity = activity
         self.onObjects = onObjects
     }
 
@@ -196,6 +198,7 @@ final class EndpointHosts: @unchecked Sendable {
                 requestSocket: requestSocket,
                 queue: DispatchQueue(label: "hsmcluster.tokenhost.\(endpoint.name)"),
                 onState: { state in queue.async { onState(endpoint, state) } },
+                onVitals: { [activity] in $0.activity.map(activity.record) },
                 onObjects: onObjects(endpoint.name))
             var hasCopiedPIN = false
             if requestSocket != nil, case .credential = opening.pin { hasCopiedPIN = true }

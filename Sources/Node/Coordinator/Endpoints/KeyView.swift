@@ -10,7 +10,7 @@ import Synchronization
 // What the node itself needs to work with the cluster's keys thousands of times a second: the directory that
 // applications have, with indexes, made once for each version of it. Nobody has to ask the node's queue for it.
 
-/// The keys and endpoints as of one directory.
+/// The endpoints and the default partition's keys as of one directory.
 final class KeyView: Sendable {
     let directory: Directory
     /// Positions in this view are those of its routes.
@@ -39,7 +39,7 @@ final class KeyView: Sendable {
         masters = published.masters
         var byNumber: [UInt64: Int] = [:]
         var byLabel: [String: [Int]] = [:]
-        for (position, key) in directory.keys.enumerated() {
+        for (position, key) in directory.keys.enumerated() where key.partition == Partition.defaultSlot {
             byNumber[key.number] = position
             byLabel[key.label, default: []].append(position)
         }

@@ -108,6 +108,7 @@ extension KeyUse {
         within patience: Duration = KeyUseLimits.deadline
     ) async throws(ManagementError) -> DerivedKey {
         let key = usable.key
+        try key.demandMechanisms(for: derivation)
         let reply = try await use(
             key.label, of: Set(key.verifiedEndpoints),
             .diversify(
@@ -115,6 +116,7 @@ extension KeyUse {
             vault: usable.vault { .diversify($0, $1, derivation, reveals: reveals) }, node, within: patience
         ) { reply in if case .derived = reply { true } else { false } }
         guard case .derived(let derived) = reply else { throw unexpected(nil) }
+        handle.activity.recordAPIUse(of: key.operation)
         return derived
     }
 
@@ -144,6 +146,8 @@ extension KeyUse {
         case .derived(let operation, let derivation):
             let usable = try await masterKey(operation, node)
             let key = usable.key
+            try key.demandMechanisms(for: derivation)
+            handle.activity.recordAPIUse(of: key.operation)
             let card = CardKey.derived(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, kind)
             reply = try await use(

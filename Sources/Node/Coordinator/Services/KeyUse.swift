@@ -246,6 +246,10 @@ extension KeyView {
     /// Who can derive these cards' keys, all from one master key, and how; nil when nobody can directly.
     fileprivate func diversification(_ requests: [DiversifyKey]) -> EndpointCalls.Part? {
         guard let first = requests.first, let master = master(first.master) else { return nil }
+        // `KeyUse.derive` checks restricted keys.
+        guard !master.key.attributes.contains(where: { $0.type == ObjectNumbers.allowedMechanisms }) else {
+            return nil
+        }
         let holders = holders(of: master.key)
         guard !holders.isEmpty else { return nil }
         return EndpointCalls.Part(eligible: holders) { endpoint in

@@ -119,7 +119,11 @@ struct RecoveryReport {
 
     func warnings(at time: Int64) -> [String] {
         func about(_ keys: [ManagedKey], _ text: (String) -> String) -> String? {
-            keys.isEmpty ? nil : text(Catalog.summary(keys.map(\.displayName)))
+            // Every role reads the status, so it must not reveal labels in other partitions.
+            let names = keys.map {
+                $0.partition == Partition.defaultSlot ? $0.displayName : "key \($0.number)"
+            }
+            return keys.isEmpty ? nil : text(Catalog.summary(names))
         }
         var warnings = catalog.presentEndpoints.map { name in
             node.ownershipProblem(of: name).map { "\(name): \($0)" }

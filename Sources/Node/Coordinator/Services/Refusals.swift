@@ -163,12 +163,11 @@ extension ManagementError {
                 requestID: requestID)
         case .objectUnknown(let number):
             self.init(
-                .invalidRequest, detail: "No application object has the number \(number).",
+                .keyUnknown, detail: "No application object has the ID \(number).",
+                whatToDo: "See 'hsmcluster keys list --all'.",
                 requestID: requestID)
-        case .objectRefused(let problem):
-            self.init(
-                .invalidRequest, detail: "The application object is refused: \(problem.rawValue).",
-                requestID: requestID)
+        case .partition(let refusal): self.init(refusal, requestID: requestID)
+        case .objectRefused(let problem): self.init(problem, requestID: requestID)
         case .tooManyObjects(let limit):
             self.init(
                 .invalidRequest, detail: "Applications have made \(limit) objects, the most that are kept.",

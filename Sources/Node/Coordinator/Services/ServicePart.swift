@@ -18,6 +18,7 @@ struct NodeHandle: Sendable {
     let loop: NodeLoop
     let calls: EndpointCalls
     let keyBoard: KeyBoard
+    let activity: ActivityRecorder
     let logger: Logger
     /// When this node's certificate ends, and what vouches for it.
     let validity: @Sendable () -> CertificateValidity

@@ -46,7 +46,9 @@ struct StatusReport {
 
     private var publicDataObjects: [PublicDataObject] {
         let sealedValue = ObjectNumbers.sealedValue
-        let objects: [PublicDataObject] = node.catalog.objectsInOrder.map(\.attributes)
+        let objects: [PublicDataObject] = node.catalog.objectsInOrder.filter {
+            $0.partition == Partition.defaultSlot
+        }.map(\.attributes)
             .filter {
                 $0.number(ObjectNumbers.objectClass) == ObjectNumbers.dataClass
                     && $0.value(sealedValue) == nil
@@ -299,6 +301,7 @@ struct StatusReport {
                     + "does not lead until a leader has sent that again")
         }
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
+        warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)
         warnings += accessWarnings + endpointWarnings + topologyWarnings
         warnings += replicaWarnings
         return warnings

@@ -17,6 +17,7 @@ import { cards } from './cards.js'
 import { ceremonies } from './ceremonies.js'
 import { connections } from './connections.js'
 import { keyStates } from './key-states.js'
+import { keys } from './keys.js'
 import { masterKeys } from './master-keys.js'
 import { nodes } from './nodes.js'
 import { operators } from './operators.js'
@@ -30,7 +31,7 @@ import { requestsPage } from './requests-page.js'
 const places = [
   { title: 'Cluster', views: { overview, nodes, backups } },
   { title: 'Options', views: { connections, operators } },
-  { title: 'Repository', views: { 'master-keys': masterKeys, 'key-states': keyStates, 'smart-cards': cards } },
+  { title: 'Repository', views: { 'master-keys': masterKeys, keys, 'key-states': keyStates, 'smart-cards': cards } },
   { title: 'Control', views: { approvals, ceremonies, accounts, audit, requests: requestsPage } },
 ]
 const views = Object.assign({}, ...places.map((place) => place.views))

@@ -1,0 +1,85 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
+internal import Synchronization
+
+// Reads a partition's objects from a token host whenever the directory announces a new digest for them. A search waits
+// for the current list. Other calls use the previous one while one thread fetches it.
+
+struct ObjectList {
+    var header: ObjectListHeader
+    var content: Directory
+}
+
+extension ObjectListHeader {
+    /// Whether the list is the one that the directory announces, or a later one.
+    func isCurrent(for slot: SlotNumber, in directory: Directory) -> Bool {
+        digest == directory.slot(slot)?.digest || applied > Directory.applied(in: directory.epoch)
+    }
+}
+
+extension Library {
+    private static let listRetryNanoseconds: Int64 = 1_000_000_000
+
+    /// Tries once, unless another thread is doing so or an attempt has just failed.
+    func updateObjectsIfDue(_ view: DirectoryView) {
+        guard view.lacksObjects, mayUsePrivate(in: view) else { return }
+        _ = nextListAttempt.withLockIfAvailable { next in
+            guard network.now().nanoseconds >= next else { return }
+            if (try? fetchObjects(view)) != true {
+                next = network.now().nanoseconds + Self.listRetryNanoseconds
+            }
+        }
+    }
+
+    /// Tries until the deadline of a call. False if the list may be out of date.
+    @discardableResult func updateObjects() throws(Refusal) -> Bool {
+        let start = network.now()
+        while let view = directories.view(), view.lacksObjects, mayUsePrivate(in: view) {
+            let result: Result<Bool, Refusal> = nextListAttempt.withLock { _ in
+                guard let view = directories.view(), view.lacksObjects else { return .success(true) }
+                do throws(Refusal) { return .success(try fetchObjects(view)) } catch {
+                    return .failure(error)
+                }
+            }
+            if case .success(true) = result { return true }
+            if case .failure(let error) = result, error == .notLoggedIn { throw error }
+            guard network.now() < start + .milliseconds(Int64(view.directory.deadlineMilliseconds)) else {
+                return false
+            }
+            network.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
+        }
+        return true
+    }
+
+    /// Asks token hosts until one has the current list. That of a node that is behind is used meanwhile.
+    private func fetchObjects(_ view: DirectoryView) throws(Refusal) -> Bool {
+        var behind = EndpointSet()
+        while !view.usable.subtracting(behind).isEmpty {
+            var (bytes, page, host): ([UInt8], UInt32, Int?) = ([], 0, nil)
+            repeat {
+                let done = try perform(session: 0, in: view, sources: [], only: host, excluding: behind) {
+                    _ in .listObjects(page: page)
+                }
+                guard case .bytes(let part) = done.reply.body, bytes.count < DirectoryLimits.fileBytes else {
+                    throw .device
+                }
+                bytes += part
+                (page, host) = (page + 1, done.endpoint)
+            } while bytes.count == Int(page) * ObjectListHeader.pageBytes
+            guard let host, let header = try? ObjectListHeader(of: bytes),
+                let content = try? Directory(decoding: Array(bytes.dropFirst(ObjectListHeader.bytes)))
+            else { throw .device }
+            let isCurrent = header.isCurrent(for: slot, in: view.directory)
+            directories.install(ObjectList(header: header, content: content), isCurrent: isCurrent)
+            if isCurrent { return true }
+            // All token hosts of a node read the same file.
+            for position in view.usable
+            where view.table.routes[position].name.node == view.table.routes[host].name.node {
+                behind.insert(position)
+            }
+        }
+        return false
+    }
+}

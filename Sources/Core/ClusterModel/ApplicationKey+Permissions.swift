@@ -1,0 +1,52 @@
+// What applications may do with a key can be less than what its replicas may do on the HSMs. The token hosts enforce
+// the difference.
+
+extension ObjectAttribute {
+    /// A use, CKA_SENSITIVE or CKA_EXTRACTABLE. These can change only towards more protection.
+    package var isPermission: Bool {
+        value.count == 1
+            && ((ObjectNumbers.sensitive...ObjectNumbers.derive).contains(type)
+                || type == ObjectNumbers.extractable)
+    }
+}
+
+extension ApplicationKey.Kind {
+    /// The kinds that an HSM is expected to wrap if it generates them. Edwards keys need a trial.
+    package static var common: [Self] { allCases.filter { $0 != .edwards } }
+}
+
+extension ApplicationKey {
+    /// The template as applications see it.
+    package var effectiveTemplate: [ObjectAttribute] {
+        var effective = template
+        for use in removedUses ?? [] { effective.set(ObjectAttribute(use, false)) }
+        return effective
+    }
+
+    /// The key as the HSMs store it. Replicas of a secret key that only wraps, for example, also encrypt, so that they
+    /// can be compared.
+    package var forReplicas: ApplicationKey {
+        guard let kind, !kind.isPair, !isVerifiable, kind.uses.contains(where: template.flag) else {
+            return self
+        }
+        var key = self
+        key.template.set(
+            ObjectAttribute(kind == .genericSecret ? ObjectNumbers.sign : ObjectNumbers.encrypt, true))
+        return key
+    }
+}
+
+extension ObjectRequest {
+    /// Whether nodes without partitions reject this request. Their log entries must replay with that result.
+    package var isRejectedByOlderNodes: Bool {
+        switch self {
+        case .generate(let key), .keep(let key, _):
+            key.kind == .edwards || !key.isVerifiable && key.problem == nil
+        case .create(let attributes):
+            attributes.number(ObjectNumbers.objectClass) == ObjectNumbers.publicKeyClass
+                && attributes.number(ObjectNumbers.keyType) == ApplicationKey.Kind.edwards.keyType
+        case .change(_, let attributes): attributes.contains { $0.isPermission }
+        case .destroy: false
+        }
+    }
+}

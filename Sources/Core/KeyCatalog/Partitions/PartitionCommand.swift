@@ -1,0 +1,163 @@
+import ClusterModel
+
+// Commands for partitions, application users and the key inventory, and how approvers and auditors see them.
+
+package enum PartitionCommand: Hashable, Sendable, Codable {
+    case create(name: String, tokenLabel: String, PartitionSettings)
+    case change(name: String, PartitionSettings)
+    case delete(name: String)
+    case addUser(ApplicationUser, partition: String)
+    /// Adds users from node.yaml to the default partition, except those that the catalog has or has removed.
+    case importUsers([ApplicationUser])
+    case setPassword(user: String, hash: String, overlapSeconds: Int64, at: Int64)
+    /// Nil leaves a property unchanged. An empty certificate removes the binding.
+    case changeUser(String, role: ApplicationUser.Role?, partition: String?, certificate: String?)
+    /// `configured` is the user's entry in node.yaml, which is imported if the catalog has none.
+    case disableUser(String, configured: ApplicationUser?)
+    case enableUser(String)
+    case removeUser(String, isConfigured: Bool)
+    /// Moves keys, with both halves of a pair, and other objects.
+    case move(numbers: [UInt64], to: String)
+    /// Destroys an object, or both halves of a pair.
+    case destroy(number: UInt64, at: Int64)
+    case recordUse([KeyUseCount])
+    case noteOlderProvider
+
+    package static let version: UInt64 = 11
+}
+
+/// Changes to a partition. Nil leaves a setting unchanged.
+package struct PartitionSettings: Hashable, Sendable, Codable {
+    package var quota: Int?
+    package var allowsExport: Bool?
+    package var allowsSingleReplica: Bool?
+    /// For the default partition only.
+    package var publicDirectory: Bool?
+
+    package init(
+        quota: Int? = nil, allowsExport: Bool? = nil, allowsSingleReplica: Bool? = nil,
+        publicDirectory: Bool? = nil
+    ) {
+        self.quota = quota
+        self.allowsExport = allowsExport
+        self.allowsSingleReplica = allowsSingleReplica
+        self.publicDirectory = publicDirectory
+    }
+
+    fileprivate var summary: String {
+        let parts: [String?] = [
+            quota.map { "quota \($0)" }, allowsExport.map { "export \($0 ? "on" : "off")" },
+            allowsSingleReplica.map { "single-replica keys \($0 ? "on" : "off")" },
+            publicDirectory.map { "public directory \($0 ? "on" : "off")" },
+        ]
+        return parts.compactMap { $0 }.joined(separator: ", ")
+    }
+}
+
+package enum PartitionRefusal: Hashable, Sendable, Codable {
+    case unknown(String)
+    case exists(String)
+    case notEmpty(String, objects: Int, users: Int)
+    case quotaExceeded(String, limit: Int, isForKeys: Bool)
+    case userUnknown(String)
+    case userExists(String)
+    /// A use cannot be added to an existing key.
+    case permissionAdded
+
+    var code: String {
+        switch self {
+        case .unknown: "partition-unknown"
+        case .exists: "partition-exists"
+        case .notEmpty: "partition-not-empty"
+        case .quotaExceeded: "quota-exceeded"
+        case .userUnknown: "user-unknown"
+        case .userExists: "user-exists"
+        case .permissionAdded: "object-refused"
+        }
+    }
+}
+
+extension PartitionCommand {
+    /// The audit action, and every parameter except hashes and times.
+    var entry: (action: String, subject: String) {
+        switch self {
+        case .create(let name, let label, let settings):
+            return ("partition.create", "\(name), token label \(label.quoted), \(settings.summary)")
+        case .change(let name, let settings): return ("partition.change", "\(name): \(settings.summary)")
+        case .delete(let name): return ("partition.delete", name)
+        case .addUser(let user, let partition):
+            return ("user.add", "\(user.name): " + Self.summary(user.role, partition, user.certificate ?? ""))
+        case .importUsers(let users):
+            return ("user.import", users.map { "\($0.name) (\($0.role.rawValue))" }.joined(separator: ", "))
+        case .setPassword(let name, _, let overlap, _):
+            return ("user.password", "\(name), old password valid for \(overlap) s")
+        case .changeUser(let name, let role, let partition, let certificate):
+            return ("user.change", "\(name): " + Self.summary(role, partition, certificate))
+        case .disableUser(let name, _): return ("user.disable", name)
+        case .enableUser(let name): return ("user.enable", name)
+        case .removeUser(let name, _): return ("user.remove", name)
+        case .move(let numbers, let target):
+            return (
+                "object.move", "to partition \(target): " + numbers.map { "\($0)" }.joined(separator: ", ")
+            )
+        case .destroy(let number, _): return ("object.destroy", "\(number)")
+        case .recordUse: return ("key.use", "")
+        case .noteOlderProvider: return ("partition.older-provider", Partition.defaultName)
+        }
+    }
+
+    private static func summary(_ role: ApplicationUser.Role?, _ partition: String?, _ certificate: String?)
+        -> String
+    {
+        let parts: [String?] = [
+            role.map { "role \($0.rawValue)" }, partition.map { "partition \($0)" },
+            certificate.map { $0.isEmpty ? "any client" : "certificate \($0)" },
+        ]
+        return parts.compactMap { $0 }.joined(separator: ", ")
+    }
+}
+
+extension Catalog {
+    func description(of command: PartitionCommand) -> (action: String, subject: String) {
+        let (entry, names) = (command.entry, objectNames(in: command))
+        return (entry.action, names.isEmpty ? entry.subject : "\(entry.subject), \(names)")
+    }
+
+    func dualControl(of command: PartitionCommand) -> DualControl {
+        let (subject, names) = (command.entry.subject, objectNames(in: command))
+        switch command {
+        case .recordUse, .noteOlderProvider: return .automatic
+        case .disableUser, .removeUser: return .exempt("only removes access")
+        case .create(_, _, let settings):
+            return settings.allowsExport == true
+                ? .approval(.keyAccess, "Create partition \(subject)") : .exempt("has no keys and no users")
+        case .change(_, let settings):
+            return settings.allowsExport == true || settings.publicDirectory == true
+                ? .approval(.keyAccess, "Change partition \(subject)") : .exempt("grants no access")
+        case .delete: return .approval(.destruction, "Delete partition \(subject)")
+        case .addUser: return .approval(.applicationUsers, "Add application user \(subject)")
+        case .importUsers:
+            return .approval(.applicationUsers, "Import application users from node.yaml: \(subject)")
+        case .setPassword:
+            return .approval(.applicationUsers, "Set the password of application user \(subject)")
+        case .changeUser: return .approval(.applicationUsers, "Change application user \(subject)")
+        case .enableUser: return .approval(.applicationUsers, "Enable application user \(subject)")
+        case .move: return .approval(.keyAccess, "Move objects \(subject)", context: names)
+        case .destroy: return .approval(.destruction, "Destroy object \(subject)", context: names)
+        }
+    }
+
+    private func objectNames(in command: PartitionCommand) -> String {
+        func name(_ number: UInt64) -> String {
+            objectName(number) + (partition(ofObject: number).map { " in \(partitions.name(of: $0))" } ?? "")
+        }
+        switch command {
+        case .move(let numbers, _):
+            let rest = numbers.count - CatalogLimits.labelsNamed
+            return numbers.prefix(CatalogLimits.labelsNamed).map(name).joined(separator: "; ")
+                + (rest > 0 ? "; \(rest) more" : "")
+        case .destroy(let number, _): return name(number)
+        default: return ""
+        }
+    }
+}

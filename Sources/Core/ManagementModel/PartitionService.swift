@@ -1,0 +1,148 @@
+import ClusterModel
+
+// The resources under /v1/partitions, /v1/users and /v1/keys. Times are in the format of RFC 3339.
+
+/// The part of `ClusterService` about partitions, application users and the key inventory.
+package protocol PartitionService: Sendable {
+    func partitions() async throws(ManagementError) -> [PartitionInfo]
+    func applicationUsers() async throws(ManagementError) -> [ApplicationUserInfo]
+    func inventory(_ query: KeyListQuery) async throws(ManagementError) -> KeyListPage
+    func generateKey(_ request: GenerateApplicationKey, requestID: RequestID) async throws(ManagementError)
+        -> InventoryItem
+    func apply(_ change: PartitionChange, requestID: RequestID) async throws(ManagementError)
+}
+
+package enum PartitionChange: Sendable {
+    case create(CreatePartition)
+    case change(String, ChangePartition)
+    case delete(String)
+    case addUser(AddApplicationUser)
+    /// Imports the users in the answering node's node.yaml.
+    case importUsers
+    case setPassword(String, SetUserPassword)
+    case changeUser(String, ChangeApplicationUser)
+    case disableUser(String)
+    case enableUser(String)
+    case removeUser(String)
+    case move(MoveKeys)
+    case destroy(UInt64)
+}
+
+/// A partition with its settings and contents.
+package struct PartitionInfo: Hashable, Sendable, Codable {
+    package var name: String
+    package var slot: SlotNumber
+    package var tokenLabel: String
+    package var serialNumber: String
+    package var quota: Int?
+    package var keys: Int = 0
+    /// Certificates, public keys and data objects.
+    package var objects: Int = 0
+    package var masterKeys: Int = 0
+    package var users: [String] = []
+    package var allowExport: Bool = false
+    package var singleReplica: Bool = false
+    /// Applications can read the names of its private objects without a login.
+    package var publicDirectory: Bool = false
+    package var warning: String?
+
+    package init(name: String, slot: SlotNumber, tokenLabel: String, serialNumber: String) {
+        self.name = name
+        self.slot = slot
+        self.tokenLabel = tokenLabel
+        self.serialNumber = serialNumber
+    }
+}
+
+/// An application user, without its password hashes.
+package struct ApplicationUserInfo: Hashable, Sendable, Codable {
+    package var name: String
+    package var partition: String
+    package var role: ApplicationUser.Role
+    /// `enabled`, `disabled`, or `removed` for a removed user that node.yaml still defines.
+    package var state: String
+    /// `catalog` or `node.yaml`.
+    package var source: String
+    package var certificate: String?
+    package var oldPasswordExpiresAt: String?
+
+    package init(name: String, partition: String, role: ApplicationUser.Role, state: String, source: String) {
+        self.name = name
+        self.partition = partition
+        self.role = role
+        self.state = state
+        self.source = source
+    }
+}
+
+/// A key, key pair, certificate or data object.
+package struct InventoryItem: Hashable, Sendable, Codable {
+    package var id: UInt64
+    package var partition: String
+    package var label: String
+    /// `master-key`, `secret-key`, `private-key`, `public-key`, `certificate` or `data`.
+    package var kind: String
+    package var createdAt: String
+    /// Such as `aes256`, `rsa2048` or `p256`.
+    package var type: String?
+    /// CKA_ID in hexadecimal.
+    package var ckaID: String?
+    package var uses: [String] = []
+    package var creator: String?
+    /// The lifecycle state of a key, such as `active` or `suspended`.
+    package var state: String?
+    package var exportable: Bool = false
+    package var singleReplica: Bool = false
+    package var replicas: [ReplicaStatus] = []
+    /// SubjectPublicKeyInfo in PEM.
+    package var publicKey: String?
+    package var lastUsedAt: String?
+    package var useCounts: [UserUseCount] = []
+
+    package init(id: UInt64, partition: String, label: String, kind: String, createdAt: String) {
+        self.id = id
+        self.partition = partition
+        self.label = label
+        self.kind = kind
+        self.createdAt = createdAt
+    }
+}
+
+/// The approximate number of operations of one user with one key.
+package struct UserUseCount: Hashable, Sendable, Codable {
+    package var user: String
+    package var count: UInt64
+    package var lastUsedAt: String
+
+    package init(user: String, count: UInt64, lastUsedAt: String) {
+        self.user = user
+        self.count = count
+        self.lastUsedAt = lastUsedAt
+    }
+}
+
+/// Items in the order of their IDs.
+package struct KeyListPage: Hashable, Sendable, Codable {
+    package var keys: [InventoryItem]
+    /// The value of `after` for the next page.
+    package var next: UInt64?
+
+    package init(keys: [InventoryItem]) {
+        self.keys = keys
+    }
+}
+
+/// Selects items of the inventory.
+package struct KeyListQuery: Hashable, Sendable {
+    /// Includes certificates, public keys and data objects.
+    package var includesAll: Bool
+    package var partition: String?
+    package var label: String?
+    package var ids: Set<UInt64>?
+    package var after: UInt64?
+    package var limit: Int = 1_000
+
+    package init(includesAll: Bool) {
+        self.includesAll = includesAll
+    }
+}

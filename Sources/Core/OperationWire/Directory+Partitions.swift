@@ -1,0 +1,122 @@
+import ClusterModel
+
+// Every application can read the directory, so it names the partitions but omits their objects. Those are in one object
+// list per partition, which token hosts serve after a login. Older providers skip the entry that carries the slots.
+
+extension Directory {
+    /// A partition that has an object list.
+    package struct Slot: Hashable, Sendable {
+        package var number: SlotNumber
+        package var tokenLabel: String
+        package var serialNumber: String
+        /// Changes with the object list and the users. Equal on nodes that have the same catalog.
+        package var digest: UInt64
+
+        package init(number: SlotNumber, tokenLabel: String, serialNumber: String, digest: UInt64) {
+            self.number = number
+            self.tokenLabel = tokenLabel
+            self.serialNumber = serialNumber
+            self.digest = digest
+        }
+    }
+
+    package func slot(_ number: SlotNumber) -> Slot? { slots.first { $0.number == number } }
+
+    /// Its objects, with replica positions that refer to another list of endpoints.
+    package func keys(for others: [Endpoint]) -> [Key] {
+        let positions: [Int?] = endpoints.map { own in others.firstIndex { $0.name == own.name } }
+        guard positions.indices.contains(where: { positions[$0] != $0 }) else { return keys }
+        return keys.map { key in
+            var key = key
+            key.replicas = key.replicas.compactMap { replica in
+                positions[Int(replica.endpoint)].map {
+                    Key.Replica(endpoint: UInt32($0), identifier: replica.identifier)
+                }
+            }
+            return key
+        }
+    }
+}
+
+/// The start of an object list. It is followed by an encoded directory with only endpoint names and objects.
+package struct ObjectListHeader: Hashable, Sendable {
+    package var digest: UInt64
+    /// How far the log was applied when the list was written.
+    package var applied: UInt64
+
+    package static let bytes = 16
+    /// The most bytes in one reply. A shorter page is the last one.
+    package static let pageBytes = 262_144
+
+    /// The name of a list in the run directory.
+    package static func fileName(_ slot: SlotNumber) -> String { "objects-\(slot)" }
+
+    package init(digest: UInt64, applied: UInt64) {
+        self.digest = digest
+        self.applied = applied
+    }
+
+    package init(of list: [UInt8]) throws(WireError) {
+        self = try decodeBytes(list) { raw throws(WireError) in
+            var reader = ByteReader(raw)
+            return ObjectListHeader(digest: try reader.uint64(), applied: try reader.uint64())
+        }
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(digest)
+        writer.write(applied)
+        return writer.bytes
+    }
+}
+
+extension OperationRequest {
+    /// A login has no output, so `outputLimit` carries the slot. Older token hosts ignore it.
+    package init(
+        number: UInt64, session: UInt64, deadlineMilliseconds: UInt32, slot: SlotNumber, operation: Operation
+    ) {
+        self.init(
+            number: number, session: session, deadlineMilliseconds: deadlineMilliseconds, outputLimit: slot,
+            operation: operation)
+    }
+
+    /// The slot of a login; nil if the provider does not support partitions.
+    package var loginSlot: SlotNumber? { outputLimit <= PartitionLimits.lastSlot ? outputLimit : nil }
+}
+
+extension Directory.Key {
+    private static let slotsNumber: UInt64 = DirectoryLimits.keyNumber - 2
+
+    init(carrying slots: [Directory.Slot]) {
+        var writer = ByteWriter()
+        for slot in slots {
+            writer.write(slot.number)
+            writer.write(slot.tokenLabel)
+            writer.write(slot.serialNumber)
+            writer.write(slot.digest)
+        }
+        self.init(
+            number: Self.slotsNumber, objectClass: ObjectNumbers.secretKeyClass, keyType: 0, label: "",
+            identifier: [],
+            length: 0, flags: [.isPrivate], attributes: [.init(type: 0, value: writer.bytes)], replicas: [])
+    }
+
+    var carriesSlots: Bool { number == Self.slotsNumber && replicas.isEmpty }
+
+    func slots() throws(WireError) -> [Directory.Slot] {
+        try decodeBytes(attributes.first?.value ?? []) { raw throws(WireError) in
+            var reader = ByteReader(raw)
+            var slots: [Directory.Slot] = []
+            while reader.remaining > 0 {
+                slots.append(
+                    Directory.Slot(
+                        number: try reader.uint32(),
+                        tokenLabel: try reader.text(limit: DirectoryLimits.textBytes),
+                        serialNumber: try reader.text(limit: DirectoryLimits.textBytes),
+                        digest: try reader.uint64()))
+            }
+            return slots
+        }
+    }
+}

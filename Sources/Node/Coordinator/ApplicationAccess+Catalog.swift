@@ -1,0 +1,70 @@
+import ClusterConfiguration
+import ClusterModel
+import KeyCatalog
+import OperationWire
+
+// What the key policy and the directory say about users, partitions and the history of keys.
+
+extension ApplicationAccess {
+    init(_ catalog: Catalog, _ configuration: NodeConfiguration) {
+        self.init()
+        let registry = catalog.partitions
+        users = registry.users.values.sorted { $0.name < $1.name }
+        removedUsers = registry.removedUsers
+        requiresLogin = registry.requiresLogin
+        hidesDefaultPartition = registry.hidesDefaultPartition
+        rejectsOlderProviders = registry.publicDirectory == false
+        if configuration.keyProtection.restrictsMasterKeys { masterKeyUsers = configuration.revealers }
+        // Copies of a value can be forged, so the oldest object counts.
+        let moved = catalog.objects.values.filter { $0.owner?.firstPartition != nil }
+        for object in moved.sorted(by: { $0.number > $1.number }) {
+            guard let sealed = object.attributes.value(ObjectNumbers.sealedValue) else { continue }
+            movedData[Self.name(ofSealed: sealed)] = object.owner
+        }
+    }
+
+}
+
+extension ApplicationUser {
+    init(_ configured: NodeConfiguration.User) {
+        self.init(name: configured.name, role: configured.role, passwordHash: configured.passwordHash)
+    }
+}
+
+extension ManagedKey {
+    /// Whether applications may wrap it now.
+    func isExportable(in registry: PartitionRegistry) -> Bool {
+        application?.isExportable == true && keyState == .active && registry[partition]?.allowsExport == true
+    }
+
+    /// CKA_LOCAL, CKA_ALWAYS_SENSITIVE and CKA_NEVER_EXTRACTABLE. A key that can be replicated has been extractable.
+    var historyFlags: Directory.Key.Flags {
+        guard importedCheckValue == nil, generated?.endpoint != .vault else {
+            return application?.isLocalCopy == true ? .local : []
+        }
+        return isSingleReplica ? [.local, .alwaysSensitive, .neverExtractable] : [.local, .alwaysSensitive]
+    }
+
+    /// The rules that do not come from its template.
+    func partitionRules(in registry: PartitionRegistry) -> [ObjectAttribute] {
+        guard application != nil else { return [ObjectAttribute(ObjectNumbers.masterKeyRule, true)] }
+        var rules: [ObjectAttribute] = []
+        if partition != Partition.defaultSlot {
+            rules.append(ObjectAttribute(ObjectNumbers.partitionRule, number: UInt64(partition)))
+        }
+        if isExportable(in: registry) { rules.append(ObjectAttribute(ObjectNumbers.extractable, true)) }
+        if historyFlags.contains(.local) { rules.append(ObjectAttribute(ObjectNumbers.local, true)) }
+        return rules
+    }
+}
+
+extension PartitionRegistry {
+    /// Set while the default partition is visible to other partitions without an administrator having decided that.
+    var directoryWarning: String? {
+        guard all.count > 1, publicDirectory == nil, hasOlderProvider else { return nil }
+        return
+            "an older provider has logged in, so all applications can read the labels and public attributes of the "
+            + "default partition's keys: upgrade the providers, then run "
+            + "'hsmcluster partitions change default --public-directory false'"
+    }
+}

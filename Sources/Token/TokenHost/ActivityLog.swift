@@ -1,0 +1,54 @@
+import ClusterModel
+import RingLink
+import Synchronization
+
+// Counts key use and failed logins in memory. The node collects the counts with its health checks.
+
+/// The operations of one user, by the key's CKA_ID on the HSM.
+final class UseCounter: Sendable {
+    fileprivate let counts = UnfairMutex<[[UInt8]: Int]>([:])
+
+    func add(_ count: Int, to key: [UInt8]) { counts.withLock { $0[key, default: 0] += count } }
+}
+
+final class ActivityLog: Sendable {
+    /// Beyond this many entries, failed logins are counted without their source.
+    private static let sources = 256
+    /// Keeps a report within the size limit of a message. The rest goes into the next one.
+    private static let reportedUses = 20_000
+
+    private let counters = Mutex<[ApplicationCaller?: UseCounter]>([:])
+    private let failedLogins = Mutex<[ApplicationCaller: Int]>([:])
+    private let sawOlderProvider = Atomic<Bool>(false)
+
+    /// - Parameter caller: Nil for a node.
+    func counter(for caller: ApplicationCaller?) -> UseCounter {
+        counters.withLock { counters in
+            let counter = counters[caller] ?? UseCounter()
+            counters[caller] = counter
+            return counter
+        }
+    }
+
+    func noteFailedLogin(user: String?, source: String?) {
+        failedLogins.withLock {
+            $0[ApplicationCaller(user: user, source: $0.count < Self.sources ? source : nil), default: 0] += 1
+        }
+    }
+
+    func noteOlderProvider() { sawOlderProvider.store(true, ordering: .relaxed) }
+
+    /// What has happened since the last call; nil if nothing has.
+    func take() -> ApplicationActivity? {
+        var activity = ApplicationActivity()
+        for (caller, counter) in counters.withLock({ $0 }) where activity.uses.count < Self.reportedUses {
+            for (identifier, count) in counter.counts.withLock({ exchange(&$0, with: [:]) }) {
+                guard let key = KeyIdentity(bytes: identifier)?.operation else { continue }
+                activity.uses[.init(key: key, caller: caller)] = count
+            }
+        }
+        activity.failedLogins = failedLogins.withLock { exchange(&$0, with: [:]) }
+        activity.hasOlderProvider = sawOlderProvider.exchange(false, ordering: .relaxed)
+        return activity == ApplicationActivity() ? nil : activity
+    }
+}

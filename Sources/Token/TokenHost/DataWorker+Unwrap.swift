@@ -1,0 +1,44 @@
+import ClusterModel
+import OperationWire
+import PKCS11
+
+// Applies CKA_UNWRAP_TEMPLATE. A session key gets the required attributes at once. A token key is first unwrapped as an
+// extractable carrier that the client cannot use, and gets them in the catalog.
+
+extension DataWorker {
+    func unwrap(_ operation: OperationWire.Operation, session: UInt64, _ client: DataClient) throws
+        -> OperationReply.Body
+    {
+        guard case .unwrap(let key, let mechanism, let wrapped, let requested) = operation,
+            let packed = try unwrapTemplate(of: key, client)
+        else { return try make(operation, session: session, client) }
+        _ = try DataTranslation.template(requested)
+        let isCarrier = requested.flattened.flag(ObjectNumbers.carrier)
+        let given = requested.flattened.filter { $0.type != ObjectNumbers.carrier }
+        guard let required = try? [ObjectAttribute](packed: packed),
+            let template = isCarrier ? given : given.requiring(required)
+        else { throw DataRefusal(.templateInconsistent) }
+        return try make(
+            .unwrap(
+                unwrappingKey: key, mechanism, wrapped: wrapped,
+                template: template.map { WireAttribute($0.type, bytes: $0.value) }),
+            session: session, client, requiring: isCarrier ? required : nil)
+    }
+
+    /// The handle of a carrier, whose length the client may read.
+    func carrier(_ reference: ObjectReference, _ client: DataClient) -> ObjectHandle? {
+        guard case .hostObject(let number, service.incarnation) = reference,
+            let owned = client.owned(UInt(number)),
+            owned.requiredAttributes != nil
+        else { return nil }
+        return owned.handle
+    }
+
+    private func unwrapTemplate(of key: ObjectReference, _ client: DataClient) throws -> [UInt8]? {
+        switch key {
+        case .clusterKey(_, let identifier):
+            try rules(ofKey: identifier, for: client)?.value(ObjectNumbers.unwrapTemplate)
+        case .hostObject: try ownObject(key, client).owned.unwrapTemplate
+        }
+    }
+}

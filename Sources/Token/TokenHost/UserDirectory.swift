@@ -1,0 +1,46 @@
+import ClusterModel
+import Glibc
+
+// Users come from node.yaml and from the key policy file, so a login needs neither the node nor a quorum.
+
+/// What a client presents besides its password.
+struct LoginClaim {
+    var name: String
+    var slot: SlotNumber
+    /// The client name in the certificate that a node has verified.
+    var certificate: String?
+    var isOlderProvider: Bool
+}
+
+/// An accepted login. It lasts for as long as its password would be accepted again.
+struct UserLogin {
+    var claim: LoginClaim
+    var role: ApplicationUser.Role
+    /// Empty if no login was required.
+    var passwordHash: String
+}
+
+struct UserDirectory {
+    let configured: [ApplicationUser]
+    let policy: KeyPolicyFile?
+
+    var requiresLogin: Bool { !configured.isEmpty || policy?.access.requiresLogin == true }
+
+    /// A hash to check when no password can match, so that the time does not reveal that.
+    var decoyHash: String? { (policy?.access.users.first ?? configured.first)?.passwordHash }
+
+    func user(named name: String) -> ApplicationUser? {
+        let access = policy?.access
+        if let user = access?.users.first(where: { $0.name == name }) { return user }
+        return access?.removedUsers.contains(name) == true ? nil : configured.first { $0.name == name }
+    }
+
+    /// The logins that the claim can result in now, one for each valid password.
+    func candidates(for claim: LoginClaim) -> [UserLogin] {
+        guard let user = user(named: claim.name) else { return [] }
+        return user.acceptedHashes(slot: claim.slot, certificate: claim.certificate, at: Int64(time(nil))).map
+        {
+            UserLogin(claim: claim, role: user.role, passwordHash: $0)
+        }
+    }
+}

@@ -244,7 +244,8 @@ extension ProviderTests {
             }
             defer { _ = cCloseSession(session) }
             var signature = [UInt8](repeating: 0, count: 16)
-            while !load.isOver.load(ordering: .acquiring) {
+            // A busy machine takes longer for the same number of calls.
+            while !load.isOver.load(ordering: .acquiring) || outcome.failed.isEmpty && outcome.done < 130 {
                 let begin = RingClock.now()
                 var result: CK_RV = CKR_OK
                 if isDeriving {

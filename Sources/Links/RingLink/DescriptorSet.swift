@@ -9,9 +9,12 @@ package final class DescriptorSet: Sendable {
     private let descriptor: Int32 = CSharedMemory_epoll_make()
     /// The last idle period was short.
     private let isBusy = Atomic<Bool>(false)
+    private let spinsFrom = Atomic<Int64>(0)
 
     private static let shortNanoseconds: Int64 = 400_000
     private static let spinNanoseconds: Int64 = 200_000
+    private static let sliceNanoseconds: Int64 = 700_000
+    private static let longestPauseNanoseconds: Int64 = 200_000_000
 
     package init() {}
 
@@ -52,11 +55,18 @@ package final class DescriptorSet: Sendable {
 
     /// Sleeping and waking take longer than a short operation. Nil if it is time to sleep.
     private func spin(until end: Int64, orFor call: RingCall?) -> [Int32]? {
-        guard Processors.count > 1 else { return nil }
-        while RingClock.now() < end {
+        var now = RingClock.now()
+        guard Processors.count > 1, now >= spinsFrom.load(ordering: .relaxed) else { return nil }
+        while now < end {
             let ready = ready(within: 0)
             guard ready.isEmpty, call?.isOver != true else { return ready }
             sched_yield()
+            let away = RingClock.now() - now
+            now += away
+            // A thread that yields to a busy process waits for a whole time slice. One that is woken does not.
+            if away > Self.sliceNanoseconds {
+                spinsFrom.store(now + min(20 * away, Self.longestPauseNanoseconds), ordering: .relaxed)
+            }
         }
         return nil
     }

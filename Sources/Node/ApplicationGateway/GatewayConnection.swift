@@ -46,6 +46,7 @@ final class GatewayConnection {
     private var heardAt: Int64
     private var partialSince: Int64?
     private var stuckSince: Int64?
+    private var busySince: Int64 = 0
     private var statusSentAt: Int64 = 0
     private var sentStatus: UInt64 = 0
     private var sentDirectory: UInt64 = 0
@@ -89,6 +90,7 @@ final class GatewayConnection {
     /// - Throws: Why the connection has to end.
     func serve(isReadable: Bool, at now: Int64) throws(LinkFailure) {
         defer { calls.submit() }
+        if pendingCount == 0 { busySince = now }
         if isFull { try stream.flush() }
         do throws(LinkFailure) {
             if isReadable, !isFull, try stream.receive() { heardAt = now }
@@ -104,8 +106,9 @@ final class GatewayConnection {
                 send(response)
                 return !isFull
             }
-            let isHeartbeatDue =
-                pendingCount > 0 && now - statusSentAt >= ApplicationLinkLimits.heartbeatNanoseconds
+            // A status that is not written together with a reply would wake the client a second time.
+            let last = hasNews ? statusSentAt : max(statusSentAt, busySince)
+            let isHeartbeatDue = now - last >= ApplicationLinkLimits.heartbeatNanoseconds
             if sentStatus != state.statusGeneration || isHeartbeatDue { sendStatus(at: now) }
             sendDirectory()
             answerSynchronizations()

@@ -195,7 +195,10 @@ struct DriveCommand: AsyncParsableCommand {
         }
         while shared.ready.load(ordering: .acquiring) < threads { usleep(5_000) }
         shared.begin.store(start ?? ThreadLoad.now() + Int64(warmUp * 1e9), ordering: .releasing)
+        Thread.sleep(forTimeInterval: seconds)
         while shared.running.load(ordering: .acquiring) > 0 { usleep(100_000) }
+        // Disconnecting would delay the last calls of the other processes.
+        if barrier != nil { usleep(300_000) }
         withExtendedLifetime(held) {}
         return shared.total.withLock { $0 }
     }

@@ -6,8 +6,7 @@ import Histogram
 /// What a load met: how many calls, how long they took, and what failed.
 struct LatencyRecord: Codable, Sendable {
     /// Nanoseconds of successful calls.
-    private(set) var histogram = Histogram<UInt64>(
-        highestTrackableValue: 600_000_000_000, numberOfSignificantValueDigits: .three)
+    @SparselyCoded private(set) var histogram: Histogram<UInt64>
     /// Failed calls by what was reported.
     var failures: [String: Int] = [:]
     /// Results that were not what they have to be.
@@ -49,6 +48,23 @@ struct LatencyRecord: Codable, Sendable {
             p50: percentile(50).rounded(toPlaces: 4), p90: percentile(90).rounded(toPlaces: 4),
             p99: percentile(99).rounded(toPlaces: 4), p999: percentile(99.9).rounded(toPlaces: 4),
             worst: percentile(100).rounded(toPlaces: 4), failures: failures)
+    }
+}
+
+/// Most buckets are empty, and encoding them all takes longer than a short measurement.
+@propertyWrapper struct SparselyCoded: Codable, Sendable {
+    var wrappedValue = Histogram<UInt64>(
+        highestTrackableValue: 600_000_000_000, numberOfSignificantValueDigits: .three)
+
+    init() {}
+
+    init(from decoder: any Decoder) throws {
+        for (value, count) in try [UInt64: UInt64](from: decoder) { wrappedValue.record(value, count: count) }
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        try Dictionary(wrappedValue.recordedValues().map { ($0.value, $0.count) }, uniquingKeysWith: +)
+            .encode(to: encoder)
     }
 }
 

@@ -124,7 +124,7 @@ package enum TokenHostLimits {
     /// The most waiting requests that can be configured.
     package static let queueBound = 4_096
     /// Session threads unless configured otherwise.
-    package static let defaultSessionThreads = 4
+    package static let defaultSessionThreads = 8
     /// Waiting requests unless configured otherwise.
     package static let defaultQueueBound = 256
     /// How long a call may last unless configured otherwise.

@@ -36,6 +36,8 @@ enum EndpointRules {
             environment: try environment(&members, paths),
             weight: try members.optionalNumber("weight", in: 1...1_000, example: "1") ?? 1,
             priority: try members.optionalNumber("priority", in: 0...127, example: "0") ?? 0)
+        endpoint.sessions = try members.optionalNumber(
+            "sessions", in: EndpointDefinitionLimits.sessions, example: "8")
         endpoint.nodes = try TopologyRules.nodes(&members)
         endpoint.site = try TopologyRules.site(&members)
         try members.finish()

@@ -112,6 +112,7 @@ import Testing
         Spoilt("DEBUG: 1", "DEBUG: [1]", 14, "endpoints[0].environment.DEBUG"),
         Spoilt("DEBUG: 1", "DEBUG: \"a\\0b\"", 14, "endpoints[0].environment.DEBUG"),
         Spoilt("weight: 2", "weight: 0", 15, "endpoints[0].weight"),
+        Spoilt("weight: 2", "sessions: 65", 15, "endpoints[0].sessions"),
         Spoilt("priority: 1", "priority: high", 16, "endpoints[0].priority"),
         Spoilt("minimum: 2", "minimum: 4", 25, "replicas.minimum"),
         Spoilt("minimum: 2", "minimum: 0", 25, "replicas.minimum"),
@@ -152,7 +153,7 @@ import Testing
         #expect(
             error.description
                 == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Remove it. Valid "
-                + "names: environment, module, name, nodes, pin, priority, site, token, weight.")
+                + "names: environment, module, name, nodes, pin, priority, sessions, site, token, weight.")
     }
 
     @Test func aVotingNodeWithoutEndpointsIsAllowed() throws {

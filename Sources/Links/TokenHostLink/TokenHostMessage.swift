@@ -177,6 +177,8 @@ extension EndpointRequest {
     package func isAnswered(by reply: EndpointReply) -> Bool {
         switch (self, reply) {
         case (.hsm(let request), _): request.isAnswered(by: reply)
+        case (.asOwner(_, let request), _): request.isAnswered(by: reply)
+        case (.claim, .ownership), (.promote, .done): true
         case (.inspect, .token), (.scan, .objects), (.transportKey, .transportKey), (.exportKey, .wrapped),
             (.verify(.master, _), .proof), (.destroy, .destroyed), (.removeDuplicates, .destroyed),
             (.generate, .made), (.importKey, .made),

@@ -1,3 +1,4 @@
+internal import ClusterModel
 internal import Synchronization
 
 // The one thing that the library says of itself. PKCS#11 has return values only, and CKR_GENERAL_ERROR helps
@@ -10,6 +11,17 @@ enum Notice {
 
     /// `log-file` of the configuration.
     static let file = Mutex<String?>(nil)
+
+    private static let nextTimeout = Atomic<Int64>(.min)
+
+    /// At most once a minute. The return value alone does not tell overload from a failed HSM.
+    static func timeout(after milliseconds: UInt32, at now: Instant) {
+        guard now.nanoseconds >= nextTimeout.load(ordering: .relaxed) else { return }
+        nextTimeout.store(now.nanoseconds + 60_000_000_000, ordering: .relaxed)
+        failure(
+            "no HSM completed a call within \(milliseconds) ms. If 'hsmcluster status' shows no failure, the cluster "
+                + "is overloaded: use fewer threads, or raise deadline-milliseconds in provider.conf.")
+    }
 
     /// Says why something does not work. The text must hold no secrets.
     static func failure(_ text: String) {

@@ -6,13 +6,15 @@ import Foundation
 extension ChildProcess {
     /// Blocks until the program exits. `output` holds standard output and standard error.
     package static func run(
-        _ program: String, _ arguments: [String], environment: [String: String] = environment()
+        _ program: String, _ arguments: [String], environment: [String: String] = environment(),
+        ownGroup: Bool = false
     ) throws -> (status: Int32, output: String) {
         let folder = try temporaryFolder()
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = folder + "/out"
         let status = try ChildProcess(
-            program, arguments, environment: environment, output: .file(path), errorOutput: .file(path)
+            program, arguments, environment: environment, output: .file(path), errorOutput: .file(path),
+            ownGroup: ownGroup
         ).wait()
         return (status, try text(path))
     }

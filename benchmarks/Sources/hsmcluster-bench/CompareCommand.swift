@@ -28,9 +28,9 @@ struct CompareCommand: AsyncParsableCommand {
     var clusterToken: String?
     @Option(help: "A file with 'user:password' of an application user who may generate keys.")
     var clusterPinFile: String?
-    @Option(parsing: .upToNextOption, help: "The operations to measure.")
+    @Option(parsing: .upToNextOption, help: "The operations to measure, separated by spaces.")
     var operations: [KeyOperation] = [.rsa2048, .p256, .cmac, .derive]
-    @Option(parsing: .upToNextOption, help: "The thread counts to measure, 1 to 1024.")
+    @Option(parsing: .upToNextOption, help: "The thread counts to measure, 1 to 1024, separated by spaces.")
     var threads: [Int] = [1, 8]
     @Option(help: "The number of rounds, 1 to 100.")
     var rounds: Int = 5
@@ -86,9 +86,16 @@ struct CompareCommand: AsyncParsableCommand {
         }
         for side in sides { removeKeys(side, &result) }
         report.sections = [result.section(module: module, rounds: rounds, seconds: seconds)]
-        print(output == .json ? try BenchJSON.text(result) : result.table.lines.joined(separator: "\n"))
+        if result.problems.contains(where: { $0.contains("CKR_USER_NOT_LOGGED_IN") }) {
+            result.problems.append("a login is required; give both --pin-file and --cluster-pin-file")
+        }
+        for problem in result.problems { progress(problem) }
+        if output == .json { print(try BenchJSON.text(result)) }
+        // An earlier report is worth more than an empty one.
+        guard !result.rows.isEmpty else { throw ExitCode.failure }
+        if output == .table { print(result.table.lines.joined(separator: "\n")) }
         try Data(report.html.utf8).write(to: URL(filePath: html))
-        for line in result.problems + ["The report is in \(html)."] { progress(line) }
+        progress("The report is in \(html).")
         guard result.problems.isEmpty else { throw ExitCode.failure }
     }
 
@@ -114,7 +121,8 @@ struct CompareCommand: AsyncParsableCommand {
 
     private func removeKeys(_ side: DrivenModule, _ result: inout Comparison) {
         let remedy =
-            "run 'hsmcluster-bench remove-keys --label-prefix \(side.labelPrefix ?? "")' for the \(side.name)"
+            "run 'hsmcluster-bench remove-keys --module \(side.module) --label-prefix \(side.labelPrefix ?? "")' "
+            + "with the --token and --pin-file of the \(side.name)"
         guard !result.problems.contains(where: { $0.contains("CKR_PIN_") }) else {
             return result.problems.append("the keys were not removed; \(remedy)")
         }

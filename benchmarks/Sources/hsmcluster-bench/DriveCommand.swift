@@ -38,7 +38,8 @@ struct ModuleOptions: ParsableArguments {
     private static func readPIN(_ path: String) throws -> [UInt8] {
         guard let file = FileHandle(forReadingAtPath: path), let data = try? file.read(upToCount: 4_096)
         else {
-            throw BenchError(description: "cannot read a PIN from \(path)")
+            throw BenchError(
+                description: "cannot read a PIN from \(path): it is missing, unreadable or empty")
         }
         guard !data.contains(0) else {
             throw BenchError(description: "\(path) is not UTF-8 text; save it as UTF-8")

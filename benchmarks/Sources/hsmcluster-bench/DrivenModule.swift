@@ -19,11 +19,12 @@ struct DrivenModule {
             .flatMap { (option: String, value: String?) -> [String] in value.map { [option, $0] } ?? [] }
     }
 
-    /// Runs a subcommand on the module and returns its output.
+    /// Runs a subcommand on the module and returns its output. Ctrl-C does not reach it, because an interrupted
+    /// generation would leave a key that appears only after the clean-up.
     @discardableResult func run(_ command: String, _ options: [String]) throws -> String {
         let (status, output) = try ChildProcess.run(
             BenchPrograms.own(), [command] + arguments + options,
-            environment: ChildProcess.environment(adding: environment))
+            environment: ChildProcess.environment(adding: environment), ownGroup: true)
         let text = output.trimmingCharacters(in: .whitespacesAndNewlines)
         guard status == 0 else {
             throw BenchError(description: "\(name): \(text.replacingOccurrences(of: "Error: ", with: ""))")

@@ -91,9 +91,9 @@ extension EndpointProfile: CustomStringConvertible {
         let meaning =
             switch level {
             case .derives: "master keys and applications' keys"
-            case .encrypts: "master keys, which encrypt there instead of deriving, and applications' keys"
+            case .encrypts: "master keys (using encryption instead of derivation) and applications' keys"
             case .copies: "applications' keys, no master keys"
-            case .keeps: "only signing keys that are made there, for no key comes to it or leaves it"
+            case .keeps: "only signing keys generated on this HSM, which cannot import or export keys"
             }
         let missing = ApplicationKey.Kind.common.filter {
             !keyTypes.contains($0.keyType) && $0.isMissed && (level != .keeps || $0.isPair)

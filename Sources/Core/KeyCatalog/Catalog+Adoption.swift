@@ -43,7 +43,7 @@ extension Catalog {
         }
         guard keyCheckValue.utf8.count == 6, source.object.label.utf8.count <= EndpointLimits.attributeBytes,
             source.object.identity.count <= EndpointLimits.attributeBytes
-        else { throw .outOfBounds("the key to adopt is described oddly") }
+        else { throw .outOfBounds("the description of the key to adopt is invalid") }
         let label = intent.label ?? DecoratedLabel.plain(source.object.label)
         let number = try claim(label, on: source.endpoint)
         storeCounters(&changes)
@@ -67,7 +67,7 @@ extension Catalog {
         switch KeyLabel.read(label, counters.numbering) {
         case .copied(let read), .generated(let read): number = read
         case .ambiguous: throw .labelAmbiguous(cut(label + (endpoint.map { " on \($0)" } ?? "")))
-        case .other: throw .outOfBounds("\(cut(label)) is no label of a master key")
+        case .other: throw .outOfBounds("\(cut(label)) is not a master key label")
         }
         // Applications know a key by its number, and their own ones begin at `firstNumber`.
         let bound = endpoint == nil ? ApplicationObjectLimits.firstNumber - 1 : UInt64(Int64.max)

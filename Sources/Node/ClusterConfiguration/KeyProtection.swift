@@ -35,7 +35,7 @@ package struct KeyProtection: Hashable, Sendable {
     {
         guard let text = try section.optionalText(key, example: "false") else { return nil }
         guard let value = Bool(text) else {
-            throw section.failure(key, at: nil, "it is neither true nor false", "Write '\(key): false'.")
+            throw section.failure(key, at: nil, "expected true or false", "Write '\(key): false'.")
         }
         return value
     }

@@ -23,13 +23,13 @@ extension NodeLoop {
         guard !id.generatesStorageKey else { return queue.async { self.generateStorageKey(done) } }
         // That name is the cluster's own.
         guard !id.isReserved else {
-            return done(.refused(returnValue: 0x06, reason: "the request id is not free"))
+            return done(.refused(returnValue: 0x06, reason: "the request id is already in use"))
         }
         let origin = RequestOrigin(caller, id)
         let finish: @Sendable (ObjectOutcome) -> Void = { outcome in
             if case .refused(_, let reason) = outcome {
                 self.logger.warning(
-                    "a token object of an application was refused: \(reason)",
+                    "rejected an application's token object: \(reason)",
                     metadata: ["request": "\(id)", "what": "\(request.name)", "user": "\(caller.user ?? "")"])
             }
             done(outcome)
@@ -128,7 +128,7 @@ extension NodeLoop {
             let imported = result.flatMap { reply -> Result<ClientRequest, EndpointFailure> in
                 guard case .packaged(let packaged) = reply,
                     let request = ClientRequest(id, importing: key, packaged, to: targets)
-                else { return .failure(EndpointFailure(.invalidRequest, detail: "an unexpected answer")) }
+                else { return .failure(EndpointFailure(.invalidRequest, detail: "unexpected response")) }
                 return .success(request)
             }
             self.queue.async { done(imported) }
@@ -203,7 +203,7 @@ extension ObjectOutcome {
         case .refused(.pending): self = .pending
         case .refused(let refusal): self = Self.refused(refusal)
         case .keyStore, .catalog, .credentials, .credentialAnswer, .access, .audit, .committed:
-            self = .refused(returnValue: ReturnValue.functionFailed, reason: "an answer of another kind")
+            self = .refused(returnValue: ReturnValue.functionFailed, reason: "unexpected response type")
         }
     }
 

@@ -57,7 +57,7 @@ struct KeyUse: KeyService, ServicePart {
                 in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature
             ) { view.table.reference(to: key, on: $0).map(check) }
             return CheckedSignature(
-                valid: try Self.reply(outcome, "check with \(signed.key)").returnValue == 0)
+                valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == 0)
         }
         // The public half of a pair is on no token: an endpoint gets it for this one check.
         let end = Clock.moment.now + patience
@@ -67,7 +67,7 @@ struct KeyUse: KeyService, ServicePart {
         guard case .answer(let reply, let endpoint) = made, reply.returnValue == 0,
             case .handles(let objects, let incarnation) = reply.body, let object = objects.first
         else {
-            _ = try Self.reply(made, "check with \(signed.key)")
+            _ = try Self.reply(made, "verify with \(signed.key)")
             throw unexpected(nil)
         }
         let reference = ObjectReference.hostObject(handle: object, incarnation: incarnation)
@@ -76,7 +76,7 @@ struct KeyUse: KeyService, ServicePart {
             in: view, eligible: EndpointSet(endpoint), within: end - Clock.moment.now,
             answers: Self.wrongSignature
         ) { _ in check(reference) }
-        return CheckedSignature(valid: try Self.reply(outcome, "check with \(signed.key)").returnValue == 0)
+        return CheckedSignature(valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == 0)
     }
 
     /// Random bytes of an HSM.
@@ -87,7 +87,7 @@ struct KeyUse: KeyService, ServicePart {
         let outcome = await handle.calls.perform(in: view, eligible: view.usable, within: patience) { _ in
             .randomBytes(count: UInt32(clamping: request.bytes))
         }
-        guard case .bytes(let bytes) = try Self.reply(outcome, "give random bytes").body else {
+        guard case .bytes(let bytes) = try Self.reply(outcome, "generate random bytes").body else {
             throw unexpected(nil)
         }
         return MadeRandom(bytes)
@@ -164,7 +164,7 @@ struct KeyUse: KeyService, ServicePart {
 
     private func keyView() throws(ManagementError) -> KeyView {
         guard let view = handle.keyBoard.view else {
-            throw ManagementError(.notReady, detail: "This node has just been started.")
+            throw ManagementError(.notReady, detail: "This node is still starting.")
         }
         return view
     }
@@ -187,7 +187,7 @@ struct KeyUse: KeyService, ServicePart {
         }
         guard request.mechanism.fits(keyType: key.keyType) else {
             throw .invalid(
-                "\(request.mechanism.name) does not fit the key '\(label.quotable)'",
+                "\(request.mechanism.name) cannot be used with the key '\(label.quotable)'",
                 "Use a mechanism for keys of its type, such as SHA256_RSA_PKCS for RSA and ECDSA_SHA256 for EC."
             )
         }
@@ -205,8 +205,9 @@ struct KeyUse: KeyService, ServicePart {
             // All of them are well, and none does it.
             case .rejected, .unsuitable:
                 throw ManagementError(
-                    .invalidRequest, detail: "The endpoints refuse to \(what.quotable) like this.\(why)",
-                    whatToDo: "Check that the mechanism fits the key, and the length of the data.")
+                    .invalidRequest, detail: "The endpoints rejected the request to \(what.quotable).\(why)",
+                    whatToDo:
+                        "Check that the mechanism matches the key type and that the data length is valid.")
             case .busy: throw ManagementError(.busy, detail: "All endpoints are busy.\(why)")
             case .deadlineExceeded:
                 throw ManagementError(.timeout, detail: "No endpoint could \(what.quotable) in time.\(why)")

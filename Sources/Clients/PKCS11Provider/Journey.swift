@@ -68,6 +68,9 @@ struct Journey {
                 if let done = try linger(until: until, operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
             case .fail(let failure):
+                if case .deadlineExceeded = failure {
+                    Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
+                }
                 let refusal = refusal(failure)
                 if refusal == .notLoggedIn { library.login.isRejected.store(true, ordering: .relaxed) }
                 throw refusal

@@ -1,5 +1,6 @@
 internal import ApplicationLink
 internal import CCryptoki
+internal import OperationWire
 internal import TransportSecurity
 
 // From the configuration to a network: the one place where both are known.

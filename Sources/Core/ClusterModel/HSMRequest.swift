@@ -122,7 +122,7 @@ package struct InventoryUpdate: Hashable, Sendable, Codable {
 
     package func apply(to objects: inout [KeyObject]) {
         guard let removed else { return objects = added }
-        var counts = Dictionary(removed.map { ($0, 1) }, uniquingKeysWith: +)
+        var counts: [KeyObject: Int] = removed.reduce(into: [:]) { $0[$1, default: 0] += 1 }
         if !counts.isEmpty {
             objects.removeAll { object in
                 guard let count = counts[object], count > 0 else { return false }

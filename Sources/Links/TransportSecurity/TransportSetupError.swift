@@ -62,7 +62,9 @@ extension TransportSetupError: CustomStringConvertible {
             "\(path) cannot be read (\(SystemCalls.text(ofErrno: number))): check its owner and mode"
         case .fileTooLarge(let path): "\(path) is too large for a certificate or key: correct the path"
         case .notPEM(let path, let expected):
-            "\(path) holds no readable \(expected.lowercased()): name a file in PEM, DER, PKCS#7 or PKCS#12 format"
+            // ASCII only: the Windows build has no Unicode case tables.
+            "\(path) holds no readable \(String(decoding: expected.utf8.map { $0 | 0x20 }, as: UTF8.self)): "
+                + "name a file in PEM, DER, PKCS#7 or PKCS#12 format"
         case .privateKeyEncrypted(let path):
             "\(path) is protected by a passphrase: name a file that contains it with tls.passphraseFile "
                 + "(passphrase-file in provider.conf, --key-passphrase-file for hsmcluster)"

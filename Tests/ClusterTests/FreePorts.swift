@@ -4,11 +4,13 @@ import Glibc
 // kernel takes ports for outgoing connections (32768), tried by binding.
 
 enum FreePorts {
-    /// A base port such that the nodes' ports (base + n, base + 100 + n, base + 200 + n) are all free just now.
+    /// A base port such that the ports of the nodes and of etcd (base + n, base + 100 + n, …) are all free just now.
     static func base(nodes: Int) throws -> Int {
         for _ in 0..<attempts {
             let base = Int.random(in: 34...105) * 300 + Int.random(in: 0...9) * 10
-            if (1...nodes).allSatisfy({ node in [0, 100, 200].allSatisfy { isFree(base + $0 + node) } }) {
+            if (1...nodes).allSatisfy({ node in
+                [0, 100, 200, 300, 400].allSatisfy { isFree(base + $0 + node) }
+            }) {
                 return base
             }
         }

@@ -35,6 +35,8 @@ def add_options(parser):
     parser.add_argument(
         "--base-port", type=int, default=17100, help="clusters need a distance of 10; default: %(default)s"
     )
+    parser.add_argument("--control-plane", choices=["builtin", "etcd"], default="builtin", help="default: %(default)s")
+    parser.add_argument("--nodes", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's folder with all logs")
 
 
@@ -107,6 +109,7 @@ class Cluster:
 
     def create(self, options):
         topology = [] if options.topology == "shared" else ["--topology", options.topology]
+        topology += ["--control-plane", options.control_plane, "--nodes", options.nodes]
         self.script("up", "--yes", "--no-start", "--base-port", options.base_port, *topology)
         source = REPOSITORY / "Tests/Support/FaultyModule"
         execute(
@@ -167,6 +170,10 @@ class Cluster:
     @property
     def endpoints(self):
         return sorted({name for _, name in self.routes})
+
+    @property
+    def has_etcd(self):
+        return (self.folder / "etcd").exists()
 
     def control_file(self, node, endpoint):
         return self.folder / f"faults-{node}-{endpoint}"

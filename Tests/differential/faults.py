@@ -219,12 +219,57 @@ def site_lost(cluster, rng):
     wait_for(f"site {site} to be declared up", lambda: cluster.command("sites", "up", site))
 
 
+@contextmanager
+def etcd_stopped(cluster, member, silent=False):
+    cluster.script("pause" if silent else "kill", "etcd", member)
+    yield
+    cluster.script("resume" if silent else "start", "etcd", member)
+
+
+def etcd_member_killed(cluster, rng):
+    return etcd_stopped(cluster, rng.randint(1, 3))
+
+
+@contextmanager
+def etcd_members_paused(cluster, _):
+    """One after another, which includes etcd's leader and the member that each node uses."""
+    for member in (1, 2):
+        with etcd_stopped(cluster, member, silent=True):
+            time.sleep(HOLD_SECONDS)
+    with etcd_stopped(cluster, 3, silent=True):
+        yield
+
+
+@contextmanager
+def etcd_lost(cluster, _):
+    with etcd_stopped(cluster, "all"):
+        with powered_off(cluster, cluster.servers[:1]):
+            pass
+        yield
+
+
+@contextmanager
+def etcd_migration(cluster, _):
+    wait_for("the built-in engine", lambda: cluster.command("controlplane", "migrate", "--to", "builtin"))
+    yield
+    wait_for("etcd", lambda: cluster.command("controlplane", "migrate", "--to", "etcd"))
+
+
+def leader_paused(cluster, _):
+    return paused(partial(cluster.processes, cluster.leader()))
+
+
 FAULTS = {
     fault.__name__.replace("_", "-"): fault
     for fault in (
         site_lost,
         node_killed,
         leader_killed,
+        leader_paused,
+        etcd_member_killed,
+        etcd_members_paused,
+        etcd_lost,
+        etcd_migration,
         first_node_silent,
         nodes_paused_briefly,
         rolling_restart,
@@ -246,4 +291,5 @@ FAULTS = {
 
 def applicable(cluster, names):
     """The named faults, or all, as far as the topology has them."""
-    return [name for name in names or FAULTS if cluster.sites or name != "site-lost"]
+    names = [name for name in names or FAULTS if cluster.has_etcd or not name.startswith("etcd-")]
+    return [name for name in names if cluster.sites or name != "site-lost"]

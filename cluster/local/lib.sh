@@ -14,6 +14,9 @@ readonly STOP_SECONDS=15
 readonly START_SECONDS=120
 readonly DEFAULT_DIRECTORY=$REPOSITORY/.local-cluster
 
+# shellcheck source-path=SCRIPTDIR source=etcd.sh
+source "$REPOSITORY/cluster/local/etcd.sh"
+
 say() { printf '%s\n' "$*"; }
 step() { printf '==> %s\n' "$*"; }
 warn() { printf '%s: %s\n' "${0##*/}" "$*" >&2; }
@@ -142,6 +145,7 @@ token_host_pids() {
 all_pids() {
     node_pids
     token_host_pids ''
+    etcd_pids 1 2 3
 }
 
 # Sends signal $1 to the processes that the rest of the arguments, a command, prints. Sets SIGNALLED to how many.

@@ -11,6 +11,8 @@ opensc|pkcs11-tool|initializes the tokens, with the PIN from the environment
 openssl|openssl|makes random PINs and password hashes
 jq|jq|reads the JSON that hsmcluster prints
 iproute2|ss|finds out who holds a port'
+readonly ETCD_PACKAGES='
+etcd-server|etcd|stores the catalog with --control-plane etcd'
 readonly BUILD_PACKAGES='
 libp11-kit-dev|=|loading of PKCS#11 modules
 libsystemd-dev|=|readiness, watchdog and journal
@@ -40,6 +42,8 @@ zip|zip|packs the library with its installer
 wine|wine|runs programs for Windows
 wine64|=|runs those of 64 bits'
 readonly TEST_PACKAGES='
+etcd-server|etcd|the external control plane
+etcd-client|etcdctl|compacts and restores it
 python3-pip|pip3|fetches the published test vectors of key derivation
 python3-pykcs11|=|looks at the tokens independently of our own code
 python3-cryptography|=|checks derived keys independently

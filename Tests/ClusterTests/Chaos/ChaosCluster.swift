@@ -42,6 +42,9 @@ struct ChaosCluster: Sendable {
     func carryOut(_ round: ChaosRound) async throws {
         for fault in round.faults { try await begin(fault) }
         try await Task.sleep(for: .milliseconds(round.milliseconds))
+        for case .stopEtcd(let member, let isKilled) in round.faults {
+            try await cluster.script(isKilled ? "start" : "resume", ["etcd", member])
+        }
         for proxy in proxies.values {
             proxy.set(LinkProxy.Weather())
             if round.resetsWhenHealed { proxy.reset() }
@@ -75,6 +78,8 @@ struct ChaosCluster: Sendable {
         case .dropLinks(let number):
             proxies[Pair.all[number]]?.change { $0.dropsAccepted = true }
             proxies[Pair.all[number]]?.reset()
+        case .stopEtcd(let member, let isKilled):
+            try await cluster.script(isKilled ? "kill" : "pause", ["etcd", member])
         case .powerFailure:
             for node in 1...cluster.nodes { try await cluster.kill("node", "\(node)") }
         }

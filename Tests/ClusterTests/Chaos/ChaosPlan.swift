@@ -33,6 +33,8 @@ enum Fault: Hashable, Sendable {
     case dropLinks(Int)
     /// kill -9 of all nodes, as when the power fails.
     case powerFailure
+    /// kill -9 or SIGSTOP of an etcd member, or of "all".
+    case stopEtcd(String, isKilled: Bool)
 }
 
 struct ChaosRound: Hashable, Sendable {
@@ -47,6 +49,20 @@ enum ChaosPlan {
     static func rounds(_ count: Int, seed: UInt64) -> [ChaosRound] {
         var generator = SeededGenerator(seed: seed)
         return (0..<count).map { _ in round(&generator) }
+    }
+
+    /// The same rounds, half of them with a fault of etcd as well. They last longer, so that leases expire.
+    static func roundsOnEtcd(_ count: Int, seed: UInt64) -> [ChaosRound] {
+        var generator = SeededGenerator(seed: ~seed)
+        return rounds(count, seed: seed).map { round in
+            var round = round
+            round.milliseconds += 1_500
+            if Bool.random(using: &generator) {
+                let member = ["1", "2", "3", "all"][Int.random(in: 0..<4, using: &generator)]
+                round.faults.append(.stopEtcd(member, isKilled: Bool.random(using: &generator)))
+            }
+            return round
+        }
     }
 
     private static func round(_ generator: inout SeededGenerator) -> ChaosRound {

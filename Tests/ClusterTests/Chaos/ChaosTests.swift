@@ -12,17 +12,26 @@ extension ClusterScenarios {
         }
 
         @Test func nothingAcknowledgedIsLostAndEveryHistoryIsLinearizable() async throws {
-            let first = Int(Self.setting("HSMCLUSTER_CHAOS_FIRST") ?? 1) - 1
-            let count = Int(Self.setting("HSMCLUSTER_CHAOS_ROUNDS") ?? 8)
-            let plan = ChaosPlan.rounds(first + count, seed: Self.setting("HSMCLUSTER_CHAOS_SEED") ?? 1)
-            try await run(Array(plan.dropFirst(first)), first: first)
+            try await run(onEtcd: false, usualRounds: 8)
         }
 
-        private func run(_ rounds: [ChaosRound], first: Int) async throws {
+        @Test func historiesOnEtcdAreLinearizable() async throws {
+            try await run(onEtcd: true, usualRounds: 3)
+        }
+
+        private func run(onEtcd: Bool, usualRounds: UInt64) async throws {
+            let first = Int(Self.setting("HSMCLUSTER_CHAOS_FIRST") ?? 1) - 1
+            let count = Int(Self.setting("HSMCLUSTER_CHAOS_ROUNDS") ?? usualRounds)
+            let plan = onEtcd ? ChaosPlan.roundsOnEtcd : ChaosPlan.rounds
+            let rounds = plan(first + count, Self.setting("HSMCLUSTER_CHAOS_SEED") ?? 1).dropFirst(first)
             var chaos: ChaosCluster?
             defer { chaos?.stop() }
             try await withCluster(
-                firstKey: false, prepare: { chaos = try ChaosCluster($0) },
+                firstKey: false,
+                prepare: {
+                    if onEtcd { try await $0.up("--no-start", "--control-plane", "etcd") }
+                    chaos = try ChaosCluster($0)
+                },
                 { cluster in
                     let chaos = try #require(chaos)
                     let load = ChaosLoad(cluster: cluster)

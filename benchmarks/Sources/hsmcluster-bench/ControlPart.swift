@@ -7,7 +7,7 @@ import Glibc
 struct ControlPart {
     let context: SuiteContext
     private var clientCounts: [Int] { context.scope == .gate ? [1, 16] : [1, 16, 64] }
-    private var failovers: Int { context.isQuick ? 3 : 15 }
+    var failovers: Int { context.isQuick ? 3 : 15 }
 
     /// - Parameter cluster: A running local cluster.
     func measure(_ cluster: BenchCluster) async throws -> BenchReport.Section {
@@ -30,6 +30,8 @@ struct ControlPart {
         try await etcd.start()
         try await compare(&section, cluster, etcd)
         try await loseLeaders(&section, cluster, etcd)
+        etcd.stop()
+        try await compareEngines(&section, builtin: cluster)
         return section
     }
 
@@ -126,7 +128,7 @@ struct ControlPart {
 
     /// Milliseconds until a write is accepted. A new one is sent every 20 ms, whatever became of those before: one that
     /// had reached the old leader may never be answered.
-    private func missed(
+    func missed(
         _ target: some ControlTarget, _ round: Int, _ strike: () -> Void
     ) async throws -> Double {
         // The connection stands, and the next member is known to work.

@@ -14,7 +14,7 @@ final class EtcdCluster {
     /// - Parameter cluster: The folder of a local cluster.
     init(beside cluster: String, basePort: Int) throws {
         certificates = cluster
-        folder = cluster + "/etcd"
+        folder = cluster + "/reference-etcd"
         self.basePort = basePort
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     }
@@ -87,5 +87,6 @@ final class EtcdCluster {
     func stop() {
         for member in members { member.send(SIGKILL) }
         for member in members { member.wait() }
+        members = []
     }
 }

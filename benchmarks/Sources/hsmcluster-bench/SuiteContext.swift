@@ -35,15 +35,21 @@ struct SuiteContext {
     /// Runs `body` with a new local cluster.
     /// - Parameter configure: Edits the files in the cluster's folder before the nodes start.
     func withCluster<Value>(
-        basePort: Int, topology: String = "shared", configure: (String) throws -> Void = { _ in },
+        basePort: Int, topology: String = "shared", engine: String = "builtin",
+        configure: (String) throws -> Void = { _ in },
         _ body: (BenchCluster) async throws -> Value
     ) async throws -> Value {
-        let (directory, scripts) = (folder + "/c", repository + "/cluster/local")
+        let (directory, scripts) = (
+            folder + (engine == "builtin" ? "/c" : "/e"), repository + "/cluster/local"
+        )
         let options: [String] = ["--dir", directory, "--bin", bin, "--yes"]
         progress("starting a cluster")
         defer { _ = try? run(scripts + "/down", ["--wipe", "--dir", directory]) }
         try run(
-            scripts + "/up", options + ["--no-start", "--base-port", "\(basePort)", "--topology", topology])
+            scripts + "/up",
+            options + [
+                "--no-start", "--base-port", "\(basePort)", "--topology", topology, "--control-plane", engine,
+            ])
         try configure(directory)
         try run(scripts + "/up", options)
         return try await body(try BenchCluster(directory: directory, repository: repository))

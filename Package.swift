@@ -91,13 +91,18 @@ let package = Package(
         .target(
             name: "Failover", dependencies: ["ClusterModel", "OperationWire"], path: "Sources/Core/Failover"),
         .target(
-            name: "KeyCatalog", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/KeyCatalog"),
+            name: "KeyCatalog", dependencies: ["ClusterModel", "LogModel", "WireFormat"],
+            path: "Sources/Core/KeyCatalog"),
         .target(
             name: "NodeCore",
             dependencies: [
                 "ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover",
             ],
             path: "Sources/Core/NodeCore"),
+        .target(
+            name: "EtcdLog",
+            dependencies: ["ClusterModel", "WireFormat", "LogModel", "KeyCatalog", "NodeCore"],
+            path: "Sources/Core/EtcdLog"),
         .target(
             name: "ManagementModel", dependencies: ["ClusterModel"],
             path: "Sources/Core/ManagementModel"),
@@ -181,9 +186,16 @@ let package = Package(
                 "ApplicationLink", "ClusterModel", "OperationWire", "RingLink", "TransportSecurity", logging,
             ], path: "Sources/Node/ApplicationGateway"),
         .target(
+            name: "EtcdClient",
+            dependencies: [
+                "ClusterModel", "ClusterConfiguration", "EtcdLog", asyncHTTPClient, nioCore, nioPosix,
+                nioHTTP1, nioSSL,
+            ], path: "Sources/Node/EtcdClient"),
+        .target(
             name: "Coordinator",
             dependencies: [
-                "ClusterModel", "NodeCore", "Raft", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
+                "EtcdClient", "EtcdLog",
+                "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
                 "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
                 "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
                 "WireFormat",
@@ -301,7 +313,10 @@ let package = Package(
         .testTarget(name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"]),
         .testTarget(
             name: "NodeCoreTests",
-            dependencies: ["ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore"]),
+            dependencies: [
+                "EtcdLog", "LogModel", "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog",
+                "NodeCore",
+            ]),
         .testTarget(name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"]),
         .testTarget(name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"]),
         .testTarget(name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"]),
@@ -385,7 +400,7 @@ let package = Package(
         .testTarget(
             name: "FuzzingTests",
             dependencies: [
-                "CardLists",
+                "EtcdLog", "LogModel", "CardLists",
                 "ClusterConfiguration", "ClusterModel", "ClusterTransport", "Gossip", "KeyCatalog",
                 "ManagementModel", "NodeCore", "OperationWire", "Raft", "TokenHostLink", "TransportSecurity",
                 "WireFormat",

@@ -106,7 +106,12 @@ struct ModelDisk {
     private mutating func perform(_ job: LogJob) {
         switch job {
         case .write(let batch):
-            if let hardState = batch.hardState { self.hardState = hardState }
+            if let new = batch.hardState {
+                require(
+                    new.term >= hardState.term && new.commitIndex >= hardState.commitIndex,
+                    "the hard state went back")
+                hardState = new
+            }
             if let from = batch.truncateFrom { log.removeAll { $0.index >= from } }
             let last = log.last?.index ?? snapshot?.lastIndex ?? .zero
             require(batch.entries.first.map { $0.index == last.next } ?? true, "a gap after entry \(last)")

@@ -1,4 +1,5 @@
 import ClusterModel
+import EtcdLog
 import Gossip
 import KeyCatalog
 import NodeCore
@@ -60,6 +61,14 @@ final class TestCluster {
     var seed: UInt64
     var nextRequest: UInt64 = 0
     var cut: Set<[NodeID]> = []
+    /// The engine that a node with an empty disk starts on.
+    let engine: ControlPlane.Engine
+    let etcd: ModelEtcd?
+    /// Nodes that get no ticks, and their other events only when they are resumed.
+    var paused: Set<NodeID> = []
+    private var held: [(to: NodeID, incarnation: UInt64, event: NodeEvent)] = []
+    /// Called after every step.
+    var observe: ((Node, NodeEffects) -> Void)?
     /// Messages for which this says true are lost.
     var loses: ((PeerEnvelope) -> Bool)?
     /// Changes what the nodes are told; takes effect with their next start.
@@ -74,9 +83,12 @@ final class TestCluster {
     init(
         nodes count: UInt64 = 3, seed: UInt64 = 1, acceptsPIN: Bool = true,
         profiles: [EndpointName: EndpointProfile] = [:],
+        engine: ControlPlane.Engine = .builtin, etcd: ModelEtcd? = nil,
         adjust: @escaping (inout NodeSettings) -> Void = { _ in }
     ) {
         self.seed = seed
+        self.engine = engine
+        self.etcd = etcd
         self.adjust = adjust
         for name in Self.endpointNames {
             tokens[name] = ModelToken()
@@ -104,16 +116,17 @@ final class TestCluster {
         seed &+= 1
         let applied = disk.catalog.appliedIndex
         let settings = settings(id, voters)
-        let raft = Consensus(
-            id: id, settings: settings.raft,
-            recovered: disk.recovered(
-                voters: forgetful.contains(id) || disk.hardState.rejoin != nil ? [] : voters),
-            appliedIndex: applied,
-            seed: seed)
+        let state = disk.recovered(
+            voters: forgetful.contains(id) || disk.hardState.rejoin != nil ? [] : voters)
         let catalog = (try? Catalog(rows: disk.catalog.rows.values)) ?? Catalog()
         let incarnation = (old?.incarnation ?? 0) + 1
+        let start = LogStart(
+            settings: settings, controlPlane: state.controlPlane(configured: engine), state: state,
+            appliedIndex: applied, incarnation: incarnation, seed: seed)
+        guard let log = start.engine() else { preconditionFailure("the settings lack the engine") }
         let node = Node(
-            settings: settings, raft: raft, catalog: catalog, appliedIndex: applied,
+            settings: settings, log: log, controlPlane: start.controlPlane, catalog: catalog,
+            appliedIndex: applied,
             incarnation: Incarnation(incarnation), seed: seed, at: Moment(now: instant, wallClock: 0))
         var model = ModelNode(node: node)
         model.disk = disk
@@ -154,10 +167,15 @@ final class TestCluster {
         let end = now + milliseconds
         while now < end {
             now += 1
+            etcd?.advance(to: now)
+            if paused.isEmpty, !held.isEmpty {
+                queue[now, default: []].insert(contentsOf: held, at: 0)
+                held = []
+            }
             if now % 25 == 0 {
                 for id in nodes.keys.sorted() { deliver(.tick, to: id) }
             }
-            for id in nodes.keys.sorted() where nodes[id]?.isUp == true { work(id) }
+            for id in nodes.keys.sorted() where nodes[id]?.isUp == true && !paused.contains(id) { work(id) }
             for item in queue.removeValue(forKey: now) ?? []
             where nodes[item.to]?.incarnation == item.incarnation { deliver(item.event, to: item.to) }
         }
@@ -175,6 +193,10 @@ final class TestCluster {
 
     private func deliver(_ event: NodeEvent, to id: NodeID) {
         guard var model = nodes[id], model.isUp else { return }
+        guard !paused.contains(id) else {
+            if case .tick = event { return }
+            return held.append((id, model.incarnation, event))
+        }
         if case .received(_, let peer) = event, cut.contains([peer, id]) { return }
         var effects = NodeEffects()
         model.node.step(event, at: Moment(now: instant, wallClock: now / 1_000), into: &effects)
@@ -185,6 +207,14 @@ final class TestCluster {
         for (request, reply) in effects.replies { model.replies[request.rawValue] = reply }
         model.notices += effects.notices
         nodes[id] = model
+        observe?(model.node, effects)
+        for case let call as EtcdCall in effects.logCalls {
+            etcd?.execute(call.request, from: id) {
+                [unowned self, incarnation = model.incarnation] response in
+                guard nodes[id]?.incarnation == incarnation else { return }
+                post(.logCallCompleted(EtcdResult(id: call.id, response: response)), to: id)
+            }
+        }
         for envelope in effects.send { send(envelope, from: id) }
         for call in effects.calls { carryOut(call, for: id) }
         if effects.endpointsChanged {
@@ -384,7 +414,7 @@ final class TestCluster {
 
     var leader: NodeID? {
         nodes.keys.sorted().filter { nodes[$0]?.isUp == true && nodes[$0]?.node.isLeader == true }
-            .max { (nodes[$0]?.node.raft.term ?? .zero) < (nodes[$1]?.node.raft.term ?? .zero) }
+            .max { (nodes[$0]?.node.log.term ?? .zero) < (nodes[$1]?.node.log.term ?? .zero) }
     }
 
     func crash(_ id: NodeID, powerCut: Bool = false) {
@@ -437,9 +467,11 @@ final class TestCluster {
     /// A cluster with a leader, all endpoints in service and a key store.
     static func ready(
         nodes: UInt64 = 3, seed: UInt64 = 1, profiles: [EndpointName: EndpointProfile] = [:],
+        engine: ControlPlane.Engine = .builtin, etcd: ModelEtcd? = nil,
         adjust: @escaping (inout NodeSettings) -> Void = { _ in }
     ) -> TestCluster {
-        let cluster = TestCluster(nodes: nodes, seed: seed, profiles: profiles, adjust: adjust)
+        let cluster = TestCluster(
+            nodes: nodes, seed: seed, profiles: profiles, engine: engine, etcd: etcd, adjust: adjust)
         cluster.run {
             guard let leader = cluster.leader, let node = cluster.nodes[leader]?.node else { return false }
             // One login puts an endpoint in service; the other nodes follow.

@@ -81,6 +81,7 @@ extension Catalog {
             case .forgetNode(let node):
                 return forgetNode(node, &changes)
             case .hsm(let command): return try apply(command, &changes)
+            case .migrate(let migration): return apply(migration, term: term, index: index, &changes)
             case .topology(let command):
                 return try apply(command, &changes)
             case .recovery(let command, let time):

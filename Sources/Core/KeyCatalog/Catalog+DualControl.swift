@@ -76,6 +76,11 @@ extension Catalog {
         case .removeEndpoint(let name, let isForced):
             .approval(
                 .endpointRemoval, "Remove HSM \(name)" + (isForced ? " by force, even if keys are lost" : ""))
+        case .migrate(let migration):
+            .approval(
+                .endpointAddition,
+                "Move the catalog, with its accounts and policy, to \(migration.target ?? "the built-in engine")"
+            )
         case .topology(.declareSite(let name, isDown: true)):
             .approval(.endpointRemoval, "Declare site \(name) down, so that new keys need no replica there")
         case .hsm(.recordTrials), .hsm(.recordVerification): .exempt("records what an enrolled HSM can do")

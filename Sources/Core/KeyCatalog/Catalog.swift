@@ -1,4 +1,5 @@
 import ClusterModel
+import LogModel
 import WireFormat
 
 // The replicated key-store metadata. `apply` is a pure function of the catalog and one log entry: every node
@@ -66,6 +67,8 @@ package struct Catalog: Hashable, Sendable {
         package var lastSequence: UInt64?
         /// How labels are to be read, as an operator has decided; nil before. Rows of before lack it.
         package var numbering: KeyLabel.Numbering?
+        /// The last migration, if any.
+        package var controlPlane: ControlPlane?
     }
 
     package init() {}

@@ -68,6 +68,8 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     case forgetNode(NodeID)
     /// Record where nodes and HSMs are, or declare a site down.
     case topology(TopologyCommand)
+    /// Move the log to another engine.
+    case migrate(Migration)
     /// Change partitions or application users, or manage their keys.
     case partitions(PartitionCommand, RequestID)
     /// Change token ownership, recovery keys or the state of a key.
@@ -152,6 +154,7 @@ extension CatalogCommand {
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
         case .topology: TopologyCommand.version
+        case .migrate: 11
         case .recovery: RecoveryCommand.version
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
@@ -199,6 +202,7 @@ extension Catalog {
         case .abandonKeyStore(let name): ("key-store.given-up", name)
         case .removeKeyStore(let name): ("key-store.remove", name)
         case .topology(let command): command.auditEntry
+        case .migrate(let migration): ("controlplane.migrate", migration.summary)
         case .partitions(let command, _): description(of: command)
         case .recovery(let command, _): description(of: command)
         case .hsm(let command): description(of: command)

@@ -112,6 +112,8 @@ package struct HardState: Hashable, Sendable, Codable {
     package var lostEnd: LogPosition?
     /// How far a node that has forgotten its votes is on the way back; nil for all others.
     package var rejoin: Rejoin?
+    /// The engine that this disk belongs to; nil if the cluster has only ever used the built-in one.
+    package var controlPlane: ControlPlane?
     /// Makes a hard state; without arguments that of a node that has never run.
     package init(
         term: Term = .zero, votedFor: NodeID? = nil, commitIndex: LogIndex = .zero,

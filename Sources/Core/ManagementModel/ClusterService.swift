@@ -67,6 +67,10 @@ package protocol NodeService: Sendable {
     func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
         -> [SiteStatus]
 
+    /// Moves the log to another engine.
+    func migrate(_ request: MigrateControlPlane, requestID: RequestID) async throws(ManagementError)
+        -> ControlPlaneStatus
+
     /// Lets a learner vote. `membership-conflict` when it has not caught up.
     func promoteNode(_ id: NodeID, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
 

@@ -41,6 +41,8 @@ package struct ClusterStatus: Hashable, Sendable {
     package var machine: MachineStatus?
     /// The configured sites, by name; nil when there are none.
     package var sites: [SiteStatus]?
+    /// Nil from an older node, which uses the built-in engine.
+    package var controlPlane: ControlPlaneStatus?
     /// Nil from an older node.
     package var recovery: RecoverySummary?
     /// The first data objects that can be read without login; nil when there are none.
@@ -75,6 +77,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus: Codable {
     private enum Keys: String, CodingKey {
         case cluster, node, quorum, leader, term, commitIndex, appliedIndex, version, nodes, endpoints
+        case controlPlane
         case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine, sites, publicDataObjects
     }
 
@@ -97,6 +100,7 @@ extension ClusterStatus: Codable {
         warnings = try members.decode([String].self, forKey: .warnings)
         ageMilliseconds = try members.decodeIfPresent(UInt64.self, forKey: .ageMilliseconds)
         machine = try members.decodeIfPresent(MachineStatus.self, forKey: .machine)
+        controlPlane = try members.decodeIfPresent(ControlPlaneStatus.self, forKey: .controlPlane)
         sites = try members.decodeIfPresent([SiteStatus].self, forKey: .sites)
         publicDataObjects = try members.decodeIfPresent([PublicDataObject].self, forKey: .publicDataObjects)
     }
@@ -120,6 +124,7 @@ extension ClusterStatus: Codable {
         try members.encode(warnings, forKey: .warnings)
         try members.encodeIfPresent(ageMilliseconds, forKey: .ageMilliseconds)
         try members.encodeIfPresent(machine, forKey: .machine)
+        try members.encodeIfPresent(controlPlane, forKey: .controlPlane)
         try members.encodeIfPresent(sites, forKey: .sites)
         try members.encodeIfPresent(publicDataObjects, forKey: .publicDataObjects)
     }

@@ -113,6 +113,8 @@ extension ManagementError.Code {
     package static let diskFull = Self(rawValue: "disk-full")
     /// A node runs an older version that cannot carry it out.
     package static let upgradePending = Self(rawValue: "upgrade-pending")
+    /// A node is not ready for a migration of the control plane.
+    package static let migrationBlocked = Self(rawValue: "migration-blocked")
     /// No answer within the deadline.
     package static let timeout = Self(rawValue: "timeout")
     /// No node of the cluster has this number.
@@ -159,7 +161,8 @@ extension ManagementError.Code {
             .membershipConflict, .endpointExists, .endpointTokenTaken, .endpointNeeded, .endpointWithdrawn,
             .nodeRemoved, .diskFull, .componentRefused, .masterKeyUnknown, .revealNotAllowed,
             .derivationFailed,
-            .upgradePending, .credentialUnknown, .credentialConflict, .credentialState, .cardAtRisk,
+            .upgradePending, .migrationBlocked, .credentialUnknown, .credentialConflict, .credentialState,
+            .cardAtRisk,
             .ticketRefused,
         ] + keyStoreCodes + partitionCodes + recoveryCodes + accessCodes + interfaceCodes
 
@@ -321,6 +324,10 @@ extension ManagementError.Code {
                 whatToDo:
                     "Free space on the file system of the nodes' state directories, then repeat the request. "
                     + "Reading goes on meanwhile.")
+        case .migrationBlocked:
+            Facts(
+                httpStatus: 409, retryable: false, title: "The control plane cannot be migrated",
+                whatToDo: "Nothing was changed. Correct the cause and repeat the command.")
         case .upgradePending:
             Facts(
                 httpStatus: 409, retryable: false, title: "Not all nodes are upgraded yet",

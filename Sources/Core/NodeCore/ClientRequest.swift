@@ -364,4 +364,8 @@ package enum ClientRefusal: Error, Hashable, Sendable, Codable {
     case diskFull([NodeID])
     /// These members run an older version, which cannot carry it out.
     case upgradePending([NodeID])
+    /// This node cannot use the external engine, for this reason.
+    case controlPlaneUnavailable(String)
+    /// A member is not ready for a migration.
+    case migrationBlocked(String)
 }

@@ -45,12 +45,16 @@ extension Node {
     }
 
     mutating func ask(_ request: LogRequest) {
+        let firstWrite = effects.persist.count
         log.take(request, at: moment, into: &effects)
         // Handling an event may cause further requests. The outermost call handles their events, so that entries are
         // applied in order.
         guard !isTakingLogEvents else { return }
         isTakingLogEvents = true
-        defer { isTakingLogEvents = false }
+        defer {
+            isTakingLogEvents = false
+            markWrites(from: firstWrite)
+        }
         while effects.fatal == nil {
             let events = log.nextEvents(
                 catalog: known.catalog, appliedIndex: appliedIndex, at: moment, into: &effects)

@@ -9,6 +9,8 @@ import KeyCatalog
 struct LeaderWork: Sendable {
     /// True once an entry of this term is applied: everything committed before is in the catalog.
     var isReady = false
+    /// True while a migration has been proposed and not applied.
+    var isMigrating = false
     /// Leadership on its way to another node.
     var transfer: LeadershipTransfer?
     var members = MemberCustody()

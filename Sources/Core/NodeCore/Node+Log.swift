@@ -62,9 +62,14 @@ extension Node {
     // MARK: Proposing
 
     mutating func propose(_ command: CatalogCommand, for purpose: Purpose) {
+        guard mayPropose else { return lost(purpose) }
         let command = withNote(command, purpose)
         let outdated = members(olderThan: command.version)
         guard outdated.isEmpty else { return heldBack(purpose, by: outdated) }
+        if case .migrate(let wanted) = command.plain, case .client(let ticket) = purpose {
+            if let reply = obstacle(to: wanted) { return answer(ticket, reply) }
+            leading?.isMigrating = true
+        }
         // Commands are values of strings, numbers and bytes: encoding them cannot fail.
         guard leading != nil, let bytes = try? CBOREncoder.encode(command) else { return lost(purpose) }
         let token = ids.next()
@@ -73,6 +78,7 @@ extension Node {
     }
 
     mutating func propose(_ members: VoterConfiguration, for purpose: Purpose) {
+        guard mayPropose else { return lost(purpose) }
         let token = ids.next()
         leading?.proposals[token] = Proposal(purpose: purpose)
         ask(.proposeMembers(members, token: token))
@@ -85,6 +91,7 @@ extension Node {
             proposal.term = term
             leading?.uncommitted[index] = proposal
         case .rejected:
+            if case .migrate = proposal.command?.plain { leading?.isMigrating = false }
             lost(proposal.purpose)
         }
     }
@@ -102,7 +109,7 @@ extension Node {
     // MARK: Applying
 
     private mutating func apply(_ entry: LogEntry) {
-        guard entry.index > appliedIndex, effects.fatal == nil else { return }
+        guard entry.index > appliedIndex, effects.fatal == nil, !isFenced else { return }
         var changes: [RowChange] = []
         var outcome = CatalogOutcome.done
         if case .command(let bytes) = entry.payload {
@@ -128,6 +135,7 @@ extension Node {
         appliedIndex = entry.index
         effects.applied.append(AppliedEntry(index: entry.index, term: entry.term, changes: changes))
         if let proposal = leading?.uncommitted.removeValue(forKey: entry.index) {
+            if case .migrate = proposal.command?.plain { leading?.isMigrating = false }
             guard proposal.term == entry.term else { return lost(proposal.purpose) }
             settled(proposal.purpose, outcome)
         }

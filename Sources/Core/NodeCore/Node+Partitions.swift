@@ -7,7 +7,7 @@ import KeyCatalog
 extension Node {
     /// The members that are older, or that have not reported a version before partitions are first used.
     package var membersWithoutPartitions: [NodeID] {
-        raft.configuration.members.filter { member in
+        log.configuration.members.filter { member in
             gossip.commandVersion(of: member).map { $0 < PartitionCommand.version }
                 ?? (catalog.partitions.revision == 0)
         }

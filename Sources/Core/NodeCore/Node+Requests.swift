@@ -59,7 +59,8 @@ extension Node {
         RequestDesk.Standing(
             isLeader: isLeader, leader: log.leader, links: linkedPeers, isRemoved: isRemoved,
             isStorageFull: isStorageFull, reachableVoters: reachableVoters, voters: voters.count,
-            quorum: log.quorum(of: voters.count),
+            quorum: log.quorum(of: voters.count), outage: log.condition.outage,
+            electionDelay: log.electionDelay,
             appliedIndex: appliedIndex, now: moment.now)
     }
 

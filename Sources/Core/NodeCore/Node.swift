@@ -48,6 +48,10 @@ package enum NodeEvent: Sendable {
     case snapshotInstalled(SnapshotMetadata)
     /// A write found no room on the disk and is kept to be tried again, or there is room again.
     case storageImpeded(Bool)
+    /// A result of one of `NodeEffects.logCalls`.
+    indirect case logCallCompleted(any LogCallResult)
+    /// The configured etcd has been checked.
+    case migrationTargetChecked(MigrationTarget)
 }
 
 /// Numbers a client's request within one node's life.
@@ -132,6 +136,7 @@ package struct NodeEffects: Sendable {
     /// True when `Node.endpointNames` may be another list than before, or one of them is opened in another way.
     package var endpointsChanged = false
     package var calls: [EndpointCall] = []
+    package var logCalls: [any LogCall] = []
     /// Results of `NodeEvent.call`.
     package var callResults: [(id: ClientRequestID, result: Result<EndpointReply, EndpointFailure>)] = []
     /// Answers to this node's clients.
@@ -166,6 +171,8 @@ package struct Node: Sendable {
     /// What the node was told.
     package let settings: NodeSettings
     package internal(set) var log: any ReplicatedLog
+    package internal(set) var controlPlane: ControlPlane
+    var migration = MigrationState()
     /// Membership and observations.
     package internal(set) var gossip: GossipMachine
     var known = Knowledge()
@@ -202,11 +209,13 @@ package struct Node: Sendable {
 
     /// A node as it starts: `log`, `catalog` and `appliedIndex` come from its disk.
     package init(
-        settings: NodeSettings, log: any ReplicatedLog, catalog: Catalog, appliedIndex: LogIndex,
+        settings: NodeSettings, log: any ReplicatedLog, controlPlane: ControlPlane = .standard,
+        catalog: Catalog, appliedIndex: LogIndex,
         incarnation: Incarnation, seed: UInt64, at moment: Moment
     ) {
         self.settings = settings
         self.log = log
+        self.controlPlane = controlPlane
         known.catalog = catalog
         known.catalog.planted = settings.planted
         self.appliedIndex = appliedIndex
@@ -233,7 +242,7 @@ package struct Node: Sendable {
         case .tick: tick()
         case .received(let message, let peer): receive(message, from: peer)
         case .linkChanged(let peer, let isUp): linkChanged(peer, isUp)
-        case .persisted(let token): ask(.persisted(token))
+        case .persisted(let token): persisted(token)
         case .tokenHost(let name, let state): tokenHostChanged(name, state)
         case .answered(let call, let result): answered(call, result)
         case .request(let request, let id, let fresh, let origin): accept(request, id, fresh, origin)
@@ -244,7 +253,10 @@ package struct Node: Sendable {
         case .snapshotTaken(let metadata): ask(.snapshotTaken(metadata))
         case .snapshotInstalled(let metadata): ask(.snapshotInstalled(metadata))
         case .storageImpeded(let isFull): storageImpeded(isFull)
+        case .logCallCompleted(let result): ask(.completed(result))
+        case .migrationTargetChecked(let target): migration.target = target
         }
+        switchEngineIfDue()
         // Carries on with whatever the event made possible.
         if appliedIndex != lastApplied { answerDueReads() }
         if appliedIndex != lastApplied || event.concernsLogins { advanceLogins() }
@@ -269,6 +281,7 @@ package struct Node: Sendable {
         ask(.maintain(isRemoved: isRemoved))
         checkTransfer()
         handOverIfFull()
+        reportControlPlane()
     }
 
     private mutating func receive(_ message: PeerMessage, from peer: NodeID) {
@@ -286,6 +299,7 @@ package struct Node: Sendable {
         case .snapshotChunk, .snapshotAnswer: ask(.received(message, from: peer))
         case .removed(let removal): takeRemoval(removal)
         case .introduction(let records): takeIntroduction(records)
+        case .controlPlane(let report): take(report, from: peer)
         case .routes(let report): take(report, from: peer)
         case .relayRequest(let request): relay(request, for: peer)
         case .relayResponse(let response): take(response, from: peer)
@@ -324,7 +338,7 @@ extension NodeEvent {
     /// False for the most frequent events: consensus lets a login go on only by what it commits.
     fileprivate var concernsLogins: Bool {
         switch self {
-        case .persisted, .received(.raft, _), .received(.gossip, _): false
+        case .persisted, .logCallCompleted, .received(.raft, _), .received(.gossip, _): false
         default: true
         }
     }

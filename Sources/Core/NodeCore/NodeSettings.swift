@@ -1,7 +1,6 @@
 import ClusterModel
 import Gossip
 import KeyCatalog
-import Raft
 
 // Every bound and every time of a node in one place, so that the simulator can draw them and an operator can
 // find them. The defaults suit three to five nodes on one network.
@@ -43,7 +42,9 @@ package struct NodeSettings: Sendable {
     /// The time between two `.tick` events.
     package var tick = Duration.milliseconds(25)
     /// Election and replication.
-    package var raft = RaftSettings()
+    package var raft = BuiltinLog.standardSettings
+    /// Creates the etcd engine, which is in a module above this one.
+    package var externalLog: (@Sendable (LogStart) -> any ReplicatedLog)?
     /// Membership.
     package var gossip = GossipSettings()
     /// The deadline of one call to an endpoint: also the longest that a call may still take effect.

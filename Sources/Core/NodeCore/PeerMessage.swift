@@ -32,6 +32,8 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case relayRequest(RelayRequest)
     /// Its progress or result.
     indirect case relayResponse(RelayResponse)
+    /// The engine that the sender uses, and its progress there.
+    indirect case controlPlane(ControlPlaneReport)
 }
 
 /// A request that a node passes to the leader.
@@ -77,6 +79,7 @@ extension PeerMessage {
         package static let routes: UInt16 = 10
         package static let relayRequest: UInt16 = 11
         package static let relayResponse: UInt16 = 12
+        package static let controlPlane: UInt16 = 13
     }
 
     /// The frame's kind and payload.
@@ -92,6 +95,7 @@ extension PeerMessage {
         case .removed(let message): (Kind.removed, try CBOREncoder.encode(message))
         case .rejoin(let message): (Kind.rejoin, try CBOREncoder.encode(message))
         case .introduction(let records): (Kind.introduction, try CBOREncoder.encode(records))
+        case .controlPlane(let report): (Kind.controlPlane, try CBOREncoder.encode(report))
         case .routes(let message): (Kind.routes, try CBOREncoder.encode(message))
         case .relayRequest(let message): (Kind.relayRequest, try CBOREncoder.encode(message))
         case .relayResponse(let message): (Kind.relayResponse, try CBOREncoder.encode(message))
@@ -117,6 +121,7 @@ extension PeerMessage {
         case Kind.routes: .routes(try CBORDecoder.decode(RouteReport.self, from: payload))
         case Kind.relayRequest: .relayRequest(try CBORDecoder.decode(RelayRequest.self, from: payload))
         case Kind.relayResponse: .relayResponse(try CBORDecoder.decode(RelayResponse.self, from: payload))
+        case Kind.controlPlane: .controlPlane(try CBORDecoder.decode(ControlPlaneReport.self, from: payload))
         default: nil
         }
     }

@@ -22,6 +22,9 @@ package protocol ReplicatedLog: Sendable {
     /// Returns up to where the local log is to be compacted, if that is due. `snapshotTaken` follows.
     mutating func beginCompaction() -> SnapshotMetadata?
 
+    /// The local log as another engine would continue it. Nil while the disk is in an intermediate state.
+    func storedState(appliedIndex: LogIndex) -> RecoveredState?
+
     var role: LogRole { get }
     var term: Term { get }
     /// The leader as far as this node knows. Only a confirmed read proves it.
@@ -38,6 +41,8 @@ package protocol ReplicatedLog: Sendable {
     /// Whether the local disk is full.
     var isImpeded: Bool { get }
     var condition: LogCondition { get }
+    /// How much longer than `NodeSettings.leaderPatience` it can take to replace a leader.
+    var electionDelay: Duration { get }
 
     /// How many of so many voters must be running for changes to be possible.
     func quorum(of voters: Int) -> Int
@@ -57,7 +62,19 @@ package struct LogCondition: Hashable, Sendable {
     package var rejoin: Rejoin?
     /// Where the local log ended before it was damaged.
     package var lostEnd: LogPosition?
+    /// Why an external engine cannot be used. Requests then fail at once.
+    package var outage: String?
+
+    package init(bootstrapAwaits: [NodeID]? = nil, rejoin: Rejoin? = nil, lostEnd: LogPosition? = nil) {
+        self.bootstrapAwaits = bootstrapAwaits
+        self.rejoin = rejoin
+        self.lostEnd = lostEnd
+    }
 }
+
+/// A call from an engine to an external service. The node passes calls and results on without inspecting them.
+package protocol LogCall: Sendable {}
+package protocol LogCallResult: Sendable {}
 
 /// Input to an engine.
 package enum LogRequest: Sendable {
@@ -80,6 +97,9 @@ package enum LogRequest: Sendable {
     case snapshotTaken(SnapshotMetadata)
     case snapshotInstalled(SnapshotMetadata)
     case storageImpeded(Bool)
+    case completed(any LogCallResult)
+    /// Another engine takes over.
+    case stop
 }
 
 /// Output of an engine. A response carries the token of its request.

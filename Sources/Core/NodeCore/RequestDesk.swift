@@ -42,6 +42,8 @@ struct RequestDesk: Sendable {
         var reachableVoters: Int
         var voters: Int
         var quorum: Int
+        var outage: String?
+        var electionDelay: Duration
         var appliedIndex: LogIndex
         var now: Instant
     }
@@ -117,11 +119,13 @@ struct RequestDesk: Sendable {
             } else {
                 passOn(id, to: leader, &effects)
             }
+        } else if let outage = standing.outage {
+            effects.append(.answer(id, .refused(.controlPlaneUnavailable(outage))))
         } else if standing.reachableVoters < standing.quorum {
             effects.append(
                 .answer(id, .refused(.noQuorum(reachable: standing.reachableVoters, voters: standing.voters)))
             )
-        } else if standing.now - request.leaderlessSince > settings.leaderPatience {
+        } else if standing.now - request.leaderlessSince > settings.leaderPatience + standing.electionDelay {
             effects.append(.answer(id, .refused(.noLeader)))
         }
     }

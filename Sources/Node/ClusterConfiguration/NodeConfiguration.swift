@@ -54,6 +54,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var softwareStore: PINReference?
     /// How operations of applications find their endpoint.
     package var routing = Routing()
+    /// The external etcd that the cluster uses or may migrate to.
+    package var etcd: EtcdConfiguration?
     /// The HSM endpoints, in the order of the file.
     package var endpoints: [Endpoint]
     /// How redundant keys have to be.
@@ -258,6 +260,9 @@ extension NodeConfiguration {
         let text = try ConfigurationFile.text(of: file)
         let configuration = try parse(text, file: file)
         try ConfigurationFile.check(configuration.tls, key: "tls", in: file)
+        if let tls = configuration.etcd?.tls, !tls.key.isEmpty {
+            try ConfigurationFile.check(tls, key: "controlPlane.etcd.tls", in: file)
+        }
         return configuration
     }
 
@@ -300,6 +305,7 @@ extension NodeConfiguration {
         let auditInterval = try auditInterval(&root)
         let softwareStore = try SecretSourceRules.softwareStore(&root, paths)
         let routing = try RoutingRules.routing(&root)
+        let etcd = try EtcdConfiguration.read(&root, cluster: cluster, paths)
         try root.finish()
         var configuration = NodeConfiguration(
             cluster: cluster, node: number, stateDirectory: paths.absolute(state),
@@ -322,6 +328,7 @@ extension NodeConfiguration {
         if let auditInterval { configuration.auditInterval = auditInterval }
         configuration.softwareStore = softwareStore
         configuration.routing = routing
+        configuration.etcd = etcd
         return configuration
     }
 

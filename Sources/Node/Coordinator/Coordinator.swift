@@ -3,12 +3,13 @@ import ClusterConfiguration
 import ClusterModel
 import ClusterTransport
 import Dispatch
+import EtcdLog
 import Gossip
 import KeyCatalog
+import LogModel
 import Logging
 import ManagementModel
 import NodeCore
-import Raft
 import Storage
 import TokenHostLink
 import TransportSecurity
@@ -84,19 +85,21 @@ package final class Coordinator: Sendable {
         }
         for finding in stores.findings { logger.critical("\(finding)") }
         let settings = Self.settings(configuration, voters)
-        let raft = Consensus(
-            id: configuration.node, settings: settings.raft, recovered: stores.recovered,
-            appliedIndex: stores.appliedIndex,
-            seed: UInt64.random(in: 0 ... .max))
+        let start = LogStart(
+            settings: settings, controlPlane: stores.recovered.controlPlane(configured: configuration.engine),
+            state: stores.recovered, appliedIndex: stores.appliedIndex,
+            incarnation: Clock.wallClockMilliseconds, seed: UInt64.random(in: 0 ... .max))
+        guard let log = start.engine() else { preconditionFailure("the settings provide both engines") }
         let node = Node(
-            settings: settings, raft: raft, catalog: stores.catalog, appliedIndex: stores.appliedIndex,
-            incarnation: Incarnation(Clock.wallClockMilliseconds), seed: UInt64.random(in: 0 ... .max),
+            settings: settings, log: log, controlPlane: start.controlPlane, catalog: stores.catalog,
+            appliedIndex: stores.appliedIndex,
+            incarnation: Incarnation(start.incarnation), seed: UInt64.random(in: 0 ... .max),
             at: Clock.moment)
         // On the same thread as the links: what arrives is dealt with, and answered, without waking another one.
         let queue = DispatchQueue(
             label: "hsmcluster.node", qos: .userInitiated, target: ClusterTransport.sourceQueue)
         let loop = NodeLoop(
-            node: node, access: AccessBoard(configuration),
+            node: node, etcd: EtcdRuntime(configuration), access: AccessBoard(configuration),
             audit: AuditSpool(directory: stateDirectory, logger: logger), queue: queue, logger: logger)
         self.loop = loop
         let transport = try Self.transport(configuration, node, queue) { event in
@@ -187,8 +190,8 @@ package final class Coordinator: Sendable {
         settings.callDeadline = configuration.deadlines.endpointCall
         settings.generationDeadline = configuration.deadlines.generation
         settings.requestDeadline = configuration.deadlines.generation + .seconds(8)
-        settings.raft = RaftSettings(
-            heartbeatTicks: 3, electionTicks: 12, tellsCommitAtOnce: false, gathersCommands: true)
+        settings.raft = BuiltinLog.productionSettings
+        settings.externalLog = { [cluster = configuration.cluster] in EtcdLog(cluster: cluster, $0) }
         return settings
     }
 

@@ -1,8 +1,8 @@
 import ClusterModel
 import Dispatch
 import KeyCatalog
+import LogModel
 import NodeCore
-import Raft
 import Storage
 
 // Makes durable what the node hands out, each store on a queue of its own: the node goes on thinking while
@@ -14,7 +14,7 @@ import Storage
 /// installed; `onFailure` with every failure but a full disk. All are called on the writers' queues.
 final class DurableWriter: Sendable {
     private enum LogJob {
-        case write(PersistBatch)
+        case write(NodeEffects.Write)
         case compact(SnapshotMetadata)
         case install(SnapshotMetadata)
     }
@@ -30,7 +30,7 @@ final class DurableWriter: Sendable {
 
     init(
         logStore: LogStore, catalogStore: CatalogStore, space: DiskSpace,
-        onPersisted: @escaping @Sendable ([PersistBatch]) -> Void,
+        onPersisted: @escaping @Sendable ([NodeEffects.Write]) -> Void,
         onSnapshot: @escaping @Sendable (NodeEvent) -> Void,
         onFailure: @escaping @Sendable (StorageError) -> Void
     ) {
@@ -101,9 +101,9 @@ final class DurableWriter: Sendable {
 
     /// One transaction, and one sync, for all writes at the front of `jobs`.
     private static func write(
-        _ jobs: ArraySlice<LogJob>, _ store: LogStore, _ onPersisted: ([PersistBatch]) -> Void
+        _ jobs: ArraySlice<LogJob>, _ store: LogStore, _ onPersisted: ([NodeEffects.Write]) -> Void
     ) throws(StorageError) -> ArraySlice<LogJob> {
-        var batches: [PersistBatch] = []
+        var batches: [NodeEffects.Write] = []
         for job in jobs {
             guard case .write(let batch) = job else { break }
             batches.append(batch)
@@ -130,7 +130,7 @@ final class DurableWriter: Sendable {
         return jobs.dropFirst(entries.count)
     }
 
-    func persist(_ batches: [PersistBatch]) { log.add(batches.map { .write($0) }) }
+    func persist(_ batches: [NodeEffects.Write]) { log.add(batches.map { .write($0) }) }
     func record(_ entries: [AppliedEntry]) { catalog.add(entries.map { .apply($0) }) }
     /// Syncs the catalog, then forgets the log up to the snapshot.
     func takeSnapshot(_ metadata: SnapshotMetadata) { catalog.add([.makeDurable(metadata)]) }

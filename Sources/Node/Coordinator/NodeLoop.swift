@@ -4,10 +4,10 @@ import ClusterTransport
 import Dispatch
 import Gossip
 import KeyCatalog
+import LogModel
 import Logging
 import NodeCore
 import OperationWire
-import Raft
 import Storage
 import Synchronization
 import TokenHostLink
@@ -24,6 +24,7 @@ final class NodeLoop: @unchecked Sendable {
     let queue: DispatchQueue
     private var node: Node
     let logger: Logger
+    let etcd: EtcdRuntime
     let access: AccessBoard
     let audit: AuditSpool
     let components = ComponentStore()
@@ -70,8 +71,12 @@ final class NodeLoop: @unchecked Sendable {
         var gateway: ApplicationGateway
     }
 
-    init(node: Node, access: AccessBoard, audit: AuditSpool, queue: DispatchQueue, logger: Logger) {
+    init(
+        node: Node, etcd: EtcdRuntime, access: AccessBoard, audit: AuditSpool, queue: DispatchQueue,
+        logger: Logger
+    ) {
         self.node = node
+        self.etcd = etcd
         self.access = access
         self.audit = audit
         access.publish(node.catalog)
@@ -106,6 +111,7 @@ final class NodeLoop: @unchecked Sendable {
         }
         timer.activate()
         self.timer = timer
+        etcd.check(self)
     }
 
     /// Takes no further part in the cluster; clients are told why. Token hosts go on.
@@ -142,6 +148,7 @@ final class NodeLoop: @unchecked Sendable {
         guard haltReason == nil else { return }
         var effects = NodeEffects()
         node.step(event, at: Clock.moment, into: &effects)
+        if case .snapshotInstalled = event { access.publish(node.catalog) }
         carryOut(effects)
     }
 
@@ -159,10 +166,9 @@ final class NodeLoop: @unchecked Sendable {
             take(.linkChanged(peer, isUp: false))
         case .frame(let frame, let peer) where frame.kind == RelayMessage.kind:
             // A removed node keeps its link, so that it can learn of its removal, but may not use keys.
-            if node.raft.configuration.isMember(peer) { outside?.gateway.receive(frame.payload, from: peer) }
+            if node.log.configuration.isMember(peer) { outside?.gateway.receive(frame.payload, from: peer) }
         case .frame(let frame, let peer) where frame.kind == ComponentStore.frameKind:
-            if node.raft.configuration.isMember(peer), let held = ComponentStore.Held(payload: frame.payload)
-            {
+            if node.log.configuration.isMember(peer), let held = ComponentStore.Held(payload: frame.payload) {
                 components.add(held)
             }
         case .frame(let frame, let peer): take(frame, from: peer)
@@ -242,6 +248,7 @@ final class NodeLoop: @unchecked Sendable {
         guard let outside else { return }
         if let fatal = effects.fatal { return halt(fatal) }
         outside.writer.persist(effects.persist)
+        etcd.execute(effects.logCalls, for: self)
         for envelope in effects.send { send(traced(envelope), through: outside.transport) }
         outside.writer.record(effects.applied)
         // Before replies are given: whoever hears that an account was made may use it at once.
@@ -267,7 +274,7 @@ final class NodeLoop: @unchecked Sendable {
 
     /// Copies key components into the memory of other members; nil means all of them.
     func share(_ held: [ComponentStore.Held], with peers: [NodeID]? = nil) {
-        for peer in node.raft.configuration.members
+        for peer in node.log.configuration.members
         where peer != node.settings.id && peers?.contains(peer) != false {
             for one in held {
                 _ = outside?.transport.send(
@@ -296,9 +303,9 @@ final class NodeLoop: @unchecked Sendable {
 
     /// Batches are durable: their messages may leave now, from whatever thread this is.
     /// - Parameter isAlone: Nothing else is going on: they are sent on this thread.
-    static func release(_ batches: [PersistBatch], through transport: ClusterTransport, isAlone: Bool) {
+    static func release(_ batches: [NodeEffects.Write], through transport: ClusterTransport, isAlone: Bool) {
         for envelope in batches.flatMap(\.thenSend) {
-            let message = PeerEnvelope(to: envelope.to, message: .raft(envelope.message))
+            let message = PeerEnvelope(envelope)
             guard enqueue(message, in: transport) else { continue }
             if isAlone { transport.flush(envelope.to) } else { transport.flushSoon(envelope.to) }
         }
@@ -398,7 +405,7 @@ final class NodeLoop: @unchecked Sendable {
 
     var summary: RoleSummary {
         RoleSummary(
-            role: node.raft.role.kind, term: node.raft.term, leader: node.raft.leader,
+            role: node.log.role, term: node.log.term, leader: node.log.leader,
             isRemoved: node.isRemoved, isStorageFull: node.isStorageFull, haltReason: haltReason)
     }
 }
@@ -406,7 +413,7 @@ final class NodeLoop: @unchecked Sendable {
 /// What a service manager is told of a node.
 package struct RoleSummary: Hashable, Sendable {
     /// What the node is.
-    package var role: Role.Kind
+    package var role: LogRole
     package var term: Term
     /// The leader it knows.
     package var leader: NodeID?

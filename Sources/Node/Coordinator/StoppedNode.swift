@@ -1,8 +1,8 @@
 import ClusterConfiguration
 import ClusterModel
 import KeyCatalog
+import LogModel
 import ManagementModel
-import Raft
 import Storage
 import TokenHostLink
 
@@ -13,7 +13,7 @@ import TokenHostLink
 
 /// A node between two lives.
 package struct StoppedNode {
-    private let configuration: NodeConfiguration
+    let configuration: NodeConfiguration
     private var directory: String { configuration.stateDirectory }
 
     package init(_ configuration: NodeConfiguration) { self.configuration = configuration }
@@ -49,33 +49,34 @@ package struct StoppedNode {
             directory: directory, cluster: configuration.cluster, node: configuration.node,
             initialConfiguration: VoterConfiguration(voters: founders))
         let recovered = stores.recovered
-        let raft = Consensus(
-            id: configuration.node, recovered: recovered, appliedIndex: stores.appliedIndex, seed: 0)
-        guard recovered.hardState.rejoin == nil, raft.lastIndex > .zero else {
+        guard recovered.hardState.rejoin == nil, recovered.end.index > .zero else {
             throw CoordinatorError(
                 "this node has no state to recover from: recover another surviving node, or restore "
                     + "a backup with 'hsmclusterd restore'.")
         }
-        let term = recovered.hardState.term.next
-        let others = raft.configuration.members.filter { $0 != configuration.node }
+        if let controlPlane = recovered.hardState.controlPlane, controlPlane.engine == .etcd {
+            return try recover(stores, from: controlPlane)
+        }
+        let term = recovered.hardState.term.next(atSecond: Clock.wallClockSeconds)
+        let others = recovered.configuration.members.filter { $0 != configuration.node }
         let next = VoterConfiguration(
             voters: [configuration.node], learners: others,
-            lineage: Self.nextLineage(after: raft.configuration.lineage))
+            lineage: Self.nextLineage(after: recovered.configuration.lineage))
         // The members of before come first: whoever voted then votes again once it follows, and nobody may have noted
         // it yet.
-        let first = raft.lastIndex.next
+        let first = recovered.end.index.next
         let entries = [
-            LogEntry(term: term, index: first, payload: .configuration(raft.configuration)),
+            LogEntry(term: term, index: first, payload: .configuration(recovered.configuration)),
             LogEntry(term: term, index: first.next, payload: .configuration(next)),
         ]
-        try stores.log.write(
-            hardState: HardState(
-                term: term, votedFor: configuration.node, commitIndex: recovered.hardState.commitIndex),
-            truncateFrom: nil, entries: entries)
+        var hardState = HardState(
+            term: term, votedFor: configuration.node, commitIndex: recovered.hardState.commitIndex)
+        hardState.controlPlane = recovered.hardState.controlPlane
+        try stores.log.write(hardState: hardState, truncateFrom: nil, entries: entries)
         try stores.log.close()
         try stores.catalogStore.close()
         return Outcome(
-            index: raft.lastIndex, masterKeys: stores.catalog.masterKeysInOrder.count,
+            index: recovered.end.index, masterKeys: stores.catalog.masterKeysInOrder.count,
             others: others)
     }
 
@@ -93,12 +94,14 @@ package struct StoppedNode {
         catalog.beginLineage(lineage, founder: configuration.node, records: records, at: index)
         catalog.beginIncarnation(
             cluster: configuration.cluster, from: backup, on: configuration.node, at: Clock.wallClockSeconds)
+        let term = backup.term.next(atSecond: Clock.wallClockSeconds)
+        selectEngine(in: &catalog, index: index, term: term)
         let others = records.map(\.id).filter { $0 != configuration.node }
         let voters = VoterConfiguration(voters: [configuration.node], learners: others, lineage: lineage)
         try StateDirectory.make(directory)
         try StoredLineage.begin(
             in: directory, cluster: configuration.cluster, node: configuration.node, rows: catalog.allRows,
-            snapshot: SnapshotMetadata(lastIndex: index, lastTerm: backup.term, configuration: voters))
+            snapshot: SnapshotMetadata(lastIndex: index, lastTerm: term, configuration: voters))
         return Outcome(
             index: backup.index, masterKeys: catalog.masterKeysInOrder.count, others: others,
             rollback: catalog.recovery.settings?.rollback.map {
@@ -126,10 +129,10 @@ package struct StoppedNode {
         }
     }
 
-    private var records: [NodeRecord] { Coordinator.records(of: configuration) }
+    var records: [NodeRecord] { Coordinator.records(of: configuration) }
 
     /// Later lines have greater numbers, wherever they begin: the one that began last goes on.
-    private static func nextLineage(after lineage: UInt64?) -> UInt64 {
+    static func nextLineage(after lineage: UInt64?) -> UInt64 {
         max(Clock.wallClockMilliseconds, (lineage ?? 0) + 1)
     }
 }

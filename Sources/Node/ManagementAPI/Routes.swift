@@ -49,6 +49,7 @@ struct Routes: Sendable {
             ("/v1/nodes/:id/promote", [(.post, .administrator, promoteNode)]),
             ("/v1/nodes/:id/remove", [(.post, .administrator, removeNode)]),
             ("/v1/nodes/transfer-leadership", [(.post, .administrator, transferLeadership)]),
+            ("/v1/controlplane/migrate", [(.post, .administrator, migrateControlPlane)]),
             ("/v1/sites", [(.get, .everyRole, sites)]),
             ("/v1/sites/:name/down", [(.post, .administrator, declareSiteDown)]),
             ("/v1/sites/:name/up", [(.post, .administrator, declareSiteUp)]),

@@ -38,7 +38,8 @@ struct HSMCluster: AsyncParsableCommand {
             """,
         version: "hsmcluster \(SoftwareVersion.current)",
         subcommands: [
-            Status.self, Nodes.self, Sites.self, Endpoints.self, Connections.self, KeyStore.self,
+            Status.self, Nodes.self, Sites.self, ControlPlaneCommand.self, Endpoints.self, Connections.self,
+            KeyStore.self,
             MasterKey.self, Partitions.self, Keys.self,
             Credentials.self, Cards.self, Diversify.self, Certificates.self, Access.self, Approvals.self,
             Policy.self, CeremonyCommand.self,

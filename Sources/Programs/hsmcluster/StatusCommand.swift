@@ -42,7 +42,8 @@ struct Status: AsyncParsableCommand {
         let quorum = status.quorum ? "quorum" : "NO QUORUM"
         var parts = [
             "Cluster \(status.cluster.printable): \(quorum), leader \(leader), term \(status.term), "
-                + "commit index \(status.commitIndex), applied \(status.appliedIndex)",
+                + "commit index \(status.commitIndex), applied \(status.appliedIndex)"
+                + (status.controlPlane?.engine == .etcd ? ", control plane etcd" : ""),
             Tables.nodes(status.nodes), Tables.endpoints(status.endpoints),
             Tables.keyStores(status.keyStores), Tables.masterKeys(status.masterKeys),
         ]

@@ -103,7 +103,7 @@ extension Simulation {
         case .raft, .gossip, .routes: guard wireSample.isMultiple(of: 32) else { return message }
         case .request, .answer, .relayRequest, .relayResponse:
             guard wireSample.isMultiple(of: 2) else { return message }
-        case .snapshotChunk, .snapshotAnswer, .removed, .rejoin, .introduction: break
+        case .snapshotChunk, .snapshotAnswer, .removed, .rejoin, .introduction, .controlPlane: break
         }
         do {
             let (kind, payload) = try message.encoded()

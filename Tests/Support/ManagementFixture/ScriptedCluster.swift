@@ -212,6 +212,14 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
         return nodes
     }
 
+    package func migrate(_ request: MigrateControlPlane, requestID: RequestID) async throws(ManagementError)
+        -> ControlPlaneStatus
+    {
+        requestIDs.append(requestID)
+        try await act()
+        return ControlPlaneStatus(engine: request.to, available: true)
+    }
+
     /// Returns the site as declared.
     package func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
         -> [SiteStatus]

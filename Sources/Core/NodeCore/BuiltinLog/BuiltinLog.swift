@@ -5,9 +5,13 @@ import Raft
 // The default engine: the nodes run Raft among themselves. Only the files in this folder import `Raft`.
 
 package struct BuiltinLog: ReplicatedLog {
-    package typealias Settings = RaftSettings
     package typealias Message = Raft.Message
     package typealias Envelope = Raft.Envelope
+
+    static let standardSettings = RaftSettings()
+    /// For ticks of 25 ms.
+    package static let productionSettings = RaftSettings(
+        heartbeatTicks: 3, electionTicks: 12, tellsCommitAtOnce: false, gathersCommands: true)
 
     /// Work that must wait until the node has handled the events reported so far.
     enum Deferred: Sendable {
@@ -44,6 +48,24 @@ package struct BuiltinLog: ReplicatedLog {
         rejoinPeriod = settings.rejoinPeriod
     }
 
+    init(_ start: LogStart) {
+        let raft = Consensus(
+            id: start.settings.id, settings: start.settings.raft, recovered: start.state,
+            appliedIndex: start.appliedIndex, seed: start.seed)
+        self.init(raft, settings: start.settings, incarnation: start.incarnation)
+    }
+
+    package func storedState(appliedIndex: LogIndex) -> RecoveredState? {
+        guard !snapshots.hasArrived else { return nil }
+        let entries = (appliedIndex.rawValue..<lastIndex.rawValue).compactMap { entry(at: LogIndex($0).next) }
+        return RecoveredState(
+            hardState: HardState(
+                term: term, votedFor: raft.votedFor, commitIndex: commitIndex, lostEnd: raft.lostEnd,
+                rejoin: raft.rejoin),
+            entries: entries, snapshot: raft.snapshotMetadata(at: appliedIndex),
+            initialConfiguration: configuration)
+    }
+
     // MARK: Requests
 
     package mutating func take(_ request: LogRequest, at moment: Moment, into effects: inout NodeEffects) {
@@ -72,6 +94,7 @@ package struct BuiltinLog: ReplicatedLog {
             guard let catalog = snapshots.installed(metadata) else { return }
             deferred += [.report(.restored(catalog, metadata)), .step(.snapshotInstalled(metadata))]
         case .storageImpeded(let isFull): step(.storageImpeded(isFull))
+        case .completed, .stop: break
         }
     }
 
@@ -200,6 +223,7 @@ package struct BuiltinLog: ReplicatedLog {
         LogCondition(bootstrapAwaits: raft.founding?.unheard, rejoin: raft.rejoin, lostEnd: raft.lostEnd)
     }
 
+    package var electionDelay: Duration { .zero }
     package func quorum(of voters: Int) -> Int { voters / 2 + 1 }
     package func isResponsive(_ peer: PeerStatus) -> Bool {
         peer.hasAnswered && peer.silentTicks < raft.settings.electionTicks

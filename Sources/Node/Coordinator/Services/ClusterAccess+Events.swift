@@ -14,10 +14,10 @@ extension ClusterAccess {
         let isUpgraded: Bool
 
         init(_ node: Node) {
-            hasLeader = node.raft.leader != nil
+            hasLeader = node.log.leader != nil
             isNearlyFull = node.catalog.unexportedAuditRecords >= AuditSpool.nearlyFull
             let wasUpgraded = node.catalog.access.rules.eventBatches != nil
-            isUpgraded = node.raft.configuration.members.allSatisfy { member in
+            isUpgraded = node.log.configuration.members.allSatisfy { member in
                 node.gossip.commandVersion(of: member).map { $0 >= AccessCommand.controlVersion }
                     ?? wasUpgraded
             }

@@ -68,7 +68,7 @@ extension ClusterEndpoints {
             }
             let record = node.catalog.endpoints[name]
             let isEnrolling =
-                node.isReachable(name) && node.raft.leader != nil && record?.wasInService != true
+                node.isReachable(name) && node.log.leader != nil && record?.wasInService != true
                 && record?.profile?.restrictions == nil
             let isSettled = EndpointCheckReport(name: name, node: node).isSettled && !isEnrolling
             if isSettled || ContinuousClock.now >= end || Task.isCancelled { return node }

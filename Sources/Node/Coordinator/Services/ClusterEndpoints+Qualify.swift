@@ -59,7 +59,7 @@ extension ClusterEndpoints {
         let twin = catalog.undeclaredPath(to: found.transportKeys, besides: name)
         let before = catalog.endpoints[name]
         var changes: [RowChange] = []
-        _ = catalog.apply(command, term: node.raft.term, index: node.appliedIndex, changes: &changes)
+        _ = catalog.apply(command, term: node.log.term, index: node.appliedIndex, changes: &changes)
         // Without a quorum the report is still correct. The first results are the leader's to record.
         if isMember, recorded.restrictions != nil, isDetailed || catalog.endpoints[name] != before {
             _ = try? await ask(.change(command), requestID: nil)

@@ -1,8 +1,8 @@
 import ClusterModel
 import KeyCatalog
+import LogModel
 import ManagementModel
 import NodeCore
-import Raft
 import Synchronization
 
 // The endpoints as people see and change them while the cluster runs.
@@ -51,7 +51,7 @@ final class ClusterEndpoints: EndpointService, ServicePart {
                 .invalidRequest, detail: "The listed nodes are all in site \(common), not in \(site).",
                 whatToDo: "Correct or omit the site, or list a node of that site.", requestID: requestID)
         }
-        guard let unfit = nodes.first(where: { !node.raft.configuration.isMember($0) || node.isWitness($0) })
+        guard let unfit = nodes.first(where: { !node.log.configuration.isMember($0) || node.isWitness($0) })
         else { return }
         throw ManagementError(
             .invalidRequest,

@@ -1,8 +1,8 @@
 import ClusterModel
 import KeyCatalog
+import LogModel
 import ManagementModel
 import NodeCore
-import Raft
 
 // Changing the passphrase of the software key store. The node that is asked draws new parameters; every node's vault
 // tries them and says in the log that it can open them; once all voters have, the leader's vault seals the keys anew,
@@ -30,7 +30,7 @@ extension Node {
     /// to.
     fileprivate func maySealAnew(_ resealing: Resealing) -> Bool {
         // A witness has no vault, so its followers step in; the catalog accepts the first result.
-        (isLeader || raft.leader.map(isWitness) == true) && resealing.confirmedBy.contains(settings.id)
+        (isLeader || log.leader.map(isWitness) == true) && resealing.confirmedBy.contains(settings.id)
             && (resealing.isForced || Set(passphraseHolders).isSubset(of: resealing.confirmedBy))
     }
 }

@@ -10,7 +10,7 @@ extension ClusterNodes {
     package func backup() async throws(ManagementError) -> Backup {
         var latest = await onLoop { $0.snapshot }
         // A follower may not have applied a key that has just been acknowledged.
-        if !latest.isLeader, latest.raft.leader != nil, let current = try? await currentNode() {
+        if !latest.isLeader, latest.log.leader != nil, let current = try? await currentNode() {
             latest = current
         }
         let node = latest
@@ -21,7 +21,7 @@ extension ClusterNodes {
         let file = await Self.onOwnThread { () -> [UInt8]? in
             let backup = CatalogBackup(
                 cluster: configuration.cluster, node: node.settings.id, madeAt: Clock.wallClockSeconds,
-                index: node.appliedIndex, term: node.raft.term(at: node.appliedIndex) ?? node.raft.term,
+                index: node.appliedIndex, term: node.log.term(at: node.appliedIndex) ?? node.log.term,
                 rows: node.catalog.allRows)
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

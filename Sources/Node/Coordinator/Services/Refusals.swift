@@ -14,6 +14,13 @@ extension ManagementError {
                 ? "This node waits for the others to take it in."
                 : "\(reachable) of \(voters) nodes can be reached; a majority is needed."
             self.init(.noQuorum, detail: detail, requestID: requestID)
+        case .controlPlaneUnavailable(let reason):
+            self.init(
+                .noQuorum, detail: "The control plane is unavailable: \(reason).",
+                whatToDo: "Existing keys remain usable. See 'hsmcluster controlplane status'.",
+                requestID: requestID)
+        case .migrationBlocked(let reason):
+            self.init(.migrationBlocked, detail: "Migration refused: \(reason).", requestID: requestID)
         case .noLeader:
             self.init(.noLeader, detail: "No leader was elected in time.", requestID: requestID)
         case .pending(let id):

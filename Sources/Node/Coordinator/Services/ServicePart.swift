@@ -38,7 +38,8 @@ extension ServicePart {
     func report() async -> StatusReport {
         let (node, haltReason) = await onLoop { ($0.snapshot, $0.haltReason) }
         return StatusReport(
-            configuration: configuration, node: node, haltReason: haltReason, validity: handle.validity())
+            configuration: configuration, node: node, haltReason: haltReason, validity: handle.validity(),
+            unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints)
     }
 
     func catalogView() async throws(ManagementError) -> CatalogView {

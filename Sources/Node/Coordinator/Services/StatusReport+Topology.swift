@@ -1,14 +1,14 @@
 import ClusterModel
 import KeyCatalog
+import LogModel
 import ManagementModel
 import NodeCore
-import Raft
 
 // Sites and routes in a node's status.
 
 extension StatusReport {
     var sites: [SiteStatus] {
-        let (members, catalog) = (node.raft.configuration.members.sorted(), node.catalog)
+        let (members, catalog) = (node.log.configuration.members.sorted(), node.catalog)
         let names = hsmSites(catalog.presentEndpoints).union(members.compactMap { node.site(of: $0) })
         return names.union(catalog.topology.downSites).sorted().map { name in
             let endpoints = catalog.presentEndpoints.filter { node.site(ofEndpoint: $0) == name }

@@ -2,10 +2,10 @@ import ClusterConfiguration
 import ClusterModel
 import Gossip
 import KeyCatalog
+import LogModel
 import ManagementModel
 import NodeCore
 import OperationWire
-import Raft
 import TransportSecurity
 
 // A node's view as a report for people: what is agreed (from the catalog), what is believed (from gossip), and
@@ -16,12 +16,13 @@ struct StatusReport {
     var node: Node
     var haltReason: String?
     var validity: CertificateValidity
+    var unreachableEtcdEndpoints: [String]
 
     var status: ClusterStatus {
-        let leader = haltReason == nil ? node.raft.leader : nil
+        let leader = haltReason == nil ? node.log.leader : nil
         var status = ClusterStatus(
             cluster: configuration.cluster, node: node.settings.id, quorum: leader != nil, leader: leader,
-            term: node.raft.term, commitIndex: node.raft.commitIndex, appliedIndex: node.appliedIndex,
+            term: node.log.term, commitIndex: node.log.commitIndex, appliedIndex: node.appliedIndex,
             nodes: listedNodes.map(nodeStatus),
             endpoints: endpointNames.map { endpoint($0, record: node.catalog.endpoints[$0]) },
             keyStores: KeyStoreStatus.list(
@@ -36,6 +37,7 @@ struct StatusReport {
                 freeBytes: StateDirectory.freeBytes(configuration.stateDirectory),
                 backupAt: StateDirectory.lastBackup(configuration.stateDirectory)))
         let (sites, objects) = (sites, publicDataObjects)
+        status.controlPlane = controlPlane
         status.sites = sites.isEmpty ? nil : sites
         let recovery = RecoveryReport(node)
         status.recovery = recovery.summary
@@ -91,13 +93,13 @@ struct StatusReport {
     }
 
     private func isListed(_ id: NodeID) -> Bool {
-        node.voters.isEmpty || node.raft.configuration.isMember(id)
+        node.voters.isEmpty || node.log.configuration.isMember(id)
     }
 
     private func membership(_ id: NodeID) -> NodeMembership {
         if id == node.settings.id, node.isRemoved { return .removed }
-        if node.raft.configuration.isVoter(id) { return .voter }
-        return node.raft.configuration.isMember(id) ? .learner : .none
+        if node.log.configuration.isVoter(id) { return .voter }
+        return node.log.configuration.isMember(id) ? .learner : .none
     }
 
     private func nodeStatus(_ voter: NodeRecord) -> NodeStatus {
@@ -106,22 +108,22 @@ struct StatusReport {
         var role = NodeRole.unknown
         if isLocal {
             role =
-                switch node.raft.role.kind {
+                switch node.log.role {
                 case .leader: .leader
                 case .follower: .follower
                 case .candidate, .preCandidate: .candidate
                 }
-        } else if node.raft.leader == voter.id {
+        } else if node.log.leader == voter.id {
             role = .leader
-        } else if member?.state == .alive, node.raft.leader != nil {
+        } else if member?.state == .alive, node.log.leader != nil {
             role = .follower
         }
         var status = NodeStatus(
             id: voter.id, role: role, state: isLocal ? .alive : memberState(member),
             address: voter.peerAddress, api: voter.apiAddress, membership: membership(voter.id),
-            isLocal: isLocal, term: isLocal ? node.raft.term : nil,
+            isLocal: isLocal, term: isLocal ? node.log.term : nil,
             matchIndex: isLocal
-                ? node.raft.lastIndex : node.raft.peers.first { $0.id == voter.id }?.matchIndex)
+                ? node.log.lastIndex : node.log.peers.first { $0.id == voter.id }?.matchIndex)
         status.site = node.site(of: voter.id)
         status.witness = node.isWitness(voter.id) ? true : nil
         return status
@@ -258,8 +260,10 @@ struct StatusReport {
         if node.isRemoved {
             warnings.append(
                 "node \(node.settings.id) was removed from the cluster and takes no part any more: stop it")
-        } else if let founding = node.raft.founding {
-            let unheard = founding.unheard.map(\.description).joined(separator: ", ")
+        } else if let outage = node.log.condition.outage {
+            warnings.append("changes are not possible: \(outage)")
+        } else if let awaited = node.log.condition.bootstrapAwaits {
+            let unheard = awaited.map(\.description).joined(separator: ", ")
             warnings.append(
                 "node \(node.settings.id) has an empty disk and waits for node \(unheard) to say whether the cluster is "
                     + "new: a new one begins once all its nodes run and reach each other")
@@ -271,7 +275,7 @@ struct StatusReport {
             warnings.append(
                 "node \(node.settings.id) waits to be added: run 'hsmcluster nodes add \(node.settings.id) ...'"
             )
-        } else if node.raft.leader == nil {
+        } else if node.log.leader == nil {
             warnings.append(
                 node.reachesMajority
                     ? "no leader: an election is under way"
@@ -294,15 +298,15 @@ struct StatusReport {
                 "node \(outdated.joined(separator: ", ")) runs an older version, and what it cannot carry out is refused: "
                     + "upgrade it, or remove it if it does not come back")
         }
-        if let lost = node.raft.lostEnd {
+        if let lost = node.log.condition.lostEnd {
             warnings.append(
                 "node \(node.settings.id) is under repair: its disk was damaged or rolled back, and of its log, which ended at entry "
-                    + "\(lost.index) of term \(lost.term), everything after entry \(node.raft.lastIndex) is missing. It "
+                    + "\(lost.index) of term \(lost.term), everything after entry \(node.log.lastIndex) is missing. It "
                     + "does not lead until a leader has sent that again")
         }
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
         warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)
-        warnings += accessWarnings + endpointWarnings + topologyWarnings
+        warnings += accessWarnings + endpointWarnings + topologyWarnings + controlPlaneWarnings
         warnings += replicaWarnings
         return warnings
     }

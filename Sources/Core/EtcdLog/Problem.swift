@@ -1,0 +1,36 @@
+import ClusterModel
+
+// Why the content of the prefix prevents changes. The texts appear in the log, in the status and in errors.
+
+enum Problem {
+    static let invalid =
+        "the etcd prefix holds data that this node cannot read. Check controlPlane.etcd.prefix and the node's version. "
+        + "If the data is damaged, delete the prefix, and the nodes rewrite it"
+    static let otherCluster =
+        "the etcd prefix belongs to another cluster. Set another controlPlane.etcd.prefix"
+    static let occupied =
+        "a running cluster is using the etcd prefix. Stop its nodes or set another controlPlane.etcd.prefix, "
+        + "and restart this node"
+    static let superseded =
+        "the cluster was restored or recovered without this node. Stop the node, run 'hsmclusterd rejoin' and start it"
+    static let diverged =
+        "etcd was restored from an older snapshot and then changed, so the nodes have different catalogs. Stop them, "
+        + "run 'hsmclusterd recover' on the node whose catalog you keep, and 'hsmclusterd rejoin' on the others"
+
+    static func notMember(_ node: NodeID) -> String {
+        "node \(node) is not a member of the cluster. Run 'hsmcluster nodes add \(node) ...'"
+    }
+
+    static func waiting(for nodes: [NodeID], hasLostEntries: Bool) -> String {
+        let cause =
+            hasLostEntries
+            ? "etcd was restored from an older snapshot, or the prefix was deleted or changed"
+            : "the etcd prefix is not initialized yet"
+        guard !nodes.isEmpty else {
+            return cause + ". Waiting for the node with the latest catalog to write it to etcd"
+        }
+        return cause
+            + ". Waiting for node \(nodes.map(\.description).joined(separator: ", ")) to connect to the same etcd and prefix"
+            + (hasLostEntries ? ". If that node is lost, run 'hsmclusterd recover' on another" : "")
+    }
+}

@@ -1,0 +1,80 @@
+import ClusterConfiguration
+import ClusterModel
+import KeyCatalog
+import LogModel
+import ManagementModel
+import NodeCore
+
+// Migration between the engines, and the control plane's part of the status.
+
+extension ClusterNodes {
+    /// Returns when the new engine serves reads. Repeating the request waits for a migration in progress.
+    package func migrate(_ request: MigrateControlPlane, requestID: RequestID) async throws(ManagementError)
+        -> ControlPlaneStatus
+    {
+        let engine: ControlPlane.Engine = request.to == .etcd ? .etcd : .builtin
+        // This node may not have heard of an earlier migration yet.
+        _ = try await catalogView()
+        let (current, checked) = await onLoop { ($0.snapshot.controlPlane, $0.snapshot.migrationTarget) }
+        guard current.engine != engine else { return await report().controlPlane }
+        let migration = Migration(
+            to: engine, epoch: current.epoch + 1,
+            target: engine == .etcd ? try target(checked, requestID) : nil)
+        _ = try await ask(.change(.migrate(migration)), requestID: requestID)
+        let deadline = ContinuousClock.now + .seconds(15)
+        while (try? await catalogView()) == nil {
+            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(200))) != nil
+            else {
+                let reason = await report().controlPlane.etcd?.error ?? "no leader has been elected yet"
+                throw ManagementError(
+                    .timeout, detail: "The migration is committed but not complete: \(reason).",
+                    whatToDo: "It continues automatically. Repeat the command to wait for it.",
+                    requestID: requestID)
+            }
+        }
+        return await report().controlPlane
+    }
+
+    private func target(_ checked: MigrationTarget?, _ requestID: RequestID) throws(ManagementError) -> String
+    {
+        let reason: String
+        switch checked {
+        case .ready(let target): return target
+        case .unusable(let cause): reason = "cannot use etcd: \(cause)"
+        case nil: reason = "was started without controlPlane.etcd in node.yaml"
+        }
+        throw ManagementError(
+            ClientRefusal.migrationBlocked("node \(configuration.node) \(reason)"), requestID: requestID)
+    }
+}
+
+extension StatusReport {
+    var controlPlane: ControlPlaneStatus {
+        let isOnEtcd = node.controlPlane.engine == .etcd
+        var etcd = configuration.etcd.map {
+            ControlPlaneStatus.Etcd(endpoints: $0.endpoints, prefix: $0.prefix)
+        }
+        etcd?.error = node.log.condition.outage
+        etcd?.unreachable = unreachableEtcdEndpoints
+        if !isOnEtcd, case .unusable(let reason) = node.migrationTarget { etcd?.error = reason }
+        return ControlPlaneStatus(
+            engine: isOnEtcd ? .etcd : .builtin, available: haltReason == nil && node.log.leader != nil,
+            etcd: etcd)
+    }
+
+    var controlPlaneWarnings: [String] {
+        guard let etcd = controlPlane.etcd else { return [] }
+        let id = node.settings.id
+        guard node.controlPlane.engine == .etcd else {
+            return [
+                etcd.error.map { "node \(id) could not migrate to its configured etcd: \($0)" }
+                    ?? "etcd is configured but not in use: run 'hsmcluster controlplane migrate --to etcd', or remove controlPlane from node.yaml"
+            ]
+        }
+        return etcd.error != nil
+            ? []
+            : etcd.unreachable.map {
+                "node \(id) cannot use the etcd member \($0): check the member and its address"
+            }
+    }
+}

@@ -1,0 +1,187 @@
+import AsyncHTTPClient
+import ClusterConfiguration
+import ClusterModel
+import EtcdLog
+import Foundation
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import NIOSSL
+
+// HTTP connections to etcd with one set of credentials. The client replaces the object when the files change.
+
+final class EtcdConnection: Sendable {
+    /// The contents of the files that the configuration names.
+    struct Credentials: Equatable {
+        var authority: [UInt8]?
+        var certificate: [UInt8]?
+        var key: [UInt8]?
+        var password: String?
+
+        init(_ configuration: EtcdConfiguration) throws(EtcdFailure) {
+            if let tls = configuration.tls {
+                authority = try Self.read(tls.authority)
+                if !tls.key.isEmpty {
+                    (certificate, key) = (try Self.read(tls.certificate), try Self.read(tls.key))
+                }
+            }
+            let path: String
+            switch configuration.user?.password {
+            case nil: return
+            case .environment(let name):
+                password = try Self.variable(name)
+                return
+            case .file(let file): path = file
+            case .credential(let name): path = try Self.variable("CREDENTIALS_DIRECTORY") + "/" + name
+            }
+            let text = String(decoding: try Self.read(path), as: UTF8.self)
+            password = String(text.trimmingPrefix("\u{FEFF}").prefix { !$0.isNewline })
+        }
+
+        private static func read(_ path: String) throws(EtcdFailure) -> [UInt8] {
+            guard
+                let data = try? FileHandle(forReadingFrom: URL(fileURLWithPath: path)).read(
+                    upToCount: 1 << 20)
+            else {
+                throw EtcdFailure(
+                    "\(path), named in controlPlane.etcd, is missing, empty or not readable",
+                    isTransient: false)
+            }
+            return [UInt8](data)
+        }
+
+        private static func variable(_ name: String) throws(EtcdFailure) -> String {
+            guard let value = ProcessInfo.processInfo.environment[name] else {
+                throw EtcdFailure("the etcd password cannot be read: \(name) is not set", isTransient: false)
+            }
+            return value
+        }
+    }
+
+    /// A full read of the log, in base64.
+    static let largestResponse = 2 * EtcdLimits.batchesPerRead * EtcdLimits.valueBytes
+
+    let credentials: Credentials
+    let http: HTTPClient
+
+    init(_ credentials: Credentials, on loop: any EventLoop) throws(EtcdFailure) {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.minimumTLSVersion = .tlsv12
+        do {
+            tls.trustRoots =
+                try credentials.authority.map { .certificates(try NIOSSLCertificate.fromPEMBytes($0)) }
+                ?? .default
+            if let certificate = credentials.certificate, let key = credentials.key {
+                tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map {
+                    .certificate($0)
+                }
+                tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: key, format: .pem))
+                // Fails while only one of the two files has been renewed.
+                _ = try NIOSSLContext(configuration: tls)
+            }
+        } catch {
+            throw EtcdFailure(
+                "controlPlane.etcd.tls must name PEM certificates and a matching, unencrypted key",
+                isTransient: false)
+        }
+        var settings = HTTPClient.Configuration(tlsConfiguration: tls, redirectConfiguration: .disallow)
+        settings.timeout.connect = .seconds(2)
+        settings.connectionPool.retryConnectionEstablishment = false
+        settings.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 16
+        settings.httpVersion = .http1Only
+        self.credentials = credentials
+        http = HTTPClient(eventLoopGroup: loop, configuration: settings)
+    }
+
+    deinit { http.shutdown { _ in } }
+
+    static func request(_ url: String, _ body: String, token: String?) throws -> HTTPClient.Request {
+        // With this metadata, a member without a leader fails at once and closes its watches.
+        var headers: HTTPHeaders = ["Content-Type": "application/json", "Grpc-Metadata-Hasleader": "true"]
+        if let token { headers.add(name: "Authorization", value: token) }
+        return try HTTPClient.Request(url: url, method: .POST, headers: headers, body: .string(body))
+    }
+
+    func post<Value: Decodable & Sendable>(_ url: String, _ body: String, token: String?, timeout: Duration)
+        -> EventLoopFuture<Value>
+    {
+        http.eventLoopGroup.any().makeCompletedFuture { try Self.request(url, body, token: token) }.flatMap {
+            request in
+            let delegate = ResponseAccumulator(request: request, maxBodySize: Self.largestResponse)
+            return self.http.execute(
+                request: request, delegate: delegate, deadline: .now() + TimeAmount(timeout)
+            ).futureResult
+        }.flatMapThrowing { response in
+            let data = response.body?.withUnsafeReadableBytes { Data($0) } ?? Data()
+            guard response.status == .ok else { throw Rejection(status: response.status.code, body: data) }
+            return try JSONDecoder().decode(Value.self, from: data)
+        }
+    }
+}
+
+/// An error response.
+struct Rejection: Error {
+    var status: UInt
+    var message: String
+
+    init(status: UInt, body: Data) {
+        self.status = status
+        let text = (try? JSONDecoder().decode(GatewayJSON.Status.self, from: body))?.message
+        message = String(
+            decoding: (text.map { Data($0.utf8) } ?? body).prefix(200).filter { (0x20..<0x7F).contains($0) },
+            as: UTF8.self)
+    }
+
+    var needsNewToken: Bool {
+        status == 401 || message.contains("revision of auth store is old")
+            || message.contains("revision in header is old") || message.contains("user name is empty")
+    }
+
+    /// Set for errors that every member would return.
+    var remedy: String? {
+        Self.remedies.first { message.contains($0.key) }?.value
+    }
+
+    private static let remedies: KeyValuePairs = [
+        "database space exceeded": "Compact and defragment etcd, then run 'etcdctl alarm disarm'",
+        "permission denied": "Grant the etcd user readwrite permission on the prefix",
+        "authentication failed": "Correct controlPlane.etcd.user",
+        "user name is empty": "Set controlPlane.etcd.user",
+        "authentication is not enabled": "Enable authentication in etcd, or remove controlPlane.etcd.user",
+        "CommonName": "Use a client certificate without a common name, and set controlPlane.etcd.user",
+        "request is too large": "Set etcd's --max-request-bytes to at least 1 MiB",
+        "too many operations": "Set etcd's --max-txn-ops to at least 16",
+    ]
+}
+
+extension EtcdFailure {
+    init(_ error: any Error) {
+        switch error {
+        case let failure as EtcdFailure: self = failure
+        case let rejection as Rejection where rejection.status == 404:
+            self.init(
+                "no JSON gateway at /v3; use etcd 3.4 or later with enable-grpc-gateway", isTransient: false)
+        case let rejection as Rejection:
+            self.init(
+                rejection.message,
+                isTransient: rejection.status >= 500 || [401, 408, 429].contains(rejection.status))
+        case is DecodingError: self.init("unexpected response", isTransient: true)
+        case let error as NIOConnectionError:
+            self =
+                error.connectionErrors.first.map { Self($0.error) }
+                ?? Self("the host name cannot be resolved", isTransient: false)
+        case let error as IOError:
+            self.init(
+                String(cString: strerror(error.errnoCode)).lowercased(),
+                isTransient: [ECONNRESET, EPIPE].contains(error.errnoCode))
+        case NIOSSLError.uncleanShutdown: self.init("connection closed", isTransient: true)
+        case is NIOSSLError, is NIOSSLExtraError, is BoringSSLError:
+            let cause = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)|(failedToValidateHostname)/).flatMap
+            { $0.1 ?? $0.2 }
+            self.init("TLS failed (\(cause ?? "handshake")); check controlPlane.etcd.tls", isTransient: false)
+        case let error as HTTPClientError where error == .remoteConnectionClosed:
+            self.init("connection closed", isTransient: true)
+        default: self.init("no response", isTransient: true)
+        }
+    }
+}

@@ -1,0 +1,106 @@
+import ClusterModel
+import LogModel
+import Testing
+
+@testable import EtcdLog
+@testable import NodeCore
+
+// What only the etcd engine has to withstand.
+
+@Suite struct EtcdEngineTests {
+    let test = EngineCluster(.etcd, nodes: 2)
+
+    @Test func oneOfTwoNodesGeneratesKeys() {
+        let survivor = test.follower
+        test.cluster.crash(test.leader)
+        test.generate(through: survivor)
+        test.verify()
+    }
+
+    @Test func anIdleClusterWritesNothing() {
+        test.cluster.run(milliseconds: 2_000)
+        let before = test.etcd.bytesWritten
+        test.cluster.run(milliseconds: 25_000)
+        #expect(test.etcd.bytesWritten == before)
+    }
+
+    @Test func snapshotsReplaceTheLog() {
+        test.write(60, through: test.leader)
+        test.verify()
+        #expect(test.etcd.keys(in: .folder("log")).count < 60)
+        #expect(test.etcd.keys(in: .folder("snapshots")).count == 1)
+    }
+
+    @Test(arguments: [false, true]) func followersKeepUpWithoutAWorkingWatch(isCompacted: Bool) {
+        (test.etcd.stallsWatches, test.etcd.compactsAtOnce) = (true, isCompacted)
+        for _ in 0..<2 {
+            test.write(3, through: test.leader)
+            test.verify()
+        }
+    }
+
+    @Test(arguments: ["connection refused", "database space exceeded"])
+    func changesFailWithTheReasonAndResume(reason: String) {
+        let leader = test.leader
+        if reason.hasPrefix("database") {
+            test.etcd.isFull = true
+        } else {
+            test.etcd.unreachableFrom = Set(test.ids)
+        }
+        #expect(
+            test.cluster.reply(test.beginWrite(through: leader), of: leader)
+                == .refused(.controlPlaneUnavailable(reason)))
+        test.etcd.isFull = false
+        test.heal()
+        test.verify()
+        test.write(through: leader)
+    }
+
+    @Test(arguments: [false, true]) func aRestoredEtcdIsRewrittenOnceAllVotersAreBack(isEmpty: Bool) {
+        let snapshot = isEmpty ? ModelEtcd.Contents() : test.etcd.contents
+        let (leader, follower) = (test.leader, test.follower)
+        test.generate(through: leader)
+        test.cluster.crash(follower)
+        test.generate(through: leader)
+        test.cluster.crash(leader)
+        test.etcd.restore(snapshot)
+        test.cluster.restart(follower)
+        test.cluster.run(milliseconds: 5_000)
+        #expect(test.outage(on: follower) == Problem.waiting(for: [leader], hasLostEntries: true))
+        test.heal()
+        test.verify()
+        test.generate(through: follower)
+        test.verify()
+    }
+
+    @Test func aRunningLeaderNoticesARestore() {
+        let snapshot = test.etcd.contents
+        for _ in 0..<2 {
+            test.generate(through: test.leader)
+            test.etcd.restore(snapshot)
+            test.beginGeneration(through: test.leader)
+            test.verify()
+        }
+    }
+
+    @Test func aNodeAsOldAsTheRestoredEtcdReusesNoLabelAndIsStoppedByANewerOne() {
+        let (leader, stale) = (test.leader, test.follower)
+        test.cluster.crash(stale)
+        let snapshot = test.etcd.contents
+        test.generate(through: leader)
+        test.cluster.crash(leader)
+        test.etcd.restore(snapshot)
+        test.cluster.restart(stale)
+        test.generate(through: stale)
+        #expect(Set(test.labels).count == 2)
+        test.heal()
+        test.wait("the conflict") { test.ids.allSatisfy { test.outage(on: $0) == Problem.diverged } }
+    }
+
+    @Test func foreignDataIsLeftAlone() {
+        test.etcd.contents.keys[Key.head] = (Array("other".utf8), 0)
+        let before = test.etcd.bytesWritten
+        test.cluster.run(milliseconds: 4_000)
+        #expect(test.outage(on: NodeID(1)) == Problem.invalid && test.etcd.bytesWritten == before)
+    }
+}

@@ -4,7 +4,7 @@ import json
 import os
 
 from cluster import wait_for
-from cryptoki import OK, SOFTHSM, TokenError
+from cryptoki import OK, SOFTHSM, TokenError, Words
 from installation import HSMS, MASTER, Card
 
 DENIED = "CKR_KEY_FUNCTION_NOT_PERMITTED"
@@ -16,6 +16,10 @@ def error_of(function, *arguments):
     except TokenError as error:
         return error.code
     return OK
+
+
+def await_result(expected, observe):
+    wait_for(expected, lambda: observe() == expected)
 
 
 def run(site):
@@ -37,7 +41,7 @@ def rotate_to_offline_token(site):
 
     site.ask("access", "add", "approver", "--role", "custodian", "--role", "administrator")
     site.ask("access", "token", "approver", "--to", "approver.token")
-    site.ask("policy", "set", "--approvals", "recovery-keys")
+    site.ask("policy", "require", "recovery-keys")
     with_approval(site, "recovery-keys", "add", "offline", "offline.der", "--yes")
     wait_for("wrapped keys", lambda: not site.warns("not yet wrapped"))
     assert [key["name"] for key in with_approval(site, "recovery-keys", "remove", "old")] == ["offline"]
@@ -52,7 +56,7 @@ def with_approval(site, *arguments):
 
 
 def application_key_states(site, application):
-    application.generate_aes("data")
+    handle = application.generate_aes("data")
     for action, *expected in [
         ("suspend", DENIED, DENIED),
         ("activate", OK, OK),
@@ -60,7 +64,9 @@ def application_key_states(site, application):
         ("compromise", DENIED, OK),
     ]:
         site.ask("keys", action, "data", "--yes")
-        assert [error_of(application.cipher, "data", direction) for direction in ("Encrypt", "Decrypt")] == expected, action
+        await_result(expected, lambda: [error_of(application.cipher, "data", way) for way in ("Encrypt", "Decrypt")])
+        copied = error_of(application.call, "C_CopyObject", handle, {"TOKEN": False}, Words())
+        assert copied == (OK if action == "activate" else "CKR_ACTION_PROHIBITED"), copied
     site.refused("key-state", "keys", "activate", "data")
     assert site.ask("keys", "activate", "data", "--force")["state"] == "active"
 
@@ -106,12 +112,12 @@ def master_key_states(site, application):
     site.rotate()
     for action in ("suspend", "deactivate", "compromise"):
         site.ask("keys", action, MASTER, "--yes", "--reason", f"test of {action}")
-        assert error_of(application.derive, MASTER) == DENIED
+        await_result(DENIED, lambda: error_of(application.derive, MASTER))
         site.refused("key-state", "diversify", "--master", MASTER, "--method", "an10922", "--input", "0102")
         assert card.authenticate() if action == "deactivate" else site.refused("key-state", *unblock)
     assert "1 registered card" in site.refused("key-state", "masterkey", "destroy", MASTER, "--yes")["detail"]
     card.update()
-    site.ask("policy", "set", "--approvals", "destruction")
+    site.ask("policy", "require", "destruction")
     assert "PKCS#11" in with_approval(site, "masterkey", "destroy", MASTER, "--yes")["warning"]
     assert application.find(MASTER) == []
     wait_for("the purge", lambda: not any(site.keys()[MASTER][member] for member in ("undeletable", "unconfirmed")))

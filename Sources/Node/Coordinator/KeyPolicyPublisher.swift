@@ -101,6 +101,11 @@ extension KeyPolicy {
             rules.removeAll {
                 (ObjectNumbers.encrypt...ObjectNumbers.derive).contains($0.type) && !key.permits($0.type)
             }
+            if key.keyState != .active {
+                // A copy or an export would escape the key's state.
+                rules.set(ObjectAttribute(ObjectNumbers.copyable, false))
+                rules.set(ObjectAttribute(ObjectNumbers.extractable, false))
+            }
             // Only private keys have CKA_ALWAYS_AUTHENTICATE; the provider never asks for a login for other keys.
             if key.application?.kind?.isPair != true {
                 rules.removeAll { $0.type == ObjectNumbers.storedAlwaysAuthenticate }

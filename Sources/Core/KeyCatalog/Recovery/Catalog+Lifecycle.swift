@@ -69,6 +69,7 @@ extension Catalog {
         case .undelete:
             guard key.isDeleted else { return }
             key.undelete()
+            if partitions[key.partition] == nil { key.owner?.partition = Partition.unassignedSlot }
         }
         store(key, &changes)
     }

@@ -26,6 +26,8 @@ extension ClusterRecovery {
             .transition(
                 key.operation, request.action, reason: request.reason ?? "", isForced: request.force == true),
             requestID)
+        // Token hosts reread the key policy every 100 ms. A script's next call should find the new state in force.
+        try? await Task.sleep(for: .milliseconds(300))
         let catalog = try await currentNode().catalog
         var info = KeyLifecycleInfo(catalog.keys[key.operation] ?? key, in: catalog)
         if key.application == nil, info.state != KeyState.active.rawValue {

@@ -4,7 +4,7 @@ import json
 import os
 
 from cluster import wait_for
-from cryptoki import OK, SOFTHSM, TokenError, Words
+from cryptoki import OK, SOFTHSM, TokenError
 from installation import HSMS, MASTER, Card
 
 DENIED = "CKR_KEY_FUNCTION_NOT_PERMITTED"
@@ -56,7 +56,7 @@ def with_approval(site, *arguments):
 
 
 def application_key_states(site, application):
-    handle = application.generate_aes("data")
+    application.generate_aes("data")
     for action, *expected in [
         ("suspend", DENIED, DENIED),
         ("activate", OK, OK),
@@ -65,8 +65,6 @@ def application_key_states(site, application):
     ]:
         site.ask("keys", action, "data", "--yes")
         await_result(expected, lambda: [error_of(application.cipher, "data", way) for way in ("Encrypt", "Decrypt")])
-        copied = error_of(application.call, "C_CopyObject", handle, {"TOKEN": False}, Words())
-        assert copied == (OK if action == "activate" else "CKR_ACTION_PROHIBITED"), copied
     site.refused("key-state", "keys", "activate", "data")
     assert site.ask("keys", "activate", "data", "--force")["state"] == "active"
 

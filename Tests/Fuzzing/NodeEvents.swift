@@ -221,6 +221,8 @@ private struct World {
         case .diversify: .derived(TokenHostSamples.derived)
         case .computeForCard, .signObject: .computed([1, 2, 3, 4, 5, 6, 7, 8])
         case .combine: .combined(CombinedKey(keyCheckValue: "A1B2C3", packages: []))
+        case .claim: .ownership(TokenOwnership(marker: nil, isOwned: true, isZeroized: false))
+        case .asOwner, .promote: .done
         case .packageObject, .hsm, .packageForgotten:
             .packaged(PackagedObject(proof: CatalogScenario.proof, attributes: [], packages: []))
         }

@@ -11,6 +11,9 @@ enum StoredValuesTarget: FuzzTarget {
 
     static func check(_ input: [UInt8]) {
         let bytes = Array(input.dropFirst())
+        if let marker = OwnerMarker(bytes: bytes) { precondition(marker.bytes == bytes) }
+        let parts = try? BackupEnvelope.open(BackupEnvelope.seal(bytes))
+        precondition(parts.map { ($0.manifest.isEmpty ? [] : $0.manifest + [0x0A]) + $0.content } == bytes)
         switch (input.first ?? 0) % 4 {
         case 0: _ = checkedDecoding(HardState.self, bytes)
         case 1: _ = checkedDecoding(SnapshotMetadata.self, bytes)

@@ -388,7 +388,7 @@ final class TestCluster {
             token.objects[specification.identity] = .init(specification: own, secret: secret)
             return .success(.made(adopted: false))
         case .inspect, .restrict, .diversify, .combine, .computeForCard, .vault, .examine,
-            .importWrapped, .signObject, .packageObject, .hsm, .packageForgotten:
+            .importWrapped, .signObject, .packageObject, .hsm, .packageForgotten, .claim, .asOwner, .promote:
             return .success(.done)
         case .generate(.application(let object)):
             return perform(.generate(.master(object.plain)), on: &token, endpoint: endpoint, for: id)

@@ -5,12 +5,13 @@ import re
 import shutil
 import sys
 
-from cluster import REPOSITORY, execute
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptoki import Words
 from installation import HSMS, MASTER
+
+from cluster import REPOSITORY, execute
 
 STACKS = REPOSITORY / "Tests/Support/stacks"
 LIBRARIES = "/usr/lib/x86_64-linux-gnu"

@@ -1,5 +1,6 @@
 """A local cluster as an operator, an application and a smart card see it."""
 
+import hashlib
 import json
 import os
 import re
@@ -12,11 +13,14 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 import yaml
-from cluster import REPOSITORY, execute, wait_for
 from cryptoki import SOFTHSM, Buffer, Mechanism, Module, Words
+
+from cluster import REPOSITORY, execute, wait_for
 
 HSMS = ["hsm-a", "hsm-b", "hsm-c"]
 MASTER = "CMS MK 4099"
+# opencryptoki has no CKM_SHA256_RSA_PKCS.
+DIGEST_INFO = bytes.fromhex("3031300d060960864801650304020105000420") + hashlib.sha256(b"message").digest()
 
 
 class Installation(ExitStack):
@@ -29,7 +33,9 @@ class Installation(ExitStack):
 
     def __exit__(self, kind, *rest):
         for log in sorted(self.folder.glob("node-*/log")) if kind else []:
-            print(f"--- {log}", *[line for line in log.read_text().splitlines() if "audit=" not in line][-12:], sep="\n")
+            print(
+                f"--- {log}", *[line for line in log.read_text().splitlines() if "audit=" not in line][-12:], sep="\n"
+            )
         if (self.folder / "settings").exists():
             self.callback(self.script, "down")
         return super().__exit__(kind, *rest)
@@ -69,7 +75,10 @@ class Installation(ExitStack):
         """Reads from the API directly, which is cheaper for polling. Returns None while the node is unavailable."""
         trust = ssl.create_default_context(cafile=self.folder / "ca/ca.pem")
         trust.load_cert_chain(self.folder / "client/admin.pem", self.folder / "client/admin.key")
-        with suppress(OSError), closing(HTTPSConnection("127.0.0.1", self.port + 101, context=trust, timeout=60)) as node:
+        with (
+            suppress(OSError),
+            closing(HTTPSConnection("127.0.0.1", self.port + 101, context=trust, timeout=60)) as node,
+        ):
             node.request("GET", path)
             if (response := node.getresponse()).status == 200:
                 return json.load(response)
@@ -93,7 +102,9 @@ class Installation(ExitStack):
         wait_for(f"{names} to be {state}", reached)
 
     def await_ownership(self, condition):
-        wait_for(condition, lambda: {token["condition"] for token in self.ask("backup", "status")["tokens"]} == {condition})
+        wait_for(
+            condition, lambda: {token["condition"] for token in self.ask("backup", "status")["tokens"]} == {condition}
+        )
 
     def card_key(self, master=MASTER):
         return self.ask("diversify", "--master", master, "--method", "an10922", "--input", "04782E21801D80", "--reveal")
@@ -124,7 +135,9 @@ class Installation(ExitStack):
         """The label and CKA_EXTRACTABLE of each replica that is really on a token."""
         text = self.tool(name, "--login", "--pin", "env:PIN", "--list-objects")
         found = re.findall(r"^(?:Secret|Private) Key Object.*?label: +(.*?)$.*?Access: +(.*?)$", text, re.S | re.M)
-        return sorted((label, "extractable" in access.split(", ")) for label, access in found if "transport" not in label)
+        return sorted(
+            (label, "extractable" in access.split(", ")) for label, access in found if "transport" not in label
+        )
 
     def restore(self, backup, change=lambda configuration: None):
         """Destroys every node's state, and starts again from a backup. Returns the report."""
@@ -175,8 +188,8 @@ class Application:
 
     def sign(self, label):
         (key,) = self.find(label, CLASS="CKO_PRIVATE_KEY")
-        self.call("C_SignInit", Mechanism("SHA256_RSA_PKCS"), key)
-        return self.call("C_Sign", b"message", Buffer(256))
+        self.call("C_SignInit", Mechanism("RSA_PKCS"), key)
+        return self.call("C_Sign", DIGEST_INFO, Buffer(256))
 
     def cipher(self, label, direction="Encrypt"):
         (key,) = self.find(label)
@@ -185,7 +198,13 @@ class Application:
 
     def derive(self, label):
         (master,) = self.find(label)
-        template = {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_AES", "VALUE_LEN": 16, "SENSITIVE": False, "EXTRACTABLE": True}
+        template = {
+            "CLASS": "CKO_SECRET_KEY",
+            "KEY_TYPE": "CKK_AES",
+            "VALUE_LEN": 16,
+            "SENSITIVE": False,
+            "EXTRACTABLE": True,
+        }
         key = self.call("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (bytes(16), 16)), master, template, Words())
         value = self.module.attribute(self.session, key, "VALUE")
         self.call("C_DestroyObject", key)

@@ -3,9 +3,10 @@
 import json
 import os
 
-from cluster import wait_for
 from cryptoki import OK, SOFTHSM, TokenError
 from installation import HSMS, MASTER, Card
+
+from cluster import wait_for
 
 DENIED = "CKR_KEY_FUNCTION_NOT_PERMITTED"
 
@@ -135,6 +136,8 @@ def history(site):
     assert sorted(subjects("generated", "copied")) == sorted(subjects("erased")) == HSMS
     assert subjects("wrapped") == ["old", "offline"]
     assert subjects("state") == ["active", "suspended", "deactivated", "compromised", "destroyed"]
-    assert [(event["actor"], event["approvedBy"]) for event in events if "approvedBy" in event] == [("admin", ["approver"])]
+    assert [(event["actor"], event["approvedBy"]) for event in events if "approvedBy" in event] == [
+        ("admin", ["approver"])
+    ]
     (site.folder / "report").write_text(json.dumps(signed).replace("compromised", "active"))
     site.refused("recovery-failed", *verify)

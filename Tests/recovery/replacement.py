@@ -4,8 +4,9 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import wait_for
 from installation import HSMS, MASTER, Application
+
+from cluster import wait_for
 
 
 def run(site):

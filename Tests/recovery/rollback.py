@@ -2,9 +2,10 @@
 
 import shutil
 
-from cluster import wait_for
 from installation import HSMS, MASTER, Card, Installation
 from lifecycle import error_of
+
+from cluster import wait_for
 
 
 def run(site):
@@ -30,7 +31,9 @@ def run(site):
     site.await_ownership("read-only")
     site.refused("endpoint-read-only", "masterkey", "generate", "--algorithm", "aes256", "--yes")
     lost = ["CMS MK 4100", "CMS MK 4101", newer]
-    wait_for("the quarantine", lambda: [key["label"] for key in site.ask("masterkey", "recover", "--check")["left"]] == lost)
+    wait_for(
+        "the quarantine", lambda: [key["label"] for key in site.ask("masterkey", "recover", "--check")["left"]] == lost
+    )
     assert site.warns("quarantined")
     assert site.ask("masterkey", "recover", "--yes")["recovered"] == lost
     assert not site.warns("quarantined")

@@ -10,8 +10,9 @@ import disaster
 import lifecycle
 import replacement
 import rollback
-from cluster import REPOSITORY
 from installation import Installation
+
+from cluster import REPOSITORY
 
 SCENARIOS = {"disaster": disaster, "replacement": replacement, "rollback": rollback, "lifecycle": lifecycle}
 

@@ -47,7 +47,11 @@ extension Catalog {
         let flags = record.trial.flags
         guard !flags.contains(.proven) else { return save(nil) }
         let mayHaveNext = record.next != nil && flags.contains(.handedOut) && !flags.contains(.nextRefused)
-        guard flags.contains(.currentRefused), !mayHaveNext, !flags.contains(.isReset) else { return }
+        // A rejected telephone response normally leaves the key in place, but here that would waste the only spare try.
+        let wasRejected =
+            flags.contains(.currentRefused)
+            || record.trial.isManual && flags.isDisjoint(with: [.open, .lastWasNext])
+        guard wasRejected, !mayHaveNext, !flags.contains(.isReset) else { return }
 
         var search = recovery.cardSearches[rowKey] ?? CardSearch(original: record.binding)
         let rejected = [record.binding, flags.contains(.handedOut) ? record.next : nil]
@@ -58,6 +62,7 @@ extension Catalog {
                 && !search.tried.contains(key.operation)
                 && oldest.map { key.order > $0 } ?? true
         }
+        guard flags.contains(.currentRefused) || !candidates.isEmpty else { return }
         save(search)
         guard let next = candidates.max(by: { $0.order < $1.order }),
             let bound = try? binding(type, next.operation, &changes)
@@ -135,6 +140,7 @@ extension CredentialRecord {
 extension CardTrial {
     fileprivate mutating func doubt() {
         flags.subtract([.proven, .accepted])
+        isManual = false
         // Both of the card's possible keys may be wrong now, so they share the allowance of wrong answers.
         guard flags.contains(.handedOut) else { return }
         flags.remove(.nextRefused)
@@ -143,6 +149,7 @@ extension CardTrial {
 
     fileprivate mutating func continueWithAnotherKey() {
         forgetRefusals()
+        isManual = false
         (currentAnswers, nextAnswers) = (UInt8(clamping: Int(currentAnswers) + Int(nextAnswers)), 0)
     }
 }

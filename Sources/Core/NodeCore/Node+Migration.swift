@@ -132,9 +132,14 @@ extension Node {
         guard let next = isFenced ? catalog.counters.controlPlane : migration.announced,
             var state = log.storedState(appliedIndex: appliedIndex)
         else { return }
-        // A node that lacks the migration entry must not lead, or vote for another that lacks it.
-        if appliedIndex < next.index, next.engine == .builtin, state.hardState.rejoin == nil {
-            state.hardState.lostEnd = LogPosition(index: next.index, term: next.term)
+        if next.engine == .builtin, state.end.index == .zero {
+            // The disk may have held votes before it was lost.
+            state.hardState.rejoin = .demotion
+            state.initialConfiguration = VoterConfiguration(voters: [])
+        } else if next.engine == .builtin, appliedIndex < next.index, state.hardState.rejoin == nil {
+            // A node that lacks the migration entry must not lead, or vote for another that lacks it.
+            let end = LogPosition(index: next.index, term: next.term)
+            state.hardState.lostEnd = max(end, state.hardState.lostEnd ?? end)
         }
         let start = LogStart(
             settings: settings, controlPlane: next, state: state, appliedIndex: appliedIndex,

@@ -27,7 +27,7 @@ extension Node {
         noticeClearedRejections(since: before)
         if before.membership != catalog.membership || before.nodes != catalog.nodes { membersChanged() }
         notice(
-            .info, "installed the leader's snapshot up to entry \(metadata.lastIndex)",
+            .info, "installed a snapshot up to entry \(metadata.lastIndex)",
             ["index": "\(metadata.lastIndex)"])
     }
 

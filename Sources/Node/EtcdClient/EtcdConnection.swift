@@ -31,11 +31,23 @@ final class EtcdConnection: Sendable {
             case .environment(let name):
                 password = try Self.variable(name)
                 return
-            case .file(let file): path = file
-            case .credential(let name): path = try Self.variable("CREDENTIALS_DIRECTORY") + "/" + name
+            case .file(let file):
+                var facts = stat()
+                guard stat(file, &facts) != 0 || facts.st_mode & 0o007 == 0 else {
+                    throw EtcdFailure(
+                        "\(file) is accessible to every user of this machine. Run 'chmod 600' on it",
+                        isTransient: false)
+                }
+                path = file
+            case .credential(let name):
+                // The packaged unit loads /etc/hsmcluster/credentials/NAME as hsmcluster_NAME.
+                let directory = try Self.variable("CREDENTIALS_DIRECTORY")
+                let paths = [name, "hsmcluster_" + name].map { "\(directory)/\($0)" }
+                path = paths.first { access($0, F_OK) == 0 } ?? paths[0]
             }
             let text = String(decoding: try Self.read(path), as: UTF8.self)
             password = String(text.trimmingPrefix("\u{FEFF}").prefix { !$0.isNewline })
+            while password?.last?.isWhitespace == true { password?.removeLast() }
         }
 
         private static func read(_ path: String) throws(EtcdFailure) -> [UInt8] {

@@ -1,6 +1,7 @@
 import ClusterModel
 import LogModel
 import Testing
+import WireFormat
 
 @testable import EtcdLog
 @testable import NodeCore
@@ -95,6 +96,42 @@ import Testing
         #expect(Set(test.labels).count == 2)
         test.heal()
         test.wait("the conflict") { test.ids.allSatisfy { test.outage(on: $0) == Problem.diverged } }
+    }
+
+    @Test func aNodeThatLosesItsDiskAfterMigrationsDoesNotVote() {
+        let test = EngineCluster(.builtin)
+        for _ in 0..<2 {
+            #expect(test.ask(test.prepareMigration(), of: test.leader) == .done)
+            test.verify()
+        }
+        let follower = test.follower
+        test.cluster.loses = {
+            if case .controlPlane = $0.message { false } else { $0.to == follower }
+        }
+        test.wipe(follower)
+        test.wait("the switch") { test.cluster.nodes[follower]?.node.controlPlane.epoch == 2 }
+        #expect(test.cluster.nodes[follower]?.node.log.condition.rejoin == .demotion)
+        test.cluster.loses = nil
+        test.verify()
+    }
+
+    @Test func damagedValuesAreRejectedOrYieldConsecutiveEntries() {
+        test.write(through: test.leader)
+        let values = test.etcd.contents.keys.mapValues(\.value)
+        var generator = SeededGenerator(seed: 1)
+        var (rejected, gaps) = (0, 0)
+        for key in values.keys.sorted() where !key.hasPrefix("snapshots/") {
+            for _ in 0..<100 {
+                var bytes = values[key] ?? []
+                bytes[Int.random(in: bytes.indices, using: &generator)] = .random(
+                    in: 0...255, using: &generator)
+                if PrefixState(values.merging([key: bytes]) { $1 }, revision: 0) == nil { rejected += 1 }
+                guard let batch = try? CBORDecoder.decode(Batch.self, from: bytes) else { continue }
+                let end = LogPosition(index: LogIndex(40), term: batch.term)
+                if batch.entries(after: end)?.first?.index ?? end.index.next != end.index.next { gaps += 1 }
+            }
+        }
+        #expect(rejected > 0 && gaps == 0)
     }
 
     @Test func foreignDataIsLeftAlone() {

@@ -93,7 +93,7 @@ import Testing
             defer { line.remove() }
             let missing = try await line.run("status", "--key", "/none.key")
             #expect(missing.status == 77)
-            #expect(missing.standardError.contains("/none.key does not exist."))
+            #expect(missing.standardError.contains("/none.key does not exist"))
             let foreign = try await line.run("status", "--ca", certificates.otherAuthority.certificatePath)
             #expect(foreign.status == 77)
             let stranger = certificates.strangerClient

@@ -301,8 +301,7 @@ import TransportSecurity
         missing.keyFile = "/none.key"
         #expect(
             await failure(missing) { client throws(ManagementClientError) in try await client.status() }?
-                .detail
-                == "/none.key does not exist.")
+                .detail.hasPrefix("/none.key does not exist") == true)
         var pair = configuration(["https://127.0.0.1:1"], certificates.client)
         pair.keyFile = certificates.node.privateKeyPath
         let error = await failure(pair) { client throws(ManagementClientError) in try await client.status() }

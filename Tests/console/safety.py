@@ -40,7 +40,8 @@ def run(browser, cluster, token, picture):
     assert blocked, "text can become markup"
     assert page.run("return fetch('https://127.0.0.1:1/').then(() => false, () => true)")
 
-    # A reload forgets who was signed in: there is nothing that somebody else's page could use.
+    # After signing out, a reload finds nothing that the next person could use.
+    page.run("document.querySelector('.bar .tools button:last-child').click()")
     page.call("Page.reload")
     page.sees("Sign in")
 

@@ -129,6 +129,7 @@ def test_suspension_is_immediate_and_lowers_no_threshold(c):
         assert c.json("approvals", "approve", request, by="otto")[0]["state"] == "waiting"
     assert "too few" not in c.cli("access", "suspend", "otto", by="anna").text
     assert c.call("/v1/status", by="otto")[0] == 401
+    assert wait_for(lambda: c.records("GET /v1/status"))[0]["actor"] == "otto"
     assert c.approval(leaver)["state"] == "refused"
     assert c.json("approvals", "approve", request, by="olga")[0]["approvedBy"] == ["olga"]
     c.cli("approvals", "carry-out", request, by="anna", ok=False)

@@ -121,8 +121,9 @@ extension Catalog {
                 switch attribute.type {
                 case ObjectNumbers.label:
                     "label to \(String(decoding: attribute.value, as: UTF8.self).quoted)"
-                // CKA_ID and the uses. Other values may be confidential.
-                case 0x102...ObjectNumbers.derive:
+                case 0x102: "CKA_ID to \(Hex.encode(attribute.value))"
+                // The uses. Other values may be confidential.
+                case 0x103...ObjectNumbers.derive:
                     "attribute 0x\(String(attribute.type, radix: 16)) to \(Hex.encode(attribute.value))"
                 default: "attribute 0x\(String(attribute.type, radix: 16))"
                 }

@@ -82,11 +82,10 @@ struct CallerFinder: Sendable {
             let rights = try await service.access.rights(of: .token(hash: token.hash)),
             let end = rights.expiresAt, now() < end
         {
-            if rights.isSuspended { throw .suspended(rights.name) }
             // Whoever has a token is let in whatever others did at the same address, such as a load balancer's.
             return Caller(
                 identity: .client(rights.name), kind: .token, roles: Set(rights.roles), expiresAt: end,
-                isSignInLink: rights.isSignInLink)
+                isSignInLink: rights.isSignInLink, isSuspended: rights.isSuspended)
         }
         if let wait = lockOut.refused(address) {
             var error = ManagementError(
@@ -133,6 +132,7 @@ struct Caller: Hashable, Sendable {
     /// When its token ends, in seconds since 1970.
     var expiresAt: Int64?
     var isSignInLink = false
+    var isSuspended = false
 
     /// The name that stands in the audit.
     var actor: String {

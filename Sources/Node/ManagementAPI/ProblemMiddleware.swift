@@ -59,12 +59,19 @@ struct ProblemMiddleware: RouterMiddleware {
                 && request.headers[.authorization] == nil
             if Self.unheard.contains(problem.code), !isFirstLook {
                 // The route, not the path: that may name a card.
-                await callers.service.access.record(
-                    context.event(
-                        context.caller == nil ? .anonymous : .rejection,
-                        "\(request.method.rawValue.quotable) \(context.endpointPath ?? "-")",
-                        context.caller == nil ? context.certificate?.holder ?? "" : "",
-                        outcome: problem.code.rawValue))
+                var event = context.event(
+                    context.caller == nil ? .anonymous : .rejection,
+                    "\(request.method.rawValue.quotable) \(context.endpointPath ?? "-")",
+                    outcome: problem.code.rawValue)
+                // A suspended account, or a revoked or expired certificate.
+                if problem.code == .unauthorized,
+                    let name = context.caller?.actor ?? context.certificate?.holder
+                {
+                    event.kind = .failedLogin
+                    event.actor = name.hasPrefix("client ") ? String(name.dropFirst("client ".count)) : name
+                    event.subject = problem.detail
+                }
+                await callers.service.access.record(event)
             }
             if problem.code == .unauthorized { response.headers[.wwwAuthenticate] = "Bearer" }
             if Self.leavingBody.contains(problem.code) {
@@ -87,6 +94,7 @@ struct ProblemMiddleware: RouterMiddleware {
             }
         }
         context.caller = try await callers.caller(of: request, on: context.channel)
+        if let caller = context.caller, caller.isSuspended { throw ManagementError.suspended(caller.actor) }
         if context.caller?.isSignInLink == true, request.uri.path != "/v1/me/token" {
             throw ManagementError(
                 .unauthorized,

@@ -43,8 +43,10 @@ extension Routes {
         try await change(request, status: .ok) { id in
             let body = try await RequestReading.body(
                 AuditMark.self, of: request, context: context, within: longest)
+            let event = context.event(.action, "audit.export", "up to record \(body.number)")
             return { () async throws(ManagementError) in
                 try await service.access.confirmExport(body, requestID: id)
+                await service.access.record(event)
                 return body
             }
         }

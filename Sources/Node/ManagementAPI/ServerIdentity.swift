@@ -34,11 +34,13 @@ final class ServerIdentity: Sendable {
         let (anchors, identity): (TrustAnchors, ExportedIdentity)
         do throws(TransportSetupError) {
             anchors = try TrustAnchors(configuration.authorityFile)
-            identity = try ExportedIdentity(
-                TransportIdentity(
-                    certificateChainPath: configuration.certificateFile,
-                    privateKeyPath: configuration.keyFile, authorityPath: configuration.authorityFile,
-                    passphrase: configuration.passphraseFile.map { .file($0) }))
+            var files = TransportIdentity(
+                certificateChainPath: configuration.certificateFile, privateKeyPath: configuration.keyFile,
+                authorityPath: configuration.authorityFile,
+                passphrase: configuration.passphraseFile.map { .file($0) })
+            // The peer transport checks the mode of the same file.
+            files.requiresPrivateMode = false
+            identity = try ExportedIdentity(files)
         } catch {
             throw ManagementServerError(description: "\(error).")
         }

@@ -22,10 +22,10 @@ struct Audit: ParsableCommand {
 
     /// A whole export; reports what is wrong with it and exits.
     static func checked(
-        _ file: String, _ key: SignatureKey?, _ options: GlobalOptions
+        _ file: String, _ keys: [SignatureKey], _ options: GlobalOptions
     ) throws -> SignedChain {
         do throws(CommandFailure) {
-            return try AuditFile.check(file, key)
+            return try AuditFile.check(file, keys)
         } catch {
             error.report(options.output)
             throw ExitCode(error.exitStatus)
@@ -91,8 +91,9 @@ struct Audit: ParsableCommand {
 
         @Option(
             name: .customLong("signer"),
-            help: ArgumentHelp("The public signing key (PEM).", valueName: "file"), completion: .file())
-        var signer: String?
+            help: ArgumentHelp("The public signing key (PEM); may be repeated.", valueName: "file"),
+            completion: .file())
+        var signers: [String] = []
 
         @Option(
             help: ArgumentHelp(
@@ -103,14 +104,14 @@ struct Audit: ParsableCommand {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            var key: SignatureKey?
-            if let signer {
-                key = (try? TextFile.text(of: signer)).flatMap { SignatureKey(pem: $0) }
-                guard key != nil else {
+            var keys: [SignatureKey] = []
+            for signer in signers {
+                guard let text = try? TextFile.text(of: signer), let key = SignatureKey(pem: text) else {
                     return try options.fail(.usage("'\(signer.printable)' is not a PEM public key."))
                 }
+                keys.append(key)
             }
-            if let file { return try report(try Audit.checked(file, key, options)) }
+            if let file { return try report(try Audit.checked(file, keys, options)) }
             var chain: SignedChain?
             var fault: AuditChain.Fault?
             try await options.perform { client throws(ManagementClientError) in
@@ -119,8 +120,8 @@ struct Audit: ParsableCommand {
                     let list = try await client.audit(AuditQuestion(after: position, limit: Audit.page))
                     // The oldest may go while the others are read: then the chain begins anew behind them.
                     if chain == nil || list.records.first.map({ $0.number > position + 1 }) == true {
-                        chain = SignedChain(
-                            key: key ?? list.publicKey.flatMap { SignatureKey(pem: $0) })
+                        let reported: SignatureKey? = list.publicKey.flatMap { SignatureKey(pem: $0) }
+                        chain = SignedChain(keys: keys.isEmpty ? [reported].compactMap { $0 } : keys)
                     }
                     do throws(AuditChain.Fault) {
                         for record in list.linked { try chain?.take(record) }
@@ -140,7 +141,7 @@ struct Audit: ParsableCommand {
             do throws(AuditChain.Fault) { try signed.finish() } catch {
                 return try options.fail(.tampered(error))
             }
-            if signer != nil,
+            if !signers.isEmpty,
                 signed.signedUpTo == nil
                     || signed.unsignedCount > 0 && signed.unsignedSpan >= Int64(maxUnsigned) * 60
             {
@@ -158,6 +159,7 @@ struct Audit: ParsableCommand {
             }
             struct Result: Encodable {
                 var records: Int
+                var first: UInt64?
                 var last: UInt64?
                 var hash: String
                 var signedUpTo: UInt64?
@@ -167,8 +169,10 @@ struct Audit: ParsableCommand {
             if options.output == .json {
                 return Output.json(
                     Result(
-                        records: signed.count, last: chain.last, hash: Hex.encode(chain.hash),
-                        signedUpTo: signed.signedUpTo, unsigned: signed.key.map { _ in signed.unsignedCount },
+                        records: signed.count, first: signed.first, last: chain.last,
+                        hash: Hex.encode(chain.hash),
+                        signedUpTo: signed.signedUpTo,
+                        unsigned: signed.keys.isEmpty ? nil : signed.unsignedCount,
                         restoredAfter: signed.restores))
             }
             let end = chain.last.map { ", the last is \($0) with hash \(Hex.encode(chain.hash))" } ?? ""
@@ -176,6 +180,10 @@ struct Audit: ParsableCommand {
             print(
                 signed.signedUpTo.map { "signed by a key in the HSMs up to record \($0)" }
                     ?? "no signature was verified: the log is unsigned, or no key is available")
+            if file != nil, signers.isEmpty { print("use --signer to check the signatures") }
+            if let first = signed.first, first > 1 {
+                print("starts at record \(first); earlier records were not checked")
+            }
             if signed.unsignedCount > 0 { print("records that no signature covers: \(signed.unsignedCount)") }
             for fork in signed.restores {
                 print("a restore or recovery continued the log from record \(fork)")
@@ -227,7 +235,7 @@ struct Audit: ParsableCommand {
 
         func run() async throws {
             let exists = FileManager.default.fileExists(atPath: to)
-            var archive = exists ? try Audit.checked(to, nil, options) : SignedChain(key: nil)
+            var archive = exists ? try Audit.checked(to, [], options) : SignedChain(keys: [])
             guard let output = AuditFile.appending(to) else {
                 return try options.fail(.usage("'\(to.printable)' cannot be written."))
             }
@@ -258,7 +266,7 @@ struct Audit: ParsableCommand {
             }
             for fork in archive.restores.dropFirst(branches) {
                 Terminal.note(
-                    "The cluster was restored or recovered. Its log continues from record \(fork); the file keeps both branches."
+                    "The cluster was restored or recovered. Its log continues from record \(fork). Run 'hsmcluster audit key' to see whether the signing key has changed."
                 )
             }
             Terminal.note("\(fresh.count) records were added to \(to.printable)")

@@ -25,12 +25,12 @@ enum AuditFile {
     }
 
     /// Checks a whole file. What comes before its first record is not there, and is believed.
-    static func check(_ path: String, _ key: SignatureKey?) throws(CommandFailure) -> SignedChain {
+    static func check(_ path: String, _ keys: [SignatureKey]) throws(CommandFailure) -> SignedChain {
         guard let handle = FileHandle(forReadingAtPath: path) else {
             throw .usage("'\(path.printable)' cannot be read.")
         }
         defer { try? handle.close() }
-        var chain = SignedChain(key: key)
+        var chain = SignedChain(keys: keys)
         var rest = Data()
         var number = 0
         while let data = try? handle.read(upToCount: piece), !data.isEmpty {
@@ -60,7 +60,7 @@ enum AuditFile {
         do throws(AuditChain.Fault) {
             try chain.take(record)
         } catch {
-            throw .tampered(error)
+            throw .tampered(AuditChain.Fault(number: error.number, problem: "\(error.problem) (\(place))"))
         }
     }
 }

@@ -6,25 +6,27 @@ import ManagementModel
 import TransportSecurity
 
 struct SignedChain {
-    let key: SignatureKey?
+    /// A restore from a backup without the signing key creates a new one, so there can be several.
+    let keys: [SignatureKey]
     /// The current branch.
     private(set) var chain = AuditChain()
     private(set) var count = 0
     private(set) var first: UInt64?
     /// The last record with a valid signature.
     private(set) var signedUpTo: UInt64?
-    /// The record after which each new branch continues.
+    /// The record before each restore or recovery.
     private(set) var restores: [UInt64] = []
     /// Unsigned records at the ends of earlier branches.
     private var abandoned = 0
     private var unsigned: [(number: UInt64, at: Int64)] = []
     private var longestAbandoned: Int64 = 0
     private var latest: Int64 = 0
-    private var isBranchExplained = true
+    /// Where the current branch starts, until its restore record is seen.
+    private var unexplainedBranch: UInt64?
     /// Record numbers by the first half of the record's hash.
     private var numbers: [Identifier128: UInt64] = [:]
 
-    init(key: SignatureKey?) { self.key = key }
+    init(keys: [SignatureKey]) { self.keys = keys }
 
     var unsignedCount: Int { abandoned + unsigned.count }
 
@@ -41,9 +43,9 @@ struct SignedChain {
                 number(ofHash: record.previousHash) == record.number &- 1 || record.number <= first
             if previous != chain.hash, continuesEarlier, number(ofHash: record.hash) == nil {
                 try finish()
-                restores.append(record.number &- 1)
+                unexplainedBranch = record.number
                 (longestAbandoned, abandoned) = (unsignedSpan, unsignedCount)
-                (chain, unsigned, isBranchExplained) = (AuditChain(after: previous), [], false)
+                (chain, unsigned) = (AuditChain(after: previous), [])
             }
         } else {
             (first, chain) = (record.number, AuditChain(after: previous))
@@ -51,16 +53,21 @@ struct SignedChain {
         let signature = try chain.take(record)
         count += 1
         if let short = Self.short(record.hash) { numbers[short] = record.number }
-        if record.isRestore { isBranchExplained = true }
-        guard let key else { return }
+        if record.isRestore {
+            unexplainedBranch = nil
+            restores.append(record.number &- 1)
+        }
+        guard !keys.isEmpty else { return }
         guard let signature else {
             // Events that a node stored during an outage carry earlier times.
             let at = max(Timestamp.seconds(of: record.at) ?? 0, latest)
             latest = at
             return unsigned.append((record.number, at))
         }
-        guard key.verifies(signature.bytes, of: signature.message) else {
-            throw AuditChain.Fault(number: record.number, problem: "is not signed by that key")
+        guard keys.contains(where: { $0.verifies(signature.bytes, of: signature.message) }) else {
+            let hint =
+                restores.isEmpty ? "" : "; if the restore changed the key, give --signer once for each key"
+            throw AuditChain.Fault(number: record.number, problem: "is not signed by that key" + hint)
         }
         signedUpTo = signature.record
         unsigned.removeAll { $0.number <= signature.record }
@@ -68,9 +75,9 @@ struct SignedChain {
 
     /// Throws if the current branch has no record that explains it.
     func finish() throws(AuditChain.Fault) {
-        guard !isBranchExplained, let fork = restores.last else { return }
+        guard let start = unexplainedBranch else { return }
         throw AuditChain.Fault(
-            number: fork &+ 1, problem: "replaces an earlier record, but no restore is recorded")
+            number: start, problem: "replaces an earlier record, but no restore is recorded")
     }
 
     private static func short(_ hash: String) -> Identifier128? {

@@ -13,6 +13,7 @@ typedef int64_t ssize_t, off_t;
 struct tm;
 struct timeval;
 void *memchr(const void *bytes, int byte, size_t count);
+size_t strlen(const char *);
 void *memcpy(void *restrict target, const void *restrict source, size_t count);
 
 // Of accept4, which no application calls.

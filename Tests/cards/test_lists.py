@@ -91,10 +91,10 @@ class ListTests(CardTest):
         with zipfile.ZipFile(self.workbook([["serial"], ["AA01"]])) as archive:
             parts = {name: archive.read(name) for name in archive.namelist()}
         for content, reason in (
-            (b" " * (65 << 20), "when unpacked"), (b'<!DOCTYPE a [<!ENTITY b "c">]><a/>', "document type"),
-            (b"<a>" * 100, "nested"), (b'<a b="' + b"c" * (2 << 20), "too long"), (b"<si><t>" + b"c" * 70000, "64 KiB"),
+            (b" " * (257 << 20), "when unpacked"), (b'<!DOCTYPE a [<!ENTITY b "c">]><a/>', "document type"),
+            (b"<a>" * 100, "nested"), (b'<a b="' + b"c" * (2 << 20), "too long"), (b"<c><t>" + b"c" * 70000, "64 KiB"),
         ):
             with zipfile.ZipFile(self.folder / "bad.xlsx", "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-                for name, data in (parts | {"xl/sharedStrings.xml": content}).items():
+                for name, data in (parts | {"xl/worksheets/sheet2.xml": content}).items():
                     archive.writestr(name, data)
             self.assertIn(reason, self.load(self.folder / "bad.xlsx", self.kind, status=64))

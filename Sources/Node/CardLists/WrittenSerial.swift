@@ -31,7 +31,8 @@ struct WrittenSerial {
                         + "have removed leading zeros\(hint)")
             }
         case .decimal:
-            guard !written.hasPrefix("-"), !written.contains(":"), text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
+            // With a hyphen, it could be a range or a date.
+            guard !written.contains("-"), !written.contains(":"), text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
                 throw invalid("is not a decimal number")
             }
             text = String(text.dropLast().drop { $0 == "0" } + text.suffix(1))

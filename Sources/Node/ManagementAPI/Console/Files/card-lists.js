@@ -91,7 +91,7 @@ function importForm(job, types, keyField) {
     keyField(),
     h('details', {}, h('summary', {}, 'File options'),
       h('div', { class: 'pair' },
-        field('Serial number column', 'serial', { hint: 'A heading or, without a header, a number.' }),
+        field('Serial column', 'serial', { hint: 'A heading or, without a header, a number.' }),
         field('Holder column', 'holder'),
         field('Columns to ignore', 'ignore', { hint: 'For example: Type, Key' }),
         field('Sheet', 'sheet'),

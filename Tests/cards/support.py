@@ -17,8 +17,14 @@ class CardTest(unittest.TestCase):
         self.folder = pathlib.Path(folder.name)
 
     def call(self, *arguments, status=0):
-        result = subprocess.run(["hsmcluster", *map(str, arguments)], stdin=subprocess.DEVNULL, capture_output=True,
-                                text=True, timeout=120, check=False)
+        result = subprocess.run(
+            ["hsmcluster", *map(str, arguments)],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         self.assertEqual(result.returncode, status, result.stdout + result.stderr)
         return result
 
@@ -35,7 +41,9 @@ class CardTest(unittest.TestCase):
         return name
 
     def load(self, file, kind, *options, status=0):
-        return self.text("credentials", "import", file, "--type", kind, "--card-key", "factory", *options, status=status)
+        return self.text(
+            "credentials", "import", file, "--type", kind, "--card-key", "factory", *options, status=status
+        )
 
     def cards(self, kind):
         """All cards of a type by serial number. A search includes retired ones."""

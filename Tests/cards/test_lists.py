@@ -28,9 +28,13 @@ class ListTests(CardTest):
         self.assertIn("holder set, state Issued added", history[0]["subject"])
 
     def test_an_export_loses_nothing(self):
-        self.load(self.file(
-            "serial|holder|note|states|key|keyAlgorithm\n"
-            f"123456789012|{NAME}|=1+1  _x0041_|Issued|active|aes192\n0012||TRUE|Retired||\n12E4|007||||aes256\n"), self.kind)
+        self.load(
+            self.file(
+                "serial|holder|note|states|key|keyAlgorithm\n"
+                f"123456789012|{NAME}|=1+1  _x0041_|Issued|active|aes192\n0012||TRUE|Retired||\n12E4|007||||aes256\n"
+            ),
+            self.kind,
+        )
         self.assertEqual(self.cards(self.kind)["123456789012"]["holder"], NAME)
 
         def essence(kind):
@@ -91,8 +95,11 @@ class ListTests(CardTest):
         with zipfile.ZipFile(self.workbook([["serial"], ["AA01"]])) as archive:
             parts = {name: archive.read(name) for name in archive.namelist()}
         for content, reason in (
-            (b" " * (257 << 20), "when unpacked"), (b'<!DOCTYPE a [<!ENTITY b "c">]><a/>', "document type"),
-            (b"<a>" * 100, "nested"), (b'<a b="' + b"c" * (2 << 20), "too long"), (b"<c><t>" + b"c" * 70000, "64 KiB"),
+            (b" " * (257 << 20), "when unpacked"),
+            (b'<!DOCTYPE a [<!ENTITY b "c">]><a/>', "document type"),
+            (b"<a>" * 100, "nested"),
+            (b'<a b="' + b"c" * (2 << 20), "too long"),
+            (b"<c><t>" + b"c" * 70000, "64 KiB"),
         ):
             with zipfile.ZipFile(self.folder / "bad.xlsx", "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
                 for name, data in (parts | {"xl/worksheets/sheet2.xml": content}).items():

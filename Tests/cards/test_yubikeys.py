@@ -49,21 +49,50 @@ class YubiKeyTests(CardTest):
         master = next(key["label"] for key in self.json("status")["masterKeys"] if key["active"])
         data = b"CMS administration key\0" + (identifier or str(number).encode()) + b"\x00\xc0"
         is_aes = algorithm == "aes192"
-        derived = self.json("diversify", "--master", master, "--method", "sp800-108-cmac", "--input", data.hex(),
-                            "--bits", 192, "--key-type", "aes" if is_aes else "des")
+        derived = self.json(
+            "diversify",
+            "--master",
+            master,
+            "--method",
+            "sp800-108-cmac",
+            "--input",
+            data.hex(),
+            "--bits",
+            192,
+            "--key-type",
+            "aes" if is_aes else "des",
+        )
         block = subprocess.check_output(
-            ["openssl", "enc", "-aes-192-ecb" if is_aes else "-des-ede3-ecb", "-nopad", "-K", state["key"]], input=bytes(16))
+            ["openssl", "enc", "-aes-192-ecb" if is_aes else "-des-ede3-ecb", "-nopad", "-K", state["key"]],
+            input=bytes(16),
+        )
         self.assertEqual(block[:3].hex().upper(), derived["kcv"])
         result = subprocess.run(
-            [HERE / "piv-tool", "--reader", "Virtual PCD 00 00", f"--key={state['key']}", "--action=set-mgm-key",
-             f"--new-key={state['key']}", *["--new-key-algo=AES192"] * is_aes], capture_output=True, text=True, check=False)
+            [
+                HERE / "piv-tool",
+                "--reader",
+                "Virtual PCD 00 00",
+                f"--key={state['key']}",
+                "--action=set-mgm-key",
+                f"--new-key={state['key']}",
+                *["--new-key-algo=AES192"] * is_aes,
+            ],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_a_mixed_fleet_goes_from_a_workbook_to_aes_keys(self):
         kind = self.define("--preset", "yubikey")
         # 19088743 is 0x01234567.
         fleet = {1234567: {}, 19088743: {"kind": "aes192", "version": [5, 7, 1]}, 9000001: {"version": [5, 2, 7]}}
-        rows = [["Order 17"], [], ["Serial Number", "Type", "Key"], *([number, "5 NFC", FACTORY_KEY] for number in fleet)]
+        rows = [
+            ["Order 17"],
+            [],
+            ["Serial Number", "Type", "Key"],
+            *([number, "5 NFC", FACTORY_KEY] for number in fleet),
+        ]
         self.load(self.workbook(rows), kind, "--ignore-column", "Type", "--ignore-column", "Key")
         for number, settings in fleet.items():
             expected = "des-ede3" if number == 9000001 else "aes192"

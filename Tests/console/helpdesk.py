@@ -14,7 +14,9 @@ CALL = """
 
 def run(browser, cluster, token, picture):
     cluster.hsmcluster("credentials", "types", "define", "badge", "--family", "minidriver")
-    cluster.hsmcluster("credentials", "register", "badge", "4F00BB01", "--holder", "Zoë Müller", "--card-key", "factory")
+    cluster.hsmcluster(
+        "credentials", "register", "badge", "4F00BB01", "--holder", "Zoë Müller", "--card-key", "factory"
+    )
     page = browser.open(cluster.address(1) + "/")
     sign_in(page, token)
     view(page, "Smart cards")
@@ -38,8 +40,13 @@ def run(browser, cluster, token, picture):
     page.click("← All smart cards")
     find(page, "Holder", "former", "27654321")
     assert actions(page) == [], actions(page)
-    for path in ("diversifications", "keys/sign", "credentials", "credentials/badge/4F00BB01/keys",
-                 "credentials/keys/7654321/challenges"):
+    for path in (
+        "diversifications",
+        "keys/sign",
+        "credentials",
+        "credentials/badge/4F00BB01/keys",
+        "credentials/keys/7654321/challenges",
+    ):
         assert page.run(CALL, f"/v1/{path}", token, {"challenge": "00" * 16}) == 403, path
     lose_an_hsm(page, cluster, picture)
     assert page.complaints == [], page.complaints
@@ -76,8 +83,10 @@ def import_list(page, cluster, picture):
 
 def export(page, browser, cluster):
     context = page.call("Target.getTargetInfo")["targetInfo"]["browserContextId"]
-    browser.call("Browser.setDownloadBehavior",
-                 {"behavior": "allow", "browserContextId": context, "downloadPath": str(cluster.directory)})
+    browser.call(
+        "Browser.setDownloadBehavior",
+        {"behavior": "allow", "browserContextId": context, "downloadPath": str(cluster.directory)},
+    )
     page.click("Export")
     page.click("Download")
     file, deadline = cluster.directory / "cards.xlsx", time.monotonic() + 60
@@ -90,7 +99,9 @@ def export(page, browser, cluster):
 def find(page, field, text, serial):
     page.fill(field, text)
     page.click("Search")
-    page.until("one match", "return [...document.querySelectorAll('td a')].map((a) => a.innerText).join() === args[0]", serial)
+    page.until(
+        "one match", "return [...document.querySelectorAll('td a')].map((a) => a.innerText).join() === args[0]", serial
+    )
     page.click(serial, "td a")
     page.sees("Unconfirmed attempts")
 

@@ -8,7 +8,7 @@ import { paged, turning } from './pages.js'
 import { explained, field, mark, notice, panel, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
-import { remembered } from './state.js'
+import { isAvailable, remembered } from './state.js'
 
 const types = [
   'p256', 'p384', 'p521', 'rsa2048', 'rsa3072', 'rsa4096', 'ed25519', 'ed448', 'aes128', 'aes192', 'aes256', 'generic256', 'generic512',
@@ -74,7 +74,7 @@ function keyTable() {
     { title: 'Type and uses', kind: 'wide', cell: (key) => explained(key.type, key.uses.join(', ')) },
     { title: 'Creator', kind: 'wide', cell: (key) => key.creator ?? '–' },
     { title: 'Replicas', cell: (key) => key.singleReplica
-      ? mark('single replica', 'warn') : count(key.replicas.filter((replica) => replica.verified).length) },
+      ? mark('single replica', 'warn') : count(key.replicas.filter(isAvailable).length) },
     { title: 'Last use', cell: (key) => key.lastUsedAt ? time(key.lastUsedAt) : '–' },
     { title: 'Actions', cell: (key) => [
       rowButton('Details', key.label, () => details(key)), ' ',
@@ -90,7 +90,7 @@ function details(key) {
     content: [
       h('p', {}, 'Created ', time(key.createdAt), `. ${key.exportable ? 'Exportable' : 'Not exportable'}. CKA_ID: `,
         h('code', {}, key.ckaID ?? 'none')),
-      h('p', {}, 'Replicas: ', key.replicas.map((one) => [mark(one.endpoint, one.verified ? 'good' : 'warn'), ' '])),
+      h('p', {}, 'Replicas: ', key.replicas.map((one) => [mark(one.endpoint, isAvailable(one) ? 'good' : 'warn'), ' '])),
       table('Use counts', [
         { title: 'User', cell: (use) => use.user },
         { title: 'Operations (approximate)', kind: 'end', cell: (use) => count(use.count) },

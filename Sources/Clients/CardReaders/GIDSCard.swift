@@ -34,7 +34,7 @@ package struct GIDSCard: UpdatableCard {
         self.channel = channel
         let answer = try Self.identifier(channel)
         let cardID = answer.isSuccess ? TLV.value(0xDF20, in: answer.data) : nil
- identity = CardIdentity(number: nil, identifier: cardID.map { Hex.encode($0).uppercased() })
+        identity = CardIdentity(number: nil, identifier: cardID.map { Hex.encode($0).uppercased() })
     }
 
     /// The file `cardid` of the minidriver.

@@ -27,7 +27,8 @@ extension CardChannel {
         guard !answer.isSuccess else { return (true, answer.authentication(0x82)) }
         // Only these say that it was wrong; after anything else nobody knows.
         guard [0x6982, 0x6983, 0x6300].contains(answer.status) || answer.status >> 4 == 0x63C else {
-            throw ReaderError(.other, "the card returned an unexpected authentication status (\(answer.statusText))")
+            throw ReaderError(
+                .other, "the card returned an unexpected authentication status (\(answer.statusText))")
         }
         return (false, nil)
     }

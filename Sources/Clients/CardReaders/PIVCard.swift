@@ -12,7 +12,7 @@ package struct PIVCard: UpdatableCard {
         static let getData: UInt8 = 0xCB
         static let metadata: UInt8 = 0xF7
         static let serial: UInt8 = 0xF8
- static let version: UInt8 = 0xFD
+        static let version: UInt8 = 0xFD
     }
 
     /// The raw value is P2 of SET MANAGEMENT KEY, which always sets the policy along with the key.
@@ -64,11 +64,14 @@ package struct PIVCard: UpdatableCard {
         // The GUID in the Card Holder Unique Identifier (SP 800-73-4 part 1, table 9).
         let guid = TLV.value(0x34, in: try Self.object([0x5F, 0xC1, 0x02], channel)) ?? []
         identity = CardIdentity(
-            number: number.isSuccess && number.data.count == 4 ? number.data.reduce(0) { $0 << 8 | UInt32($1) } : nil,
+            number: number.isSuccess && number.data.count == 4
+                ? number.data.reduce(0) { $0 << 8 | UInt32($1) } : nil,
             identifier: guid.contains { $0 != 0 } ? Hex.encode(guid).uppercased() : nil)
         // Yubico's administration data: flag 2 marks a stored key, and a salt marks a PIN-derived key.
         let administration = TLV.value(0x80, in: try Self.object([0x5F, 0xFF, 0x00], channel)) ?? []
-        isPINProtected = (TLV.value(0x81, in: administration)?.first ?? 0) & 2 != 0 || TLV.value(0x82, in: administration) != nil
+        isPINProtected =
+            (TLV.value(0x81, in: administration)?.first ?? 0) & 2 != 0
+            || TLV.value(0x82, in: administration) != nil
     }
 
     /// The content of a data object; empty if the card has none.
@@ -77,12 +80,16 @@ package struct PIVCard: UpdatableCard {
         return response.isSuccess ? TLV.value(0x53, in: response.data) ?? [] : []
     }
 
-    package var reportedAlgorithm: CardAlgorithm { CardAlgorithm(key: keyKind ?? .tripleDES, supportsAES: supportsAES) }
+    package var reportedAlgorithm: CardAlgorithm {
+        CardAlgorithm(key: keyKind ?? .tripleDES, supportsAES: supportsAES)
+    }
 
     private var requiresTouch: Bool { touchPolicy == .always || touchPolicy == .cached }
 
     /// A YubiKey's management key has no retry counter, so missed touches must not use up attempts in the cluster.
-    package func triesLeft() async throws -> Int? { requiresTouch ? CredentialLimits.triesRange.upperBound : nil }
+    package func triesLeft() async throws -> Int? {
+        requiresTouch ? CredentialLimits.triesRange.upperBound : nil
+    }
 
     package func challenge() async throws -> [UInt8] {
         if requiresTouch { promptForTouch() }
@@ -118,9 +125,9 @@ package struct PIVCard: UpdatableCard {
     package mutating func change(key: NewKey) async throws {
         guard key.form == "apdu", key.value.count > 5 else { throw CardUpdateError.unexpectedAnswer }
         var command = key.value
- defer { command.zero() }
- command[3] = (touchPolicy ?? .never).rawValue
- let answer = try channel.send(command)
+        defer { command.zero() }
+        command[3] = (touchPolicy ?? .never).rawValue
+        let answer = try channel.send(command)
         guard answer.isSuccess else {
             throw ReaderError(.other, "the card rejected the new key (\(answer.statusText))")
         }

@@ -6,7 +6,9 @@ import ManagementModel
 
 extension ManagementClientError {
     /// The error that the cluster returned, if it responded.
-    package var clusterError: ManagementError? { if case .problem(let problem) = kind { problem } else { nil } }
+    package var clusterError: ManagementError? {
+        if case .problem(let problem) = kind { problem } else { nil }
+    }
 
     /// Whether a node of an earlier version rejected this member of the request body.
     package func isUnknownMember(_ name: String) -> Bool {
@@ -76,7 +78,8 @@ extension ManagementClient {
         var items = ["limit=\(query.limit)"]
         for (name, value) in [
             ("type", query.type), ("masterKey", query.masterKey), ("holder", query.holder),
-            ("serial", query.serial), ("after", query.after), ("includeRetired", query.includesRetired?.description),
+            ("serial", query.serial), ("after", query.after),
+            ("includeRetired", query.includesRetired?.description),
         ] {
             if let value { items.append("\(name)=\(Self.escaped(value))") }
         }

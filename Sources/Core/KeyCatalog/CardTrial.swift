@@ -89,8 +89,10 @@ package struct CardTrial: Hashable, Sendable {
     /// Whether a rejection of the last response leaves its key a candidate. This requires that no other key is
     /// possible, and that another rejection would not block the card.
     private var allowsRetry: Bool {
-        let hasTwoKeys = flags.contains(.handedOut) && flags.isDisjoint(with: [.currentRefused, .nextRefused])
-        return isManual && !hasTwoKeys && Int(currentAnswers) + Int(nextAnswers) < CredentialLimits.openAnswers
+        let hasTwoKeys =
+            flags.contains(.handedOut) && flags.isDisjoint(with: [.currentRefused, .nextRefused])
+        return isManual && !hasTwoKeys
+            && Int(currentAnswers) + Int(nextAnswers) < CredentialLimits.openAnswers
     }
 
     /// Whether the latest answer was for this very question, and nothing is known of its end: the same answer again is
@@ -183,7 +185,9 @@ package struct CardTrial: Hashable, Sendable {
     mutating func refuse(_ number: UInt32) throws(TrialRefusal) {
         let refused = flags.contains(.lastWasNext) ? Flags.nextRefused : .currentRefused
         // Said once more.
-        if number == self.number, flags.isDisjoint(with: [.open, .accepted]), flags.contains(refused) || isManual {
+        if number == self.number, flags.isDisjoint(with: [.open, .accepted]),
+            flags.contains(refused) || isManual
+        {
             return
         }
         try close(number)

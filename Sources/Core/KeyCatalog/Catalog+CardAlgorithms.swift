@@ -6,7 +6,8 @@ import ClusterModel
 
 extension Catalog {
     mutating func recordAlgorithm(
-        _ name: CredentialName, _ kind: CardKeyKind, _ supportsAES: Bool?, _ time: Int64, _ changes: inout [RowChange]
+        _ name: CredentialName, _ kind: CardKeyKind, _ supportsAES: Bool?, _ time: Int64,
+        _ changes: inout [RowChange]
     ) throws(CredentialRefusal) -> CredentialOutcome {
         let (type, old) = try anyCredential(name)
         var record = old
@@ -36,7 +37,9 @@ extension Catalog {
             !record.trial.flags.contains(.handedOut)
         {
             // Without the flag, the binding must yield the triple DES key that the card has.
-            if supportsAES, let number = record.binding { record.binding = try binding(like: number, kind, &changes) }
+            if supportsAES, let number = record.binding {
+                record.binding = try binding(like: number, kind, &changes)
+            }
             (record.isTripleDESOnly, record.nextCheckValue) = (!supportsAES, [])
         }
         let updated = try credentialType(name.type)
@@ -68,13 +71,15 @@ extension Catalog {
             type.asBound(by: number).keyKind != kind
         else { return number }
         let existing = credentials.bindings.last {
-            $0.type == model.type && $0.masterKey == model.masterKey && type.asBound(by: $0.number).keyKind == kind
+            $0.type == model.type && $0.masterKey == model.masterKey
+                && type.asBound(by: $0.number).keyKind == kind
         }
         if let existing { return existing.number }
         guard credentials.bindings.count < CredentialLimits.bindings else {
             throw .outOfBounds("too many pairs of type and master key")
         }
-        type.secondaryBindings = (type.secondaryBindings ?? []) + [.init(number: UInt32(credentials.bindings.count), kind: kind)]
+        type.secondaryBindings =
+            (type.secondaryBindings ?? []) + [.init(number: UInt32(credentials.bindings.count), kind: kind)]
         store(type, &changes)
         return try newBinding(model.type, model.masterKey, model.method, &changes).number
     }

@@ -10,7 +10,9 @@ extension Catalog {
         let subject = withCanonicalSerial(written)
         switch command {
         case .handOut(let name, _):
-            guard case .derived(let operation, _)? = nextKey(name)?.key, let key = keys[operation] else { break }
+            guard case .derived(let operation, _)? = nextKey(name)?.key, let key = keys[operation] else {
+                break
+            }
             return (action, "\(subject), \(key.label)")
         case .change(let name, let adding, let removing, let holder, let note):
             guard let old = try? anyCredential(name).record else { break }
@@ -39,7 +41,8 @@ extension Catalog {
     private func withCanonicalSerial(_ subject: String) -> String {
         let card = subject.prefix { $0 != ":" && $0 != "," }
         let parts = card.split(separator: "/")
-        guard parts.count == 2, let serial = credentials.type(named: String(parts[0]))?.serial(String(parts[1]))
+        guard parts.count == 2,
+            let serial = credentials.type(named: String(parts[0]))?.serial(String(parts[1]))
         else { return subject }
         return "\(parts[0])/\(serial)\(subject[card.endIndex...])"
     }

@@ -7,9 +7,11 @@ extension CredentialCommand {
         switch self {
         case .moveToAES, .setReaderSerials, .recordAlgorithm, .beginManualTrial: 11
         case .defineType(let definition) where definition.serialForm == .decimal,
-            .reviseType(_, let definition?) where definition.serialForm == .decimal: 11
+            .reviseType(_, let definition?) where definition.serialForm == .decimal:
+            11
         case .register(let batch) where batch.isExtended, .revise(let batch, _) where batch.isExtended: 11
-        case .change(_, _, _, let holder?, _) where holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters: 11
+        case .change(_, _, _, let holder?, _)
+        where holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters: 11
         case .defineType(let definition): definition.supplierKey == nil ? 6 : 9
         case .reviseType(_, let definition): definition?.supplierKey == nil ? 8 : 9
         case .changeKeyKind, .noteKey: 9
@@ -52,7 +54,10 @@ extension CredentialCommand {
             ("credential-type.card-key", "\(type): \(kind.rawValue)")
         case .setReaderSerials(let type, let form): ("credential-type.serials", "\(type): \(form.rawValue)")
         case .recordAlgorithm(let name, let kind, let supportsAES):
-            ("credential.algorithm", "\(name): \(kind.rawValue)\(supportsAES == false ? ", no AES support" : "")")
+            (
+                "credential.algorithm",
+                "\(name): \(kind.rawValue)\(supportsAES == false ? ", no AES support" : "")"
+            )
         case .beginManualTrial(let name, _, _): ("credential.answer", "\(name): PIN unblock")
         }
     }
@@ -69,6 +74,9 @@ extension CredentialBatch {
     /// Whether it uses a feature of command version 11.
     fileprivate var isExtended: Bool {
         if notes != nil || keyKind != nil || isRetired != nil || importID != nil { return true }
-        return hasLongHolder && (items ?? []).contains { $0.holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters }
+        return hasLongHolder
+            && (items ?? []).contains {
+                $0.holder.unicodeScalars.count > CredentialRecord.shortHolderCharacters
+            }
     }
 }

@@ -130,12 +130,15 @@ package struct CredentialDirectory: Hashable, Sendable {
             for packed in matcher.records(in: leaf) {
                 let key = CredentialLeaf.key(of: packed)
                 guard key.starts(with: type), after?.lexicographicallyPrecedes(key) ?? true,
-                    let summary = try? CredentialSummary(packed), filter.takes(summary) else { continue }
+                    let summary = try? CredentialSummary(packed), filter.takes(summary)
+                else { continue }
                 guard found.count < limit else { return (found, found.last?.key) }
                 if let record = Self.unpacked(packed) { found.append(record) }
             }
             remaining -= leaf.zone.count
-            if remaining <= 0 { return (found, Array(leaf.records).last.map { Array(CredentialLeaf.key(of: $0)) }) }
+            if remaining <= 0 {
+                return (found, Array(leaf.records).last.map { Array(CredentialLeaf.key(of: $0)) })
+            }
         }
         return (found, nil)
     }

@@ -13,7 +13,8 @@ struct CredentialMatcher {
 
     init(holder: String?, serial written: String?) {
         words = (holder ?? "").split { $0.isWhitespace || $0 == "," }.map { SearchFolding.folded(String($0)) }
-        var digits = SearchFolding.folded((written ?? "").filter { !$0.isWhitespace && !":-=\"".contains($0) })
+        var digits = SearchFolding.folded(
+            (written ?? "").filter { !$0.isWhitespace && !":-=\"".contains($0) })
         if digits.count > 2, digits.starts(with: "0x".utf8) { digits.removeFirst(2) }
         serial = digits
         number = Array(digits.drop { $0 == UInt8(ascii: "0") })
@@ -42,7 +43,9 @@ struct CredentialMatcher {
     }
 
     @inline(__always)
-    private func matchesSerial(_ text: UnsafeBufferPointer<UInt8>, _ scratch: UnsafeMutableBufferPointer<UInt8>) -> Bool {
+    private func matchesSerial(
+        _ text: UnsafeBufferPointer<UInt8>, _ scratch: UnsafeMutableBufferPointer<UInt8>
+    ) -> Bool {
         guard !serial.isEmpty else { return true }
         var count = 0
         for byte in text where byte != UInt8(ascii: "-") {
@@ -63,7 +66,9 @@ struct CredentialMatcher {
     }
 
     @inline(__always)
-    private static func contains(_ part: [UInt8], in text: UnsafeMutableBufferPointer<UInt8>, _ count: Int) -> Bool {
+    private static func contains(_ part: [UInt8], in text: UnsafeMutableBufferPointer<UInt8>, _ count: Int)
+        -> Bool
+    {
         guard let first = part.first else { return true }
         var start = 0
         let last = count - part.count

@@ -14,8 +14,8 @@ package enum CredentialQuery: Hashable, Sendable, Codable {
     /// What the answer of this number was computed with, while nothing is known of its end. With a ticket's hash: only
     /// when the ticket is for this card.
     case openTrial(CredentialName, number: UInt32, ticketHash: [UInt8]?, at: Int64)
- /// The card of a ticket. Requires a leader of command version 11.
- case ticket(hash: [UInt8], at: Int64)
+    /// The card of a ticket. Requires a leader of command version 11.
+    case ticket(hash: [UInt8], at: Int64)
 }
 
 /// Which credentials a list shows.
@@ -35,8 +35,8 @@ package struct CredentialListQuery: Hashable, Sendable, Codable {
     /// Only those whose serial number has this in it.
     package var serial: String?
     /// Whether retired cards are included; nil includes them only in searches.
- package var includesRetired: Bool?
- /// The key behind which the page begins.
+    package var includesRetired: Bool?
+    /// The key behind which the page begins.
     package var after: [UInt8]?
     /// How many, at most `CredentialLimits.page`.
     package var limit: Int
@@ -134,7 +134,8 @@ extension Catalog {
         }
         filter.status = query.status
         let isSearch = query.holder != nil || query.serial != nil
-        filter.includesRetired = query.status.contains(.retired)
+        filter.includesRetired =
+            query.status.contains(.retired)
             || (query.includesRetired ?? isSearch) && !query.isUpdateNeeded && !query.isUnderWay
         filter.isUnderWay = query.isUnderWay
         if query.isUpdateNeeded || query.masterKey != nil {

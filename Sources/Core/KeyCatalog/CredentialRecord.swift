@@ -150,9 +150,13 @@ extension CredentialRecord {
 
     /// Bits 0 to 3: the PIV identifier of `factoryKind`. Bit 4: `isTripleDESOnly`. Bit 5: `trial.isManual`.
     private var traits: UInt64 {
-        get { UInt64(factoryKind?.pivAlgorithm ?? 0) | (isTripleDESOnly ? 16 : 0) | (trial.isManual ? 32 : 0) }
+        get {
+            UInt64(factoryKind?.pivAlgorithm ?? 0) | (isTripleDESOnly ? 16 : 0) | (trial.isManual ? 32 : 0)
+        }
         set {
-            factoryKind = newValue & 15 == 0 ? nil : CardKeyKind.allCases.first { UInt64($0.pivAlgorithm) == newValue & 15 }
+            factoryKind =
+                newValue & 15 == 0
+                ? nil : CardKeyKind.allCases.first { UInt64($0.pivAlgorithm) == newValue & 15 }
             isTripleDESOnly = newValue & 16 != 0
             trial.isManual = newValue & 32 != 0
         }

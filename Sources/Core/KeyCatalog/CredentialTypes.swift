@@ -261,7 +261,9 @@ package struct CredentialRegistry: Hashable, Sendable {
 
     mutating func put(_ binding: KeyBinding) {
         bindings.append(binding)
-        if type(binding.type)?.secondaryBindings?.contains(where: { $0.number == binding.number }) == true { return }
+        if type(binding.type)?.secondaryBindings?.contains(where: { $0.number == binding.number }) == true {
+            return
+        }
         bindingNumbers[BindingKey(type: binding.type, masterKey: binding.masterKey)] = binding.number
     }
 

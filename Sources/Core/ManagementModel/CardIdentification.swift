@@ -55,7 +55,9 @@ package struct TicketCard: Hashable, Sendable, Codable {
     }
 
     package init(_ card: CredentialInfo, _ type: CredentialTypeInfo) {
-        self.init(type: card.type, serial: card.serial, numberFormat: type.numberFormat, hasFactoryKey: card.masterKey == nil)
+        self.init(
+            type: card.type, serial: card.serial, numberFormat: type.numberFormat,
+            hasFactoryKey: card.masterKey == nil)
     }
 }
 
@@ -95,7 +97,8 @@ package struct CardIdentity: Hashable, Sendable {
     /// Whether a matching record could equally belong to another card. In a type with no declared format, 01234567
     /// is either key 1234567 or key 19088743. A derived key settles this, because the other card cannot authenticate.
     package func isAmbiguous(_ record: TicketCard) -> Bool {
-        guard let number, record.numberFormat == nil, record.serial != "\(number)", record.serial != identifier,
+        guard let number, record.numberFormat == nil, record.serial != "\(number)",
+            record.serial != identifier,
             let decimal = UInt32(record.serial), decimal >= Self.sevenDigits.lowerBound
         else { return false }
         return record.hasFactoryKey || decimal == number

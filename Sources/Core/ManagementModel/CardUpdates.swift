@@ -31,7 +31,7 @@ extension CardChallenge: Codable {
         let members = try decoder.container(keyedBy: Keys.self)
         challenge = try Self.bytes(members.decode(String.self, forKey: .challenge), "challenge")
         triesLeft = try members.decodeIfPresent(Int.self, forKey: .triesLeft)
- isManual = try members.decodeIfPresent(Bool.self, forKey: .manual) ?? false
+        isManual = try members.decodeIfPresent(Bool.self, forKey: .manual) ?? false
         guard triesLeft.map({ (0...255).contains($0) }) ?? true else {
             throw ManagementError.invalid(
                 "triesLeft is not between 0 and 255", "Send the card's retry counter, or omit it.")
@@ -54,7 +54,7 @@ extension CardChallenge: Codable {
         var members = encoder.container(keyedBy: Keys.self)
         try members.encode(Hex.encode(challenge), forKey: .challenge)
         try members.encodeIfPresent(triesLeft, forKey: .triesLeft)
- if isManual { try members.encode(true, forKey: .manual) }
+        if isManual { try members.encode(true, forKey: .manual) }
     }
 }
 
@@ -175,7 +175,8 @@ extension TryAgain: Codable {
         try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
         triesLeft = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .triesLeft)
         guard (0...255).contains(triesLeft) else {
-            throw ManagementError.invalid("triesLeft is not between 0 and 255", "Send the card's retry counter.")
+            throw ManagementError.invalid(
+                "triesLeft is not between 0 and 255", "Send the card's retry counter.")
         }
     }
 }
@@ -197,7 +198,8 @@ extension IssueTicket: Codable {
         seconds = try decoder.container(keyedBy: CodingKeys.self).decode(Int64.self, forKey: .seconds)
         guard (1...CredentialLimits.ticketSeconds).contains(seconds) else {
             throw ManagementError.invalid(
-                "a validity of \(seconds) seconds is out of range", "Use 1 to \(CredentialLimits.ticketSeconds) seconds.")
+                "a validity of \(seconds) seconds is out of range",
+                "Use 1 to \(CredentialLimits.ticketSeconds) seconds.")
         }
     }
 }

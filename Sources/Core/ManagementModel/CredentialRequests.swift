@@ -18,7 +18,9 @@ extension CaseIterable where Self: RawRepresentable, RawValue == String {
 
 extension Decoder {
     /// Strict decoding for request bodies that are defined in other modules.
-    package func rejectUnknownMembers(_ known: [String]) throws { try AnyKey.refuseUnknown(in: self, known: known) }
+    package func rejectUnknownMembers(_ known: [String]) throws {
+        try AnyKey.refuseUnknown(in: self, known: known)
+    }
 }
 
 /// The body of POST /v1/credential-types.
@@ -182,8 +184,8 @@ package struct RegisterCredentials: Hashable, Sendable {
         /// Whose it is.
         package var holder: String?
         package var note: String?
- package init(serial: String, holder: String? = nil, note: String? = nil) {
- self.note = note
+        package init(serial: String, holder: String? = nil, note: String? = nil) {
+            self.note = note
             self.serial = serial
             self.holder = holder
         }
@@ -196,7 +198,7 @@ package struct RegisterCredentials: Hashable, Sendable {
             let members = try decoder.container(keyedBy: Keys.self)
             serial = try members.decode(String.self, forKey: .serial)
             holder = try members.decodeIfPresent(String.self, forKey: .holder)
- note = try members.decodeIfPresent(String.self, forKey: .note)
+            note = try members.decodeIfPresent(String.self, forKey: .note)
         }
     }
 
@@ -248,13 +250,15 @@ package struct RegisterCredentials: Hashable, Sendable {
         guard text.unicodeScalars.count <= longest, text.unicodeScalars.allSatisfy({ !$0.isControl }) else {
             throw .invalid(
                 "the \(what) is longer than \(longest) characters or contains control characters",
- "Use at most \(longest) characters on one line.")
+                "Use at most \(longest) characters on one line.")
         }
     }
 }
 
 extension RegisterCredentials: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case type, status, key, credentials, revise, algorithm, importID, check }
+    private enum Keys: String, CodingKey, CaseIterable {
+        case type, status, key, credentials, revise, algorithm, importID, check
+    }
 
     /// Reads and validates the body.
     package init(from decoder: any Decoder) throws {
@@ -269,7 +273,9 @@ extension RegisterCredentials: Codable {
             revision: try members.decodeIfPresent(String.self, forKey: .revise).map {
                 try .named($0, "revision")
             })
-        algorithm = try members.decodeIfPresent(String.self, forKey: .algorithm).map { try .named($0, "card key algorithm") }
+        algorithm = try members.decodeIfPresent(String.self, forKey: .algorithm).map {
+            try .named($0, "card key algorithm")
+        }
         importID = try members.decodeIfPresent(String.self, forKey: .importID)
         isCheck = try members.decodeIfPresent(Bool.self, forKey: .check) ?? false
         try validate()
@@ -381,8 +387,8 @@ package struct ListCredentials: Hashable, Sendable {
     /// `serial`: only those whose serial number has this in it.
     package var serial: String?
     /// `includeRetired`: by default, only searches by holder or serial number include retired cards.
- package var includesRetired: Bool?
- /// `after`: what the last page gave as `next`.
+    package var includesRetired: Bool?
+    /// `after`: what the last page gave as `next`.
     package var after: String?
     package var limit: Int
 

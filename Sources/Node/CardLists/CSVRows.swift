@@ -41,7 +41,8 @@ final class CSVRows: RowSource {
             guard length <= ListLimits.rowBytes else {
                 throw ListError(
                     "\(name):\(row.line): the row is longer than \(ListLimits.rowBytes >> 10) KiB.",
-                    remedy: state == .quoted ? "Check for an unclosed quotation mark." : "Check that the file is a list.")
+                    remedy: state == .quoted
+                        ? "Check for an unclosed quotation mark." : "Check that the file is a list.")
             }
             if state == .quoted {
                 if byte == Self.quote { state = .afterQuote } else { cell.append(byte) }
@@ -59,7 +60,9 @@ final class CSVRows: RowSource {
             }
         }
         guard length > 0 else { return nil }
-        guard state != .quoted else { throw ListError("\(name):\(row.line): a quotation mark is not closed.") }
+        guard state != .quoted else {
+            throw ListError("\(name):\(row.line): a quotation mark is not closed.")
+        }
         row.cells.append(SpreadsheetText.cell(cell))
         return row
     }
@@ -85,7 +88,9 @@ final class CSVRows: RowSource {
             guard byte != 0, byte != TextDecoder.invalid else {
                 throw ListError(
                     "\(name):\(line): character \(column) is \(byte == 0 ? "a zero byte" : "not \(encoding)").",
-                    remedy: "Save the list as 'CSV UTF-8' or .xlsx, or specify its encoding (--encoding windows-1252).")
+                    remedy:
+                        "Save the list as 'CSV UTF-8' or .xlsx, or specify its encoding (--encoding windows-1252)."
+                )
             }
             return byte
         }

@@ -50,17 +50,23 @@ extension CardDirectory {
         _ query: ListCredentials, as format: ListFormat, limit: Int = .max
     ) async throws -> (file: Data, cards: Int, retired: Int) {
         var writer = ListWriter(
-            format, headings: ["type", "serial", "holder", "states", "key", "note", "updateNeeded", "registeredAt", "changedAt", "keyAlgorithm"])
+            format,
+            headings: [
+                "type", "serial", "holder", "states", "key", "note", "updateNeeded", "registeredAt",
+                "changedAt", "keyAlgorithm",
+            ])
         var (cards, retired) = (0, 0)
         try await forEachCard(query) { card in
             cards += 1
             guard cards <= limit else {
-                throw ListError("More than \(limit) cards match.", remedy: "Narrow the search, or use the command line.")
+                throw ListError(
+                    "More than \(limit) cards match.", remedy: "Narrow the search, or use the command line.")
             }
             if card.states.contains(.retired) { retired += 1 }
             writer.add([
                 card.type, card.serial, card.holder, card.states.words.joined(separator: ";"),
-                card.masterKey ?? RegisterCredentials.factoryKey, card.note ?? "", card.updateNeeded ? "yes" : "no",
+                card.masterKey ?? RegisterCredentials.factoryKey, card.note ?? "",
+                card.updateNeeded ? "yes" : "no",
                 card.registeredAt, card.changedAt, card.key ?? "",
             ])
         }
@@ -70,5 +76,7 @@ extension CardDirectory {
 
 extension CredentialInfo {
     /// The stored states, without those that describe an update.
-    var states: CredentialStatus { CredentialStatus(CredentialStatus.names.filter { status.contains($0.name) }.map(\.status)) }
+    var states: CredentialStatus {
+        CredentialStatus(CredentialStatus.names.filter { status.contains($0.name) }.map(\.status))
+    }
 }

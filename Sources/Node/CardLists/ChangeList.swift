@@ -20,15 +20,18 @@ package struct ChangeList: Sendable {
     ///   - defaults: Applies where a row has no value.
     ///   - clears: Whether an empty cell clears the value.
     package init(
-        _ reader: ListReader, type: String, defaults: ChangeCredential, clears: Bool, _ directory: some CardDirectory
+        _ reader: ListReader, type: String, defaults: ChangeCredential, clears: Bool,
+        _ directory: some CardDirectory
     ) async throws {
-        var rows = try CardRows(reader, types: try await directory.types(), defaultType: type) { row throws(ListError) in
+        var rows = try CardRows(reader, types: try await directory.types(), defaultType: type) {
+            row throws(ListError) in
             var change = defaults
             change.holder = row.text("holder") ?? (clears && row.has("holder") ? "" : change.holder)
             change.note = row.text("note") ?? (clears && row.has("note") ? "" : change.note)
             if let states = try row.states() ?? (clears && row.has("states") ? [] : nil) {
                 change.adding.formUnion(states.subtracting(.initiated))
-                change.removing.formUnion(CredentialStatus.known.subtracting([.initiated, .retired, change.adding]))
+                change.removing.formUnion(
+                    CredentialStatus.known.subtracting([.initiated, .retired, change.adding]))
             }
             do throws(ManagementError) { try change.validate() } catch { throw ListError(error) }
             return change
@@ -59,9 +62,13 @@ package struct TicketList: Sendable {
     package private(set) var skipped: [CredentialName] = []
 
     package init(_ reader: ListReader, type: String, _ directory: some CardDirectory) async throws {
-        var rows = try CardRows(reader, types: try await directory.types(), defaultType: type) { $0.text("holder") }
+        var rows = try CardRows(reader, types: try await directory.types(), defaultType: type) {
+            $0.text("holder")
+        }
         for (entry, card) in try await rows.records(in: directory) {
-            if !card.states.contains(.retired), card.updateNeeded || card.update != nil || card.masterKey == nil {
+            if !card.states.contains(.retired),
+                card.updateNeeded || card.update != nil || card.masterKey == nil
+            {
                 names.append(entry.name)
             } else {
                 skipped.append(entry.name)
@@ -69,7 +76,9 @@ package struct TicketList: Sendable {
         }
         try rows.problems.check()
         guard names.count <= CredentialLimits.tickets else {
-            throw ListError("At most \(CredentialLimits.tickets) tickets can be valid at a time.", remedy: "Split the file.")
+            throw ListError(
+                "At most \(CredentialLimits.tickets) tickets can be valid at a time.",
+                remedy: "Split the file.")
         }
     }
 }

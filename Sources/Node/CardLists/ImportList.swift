@@ -40,9 +40,13 @@ package struct ImportList: Sendable {
     /// itself identifies the import to undo.
     package var id: String
 
-    package init(_ reader: ListReader, defaults: Group, allowsMixedLengths: Bool, types: [CredentialTypeInfo], masterKeys: [String]) throws(ListError) {
+    package init(
+        _ reader: ListReader, defaults: Group, allowsMixedLengths: Bool, types: [CredentialTypeInfo],
+        masterKeys: [String]
+    ) throws(ListError) {
         func key(_ name: String) -> String? {
-            [RegisterCredentials.activeKey, RegisterCredentials.factoryKey].first { $0 == name.lowercased() } ?? masterKeys.first { $0 == name }
+            [RegisterCredentials.activeKey, RegisterCredentials.factoryKey].first { $0 == name.lowercased() }
+                ?? masterKeys.first { $0 == name }
         }
         let badKey = "the key must be 'factory', 'active' or the label of a master key."
         var defaults = defaults
@@ -51,19 +55,26 @@ package struct ImportList: Sendable {
             defaults.key = known
         }
         var rows = try CardRows(reader, types: types, defaultType: defaults.type) { row throws(ListError) in
-            var values = Values(group: defaults, holder: row.text("holder"), note: row.text("note"), cells: "")
-            if let states = try row.states() { (values.group.states, values.cells) = (states, "\(states.rawValue)") }
+            var values = Values(
+                group: defaults, holder: row.text("holder"), note: row.text("note"), cells: "")
+            if let states = try row.states() {
+                (values.group.states, values.cells) = (states, "\(states.rawValue)")
+            }
             if let name = row["key"] {
                 guard let known = key(name) else {
-                    throw ListError("\(badKey) If the column means something else, ignore it (--ignore-column key).")
+                    throw ListError(
+                        "\(badKey) If the column means something else, ignore it (--ignore-column key).")
                 }
                 values.group.key = known
                 values.cells += known
             }
             if let name = row["keyAlgorithm"] {
                 let plain = name.lowercased().filter { $0.isLetter || $0.isNumber }
-                values.group.algorithm = ["desede3", "3des", "tdes"].contains(plain) ? .tripleDES : CardKeyKind(rawValue: plain)
-                guard values.group.algorithm != nil else { throw ListError("keyAlgorithm must be des-ede3, aes128, aes192 or aes256") }
+                values.group.algorithm =
+                    ["desede3", "3des", "tdes"].contains(plain) ? .tripleDES : CardKeyKind(rawValue: plain)
+                guard values.group.algorithm != nil else {
+                    throw ListError("keyAlgorithm must be des-ede3, aes128, aes192 or aes256")
+                }
             }
             do throws(ManagementError) {
                 try ChangeCredential(holder: values.holder, note: values.note).validate()
@@ -78,7 +89,8 @@ package struct ImportList: Sendable {
                 rows.problems.add(
                     entries[index].line,
                     "the serial number \(entries[index].serial.text.quotedCell) is shorter than the others. A spreadsheet "
-                        + "may have removed leading zeros. If it is correct, allow different lengths (--mixed-lengths).")
+                        + "may have removed leading zeros. If it is correct, allow different lengths (--mixed-lengths)."
+                )
             }
         }
         try rows.problems.check()
@@ -86,10 +98,13 @@ package struct ImportList: Sendable {
         cards = rows.entries.map { entry in
             var values = entry.value
             values.group.type = entry.name.type
-            let hash = FNV1a.hash(Array("\(entry.name)\n\(values.holder ?? "")\n\(values.note ?? "")\n\(values.cells)".utf8))
+            let hash = FNV1a.hash(
+                Array("\(entry.name)\n\(values.holder ?? "")\n\(values.note ?? "")\n\(values.cells)".utf8))
             // Mixed, because sums of FNV hashes of similar rows can coincide.
             digest &+= (hash ^ hash >> 29) &* (hash | 1)
-            return Card(line: entry.line, group: values.group, item: .init(serial: entry.name.serial, holder: values.holder, note: values.note))
+            return Card(
+                line: entry.line, group: values.group,
+                item: .init(serial: entry.name.serial, holder: values.holder, note: values.note))
         }
         (name, id) = (reader.name, String(digest >> 16 | 1 << 47, radix: 16))
     }
@@ -103,7 +118,8 @@ package struct ImportList: Sendable {
                 var request = requests(for: [similar[0]])[0]
                 request.isCheck = true
                 guard let problem = try await directory.problem(with: request) else { continue }
-                let reason = "\(problem.detail) \(problem.whatToDo)".replacing("for \(similar[0].item.serial) ", with: "for this card ")
+                let reason = "\(problem.detail) \(problem.whatToDo)".replacing(
+                    "for \(similar[0].item.serial) ", with: "for this card ")
                 for card in similar { problems.add(card.line, reason, isConflict: true) }
             }
         }
@@ -122,12 +138,14 @@ package struct ImportList: Sendable {
         var requests: [RegisterCredentials] = []
         for (group, cards) in Self.grouped(cards) {
             var request = RegisterCredentials(
-                type: group.type, status: group.states, key: group.key ?? RegisterCredentials.activeKey, credentials: [], revision: revision)
+                type: group.type, status: group.states, key: group.key ?? RegisterCredentials.activeKey,
+                credentials: [], revision: revision)
             (request.algorithm, request.importID) = (group.algorithm, revision == .key ? nil : id)
             var bytes = 0
             for item in cards.map(\.item).sorted(by: { $0.serial < $1.serial }) {
                 // Member names, and text that JSON may have to escape.
-                let length = 40 + 2 * [item.serial, item.holder, item.note].reduce(0) { $0 + ($1?.utf8.count ?? 0) }
+                let length =
+                    40 + 2 * [item.serial, item.holder, item.note].reduce(0) { $0 + ($1?.utf8.count ?? 0) }
                 if request.credentials.count == size || bytes + length > ManagementLimits.bodyBytes - 4_096 {
                     requests.append(request)
                     (request.credentials, bytes) = ([], 0)

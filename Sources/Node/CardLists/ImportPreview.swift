@@ -29,16 +29,20 @@ extension ImportList {
             guard let record = records[card.name] else { return revision == nil ? .add : .unregistered }
             let isRetired = record.states.contains(.retired)
             let key = card.group.key ?? RegisterCredentials.activeKey
-            let hasKey = key == RegisterCredentials.activeKey
+            let hasKey =
+                key == RegisterCredentials.activeKey
                 ? record.masterKey != nil && (revision == nil || !record.updateNeeded)
                 : key == record.masterKey ?? RegisterCredentials.factoryKey
             switch revision {
             case nil:
-                let isSame = record.holder == card.item.holder ?? "" && (card.item.note == nil || card.item.note == record.note)
+                let isSame =
+                    record.holder == card.item.holder ?? ""
+                    && (card.item.note == nil || card.item.note == record.note)
                     && isRetired == card.group.states.contains(.retired)
                 return isSame && (hasKey || record.keyConfirmed == true) ? .unchanged : .differs
             case .removal where record.importID != id: return .notImported
-            case .key where hasKey && (card.group.algorithm.map { $0.rawValue == record.key } ?? true): return .unchanged
+            case .key where hasKey && (card.group.algorithm.map { $0.rawValue == record.key } ?? true):
+                return .unchanged
             case .removal: return record.keyConfirmed == true ? .confirmed : .remove
             case .key: return isRetired || record.keyConfirmed == true ? .confirmed : .correct
             }

@@ -21,8 +21,8 @@ package struct ListError: Error, Sendable {
     package var remedy: String
     /// One message for each invalid row.
     package var rows: [String] = []
- /// Whether the rows are well-formed, but conflict with the state of the cluster.
- package var isConflict = false
+    /// Whether the rows are well-formed, but conflict with the state of the cluster.
+    package var isConflict = false
 
     package init(_ detail: String, remedy: String = "") {
         self.detail = detail
@@ -41,12 +41,12 @@ package struct RowProblems {
 
     private var isMalformed = false
 
- package init(_ name: String) { self.name = name }
+    package init(_ name: String) { self.name = name }
 
     var isFull: Bool { problems.count >= ListLimits.problems }
 
     package mutating func add(_ line: Int, _ reason: String, isConflict: Bool = false) {
- if !isConflict { isMalformed = true }
+        if !isConflict { isMalformed = true }
         if !isFull { problems.append((line, reason.hasSuffix(".") ? reason : reason + ".")) }
     }
 
@@ -58,7 +58,7 @@ package struct RowProblems {
             remedy: "Correct them and try again.")
         error.rows = problems.sorted { $0.line < $1.line }.map { "\(name):\($0.line): \($0.reason)" }
         error.isConflict = !isMalformed
- throw error
+        throw error
     }
 }
 
@@ -68,7 +68,9 @@ extension String {
 
     var mayBeKey: Bool {
         let compact = replacing("0x", with: "").filter { $0.isLetter || $0.isNumber }
-        if compact.split(whereSeparator: { !$0.isHexDigit }).contains(where: { $0.count >= 16 }) { return true }
+        if compact.split(whereSeparator: { !$0.isHexDigit }).contains(where: { $0.count >= 16 }) {
+            return true
+        }
         return split { !$0.isLetter && !$0.isNumber && !"+/-_".contains($0) }.contains { $0.count >= 22 }
     }
 }

@@ -24,9 +24,14 @@ struct ListHeader {
         return rows.firstIndex { $0.cells.contains { names.contains(plain($0)) } }
     }
 
-    init(_ name: String, _ rows: [RawRow], fields: [String], required: String, _ options: ListOptions) throws(ListError) {
-        for field in options.columns.keys where !fields.contains(where: { Self.plain($0) == Self.plain(field) }) {
-            throw ListError("Unknown field '\(field.quotable)'.", remedy: "The fields are \(fields.joined(separator: ", ")).")
+    init(_ name: String, _ rows: [RawRow], fields: [String], required: String, _ options: ListOptions)
+        throws(ListError)
+    {
+        for field in options.columns.keys
+        where !fields.contains(where: { Self.plain($0) == Self.plain(field) }) {
+            throw ListError(
+                "Unknown field '\(field.quotable)'.",
+                remedy: "The fields are \(fields.joined(separator: ", ")).")
         }
         guard let first = rows.first else { throw ListError("\(name) is empty.") }
         if let index = Self.index(in: rows, required: required, options) {
@@ -35,24 +40,36 @@ struct ListHeader {
             return
         }
         // A single column of numbers needs no options. With several, the first could be a row counter.
-        let isSingleColumn = options.columns.isEmpty && rows.allSatisfy { $0.cells.dropFirst().allSatisfy(\.isEmpty) }
+        let isSingleColumn =
+            options.columns.isEmpty && rows.allSatisfy { $0.cells.dropFirst().allSatisfy(\.isEmpty) }
         let cell = first.cells[0]
-        let isNumber = cell.contains(where: \.isNumber) && cell.allSatisfy { $0.isHexDigit || " :-x".contains($0) }
+        let isNumber =
+            cell.contains(where: \.isNumber) && cell.allSatisfy { $0.isHexDigit || " :-x".contains($0) }
         guard options.hasNoHeader || isSingleColumn && isNumber else {
             throw ListError(
                 "\(name) has no column '\((Self.mapping(of: required, options) ?? required).quotable)'.",
-                remedy: "Name its heading (--column \(required)=HEADING) or, if the list has no header, its position "
+                remedy:
+                    "Name its heading (--column \(required)=HEADING) or, if the list has no header, its position "
                     + "(--no-header --column \(required)=1).")
         }
         if !options.hasNoHeader { width = 1 }
         for field in fields {
-            guard let text = Self.mapping(of: field, options) ?? (field == required ? "1" : nil) else { continue }
-            guard let position = UInt16(text).map({ Int($0) - 1 }) ?? Self.column(letters: text.uppercased()[...]), position >= 0
-            else { throw ListError("Without a header, specify columns by number or letter, as in \(field)=2.") }
-            guard !positions.values.contains(position) else { throw ListError("Column \(text) is mapped to two fields.") }
+            guard let text = Self.mapping(of: field, options) ?? (field == required ? "1" : nil) else {
+                continue
+            }
+            guard
+                let position = UInt16(text).map({ Int($0) - 1 })
+                    ?? Self.column(letters: text.uppercased()[...]), position >= 0
+            else {
+                throw ListError("Without a header, specify columns by number or letter, as in \(field)=2.")
+            }
+            guard !positions.values.contains(position) else {
+                throw ListError("Column \(text) is mapped to two fields.")
+            }
             positions[field] = position
         }
-        unused = first.cells.indices.filter { !positions.values.contains($0) && !first.cells[$0].isEmpty }.map { "\($0 + 1)" }
+        unused = first.cells.indices.filter { !positions.values.contains($0) && !first.cells[$0].isEmpty }.map
+        { "\($0 + 1)" }
     }
 
     private mutating func mapHeadings(
@@ -64,14 +81,17 @@ struct ListHeader {
         width = (cells.lastIndex { !$0.isEmpty } ?? 0) + 1
         for field in fields {
             let mapping = Self.mapping(of: field, options)
-            let names = Self.names(of: field, options).subtracting(mapping == nil ? ignored.union(mapped) : [])
+            let names = Self.names(of: field, options).subtracting(
+                mapping == nil ? ignored.union(mapped) : [])
             let matches = headings.indices.filter { names.contains(headings[$0]) }
             guard matches.count <= 1 else {
                 throw ListError(
                     "\(place): more than one column matches '\(field)'.",
                     remedy: "Give the columns different headings and select one (--column \(field)=HEADING).")
             }
-            if let mapping, matches.isEmpty { throw ListError("\(place): there is no column '\(mapping.quotable)'.") }
+            if let mapping, matches.isEmpty {
+                throw ListError("\(place): there is no column '\(mapping.quotable)'.")
+            }
             positions[field] = matches.first
         }
         unused = cells.indices.filter { !positions.values.contains($0) && !cells[$0].isEmpty }
@@ -80,7 +100,9 @@ struct ListHeader {
 
     /// The position of the column A, B, …, AA.
     static func column(letters: Substring) -> Int? {
-        guard (1...3).contains(letters.utf8.count), letters.utf8.allSatisfy({ (65...90).contains($0) }) else { return nil }
+        guard (1...3).contains(letters.utf8.count), letters.utf8.allSatisfy({ (65...90).contains($0) }) else {
+            return nil
+        }
         return letters.utf8.reduce(0) { $0 * 26 + Int($1) - 64 } - 1
     }
 
@@ -95,7 +117,9 @@ struct ListHeader {
     /// A heading without letter case, spaces and punctuation.
     private static func plain(_ heading: String) -> String {
         guard (1...256).contains(heading.utf8.count) else { return heading }
-        let letters = heading.precomposedStringWithCompatibilityMapping.lowercased().filter { $0.isLetter || $0.isNumber }
+        let letters = heading.precomposedStringWithCompatibilityMapping.lowercased().filter {
+            $0.isLetter || $0.isNumber
+        }
         return letters.isEmpty ? heading : letters
     }
 }

@@ -28,7 +28,9 @@ package final class ListInput {
 
     package init(path: String) throws(ListError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw ListError("Cannot read \(path): \(String(cString: strerror(errno))).") }
+        guard descriptor >= 0 else {
+            throw ListError("Cannot read \(path): \(String(cString: strerror(errno))).")
+        }
         name = path
         self.path = path
         handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
@@ -44,7 +46,8 @@ package final class ListInput {
 
     /// The next bytes; empty at the end.
     func read() throws(ListError) -> [UInt8] {
-        let chunk = position < head.count ? Array(head[position...].prefix(ListLimits.chunkBytes)) : try readFile()
+        let chunk =
+            position < head.count ? Array(head[position...].prefix(ListLimits.chunkBytes)) : try readFile()
         position += chunk.count
         guard position <= ListLimits.fileBytes else { throw tooLarge }
         return chunk

@@ -10,7 +10,9 @@ package struct ListReader {
 
         /// Nil if the column is missing or the cell is empty.
         package subscript(field: String) -> String? {
-            guard let position = positions[field], position < cells.count, !cells[position].isEmpty else { return nil }
+            guard let position = positions[field], position < cells.count, !cells[position].isEmpty else {
+                return nil
+            }
             return cells[position]
         }
 
@@ -26,17 +28,22 @@ package struct ListReader {
     private let firstRows: [RawRow]
     private let rowLimit: Int
 
-    package init(_ input: ListInput, fields: [String], required: String, _ options: ListOptions) throws(ListError) {
+    package init(_ input: ListInput, fields: [String], required: String, _ options: ListOptions)
+        throws(ListError)
+    {
         (name, rowLimit) = (input.name, options.rowLimit)
         guard !input.head.starts(with: [0xD0, 0xCF, 0x11, 0xE0]) else {
             throw ListError(
-                "\(name) is an .xls file or a password-protected workbook.", remedy: "Save it as .xlsx without a password, or as CSV.")
+                "\(name) is an .xls file or a password-protected workbook.",
+                remedy: "Save it as .xlsx without a password, or as CSV.")
         }
         if input.head.starts(with: [0x50, 0x4B, 3, 4]) {
             let sheet = try Self.sheet(input, required, options)
             (source, firstRows, separator) = (sheet.source, sheet.rows, nil)
         } else {
-            guard options.sheet == nil else { throw ListError("\(name) is not a workbook, so it has no sheets.") }
+            guard options.sheet == nil else {
+                throw ListError("\(name) is not a workbook, so it has no sheets.")
+            }
             let csv = try Self.csv(input, required, options)
             (source, firstRows, separator) = (csv.source, try Self.firstRows(of: csv.source), csv.separator)
         }
@@ -50,7 +57,9 @@ package struct ListReader {
         var count = 0
         while !problems.isFull, let raw = pending.isEmpty ? try source.next() : pending.popFirst() {
             count += 1
-            guard count <= rowLimit else { throw ListError("\(name) has more than \(rowLimit) rows.", remedy: "Split the file.") }
+            guard count <= rowLimit else {
+                throw ListError("\(name) has more than \(rowLimit) rows.", remedy: "Split the file.")
+            }
             do throws(ListError) {
                 try check(raw)
                 try body(Row(line: raw.line, positions: header.positions, cells: raw.cells))
@@ -99,10 +108,14 @@ package struct ListReader {
             let sample = CSVRows(input.name, start: start, decoder, separator: separator, isSample: true)
             var rows: [RawRow] = []
             while rows.count < ListHeader.searchedRows, let row = try? sample.next() { rows.append(row) }
-            let score = ListHeader.index(in: rows, required: required, options).map { (rows[$0].cells.count, 0) }
+            let score =
+                ListHeader.index(in: rows, required: required, options).map { (rows[$0].cells.count, 0) }
                 ?? (0, rows.map(\.cells.count).min() ?? 0)
             // Without a header, commas are more likely to be part of names than the other separators are.
-            if score > best.score || best.score.0 == 0 && score.1 > 1 && separator != candidates[0] && rows.allSatisfy({ !$0.cells[0].contains(",") }) {
+            if score > best.score
+                || best.score.0 == 0 && score.1 > 1 && separator != candidates[0]
+                    && rows.allSatisfy({ !$0.cells[0].contains(",") })
+            {
                 best = (separator, score)
             }
         }
@@ -114,18 +127,23 @@ package struct ListReader {
         _ input: ListInput, _ required: String, _ options: ListOptions
     ) throws(ListError) -> (source: SheetRows, rows: [RawRow]) {
         let workbook = try Workbook(input, limit: options.unpackedLimit)
-        let remedy = "Select one (--sheet NAME): \(workbook.sheets.map { "'\($0.name.quotable)'" }.joined(separator: ", "))."
+        let remedy =
+            "Select one (--sheet NAME): \(workbook.sheets.map { "'\($0.name.quotable)'" }.joined(separator: ", "))."
         var best: (source: SheetRows, rows: [RawRow])?
         var (bestRank, isAmbiguous) = (-1, false)
-        for sheet in workbook.sheets where options.sheet.map({ $0.lowercased() == sheet.name.lowercased() }) ?? !sheet.isHidden {
+        for sheet in workbook.sheets
+        where options.sheet.map({ $0.lowercased() == sheet.name.lowercased() }) ?? !sheet.isHidden {
             let source = try SheetRows(workbook, sheet)
             let rows = try firstRows(of: source)
-            let rank = rows.isEmpty ? 0 : ListHeader.index(in: rows, required: required, options) == nil ? 1 : 2
+            let rank =
+                rows.isEmpty ? 0 : ListHeader.index(in: rows, required: required, options) == nil ? 1 : 2
             if rank == bestRank, rank > 0 { isAmbiguous = true }
             if rank > bestRank { (best, bestRank, isAmbiguous) = ((source, rows), rank, false) }
         }
         guard let best else { throw ListError("\(input.name) has no such sheet.", remedy: remedy) }
-        guard !isAmbiguous else { throw ListError("\(input.name) has several sheets that could contain the list.", remedy: remedy) }
+        guard !isAmbiguous else {
+            throw ListError("\(input.name) has several sheets that could contain the list.", remedy: remedy)
+        }
         return best
     }
 }

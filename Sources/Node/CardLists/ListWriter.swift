@@ -9,7 +9,8 @@ package enum ListFormat: String, Sendable {
     package init(fileName: String) throws(ListError) {
         let suffix = URL(fileURLWithPath: fileName).pathExtension.lowercased()
         guard !["xls", "xlsm", "xlsb", "ods", "numbers"].contains(suffix) else {
-            throw ListError("Cannot write .\(suffix) files.", remedy: "Use a name that ends in .xlsx or .csv.")
+            throw ListError(
+                "Cannot write .\(suffix) files.", remedy: "Use a name that ends in .xlsx or .csv.")
         }
         self = suffix == "xlsx" ? .xlsx : .csv
     }
@@ -34,30 +35,39 @@ package struct ListWriter {
     package mutating func add(_ cells: [String]) {
         rows += 1
         guard format == .xlsx else {
-            text += cells.map { SpreadsheetText.field($0, separator: separator) }.joined(separator: String(Unicode.Scalar(separator)))
+            text += cells.map { SpreadsheetText.field($0, separator: separator) }.joined(
+                separator: String(Unicode.Scalar(separator)))
             text += "\r\n"
             return
         }
         text += #"<row r="\#(rows)">"#
         for (column, cell) in zip("ABCDEFGHIJKLMNOPQRSTUVWXYZ", cells) where !cell.isEmpty {
-            text += #"<c r="\#(column)\#(rows)" s="1" t="inlineStr"><is><t>\#(Self.escaped(cell))</t></is></c>"#
+            text +=
+                #"<c r="\#(column)\#(rows)" s="1" t="inlineStr"><is><t>\#(Self.escaped(cell))</t></is></c>"#
         }
         text += "</row>"
     }
 
     package func finish() throws(ListError) -> Data {
         // Without a byte order mark, Excel assumes a legacy encoding.
-        guard format == .xlsx else { return Data((text.utf8.count == text.utf16.count ? text : "\u{FEFF}" + text).utf8) }
+        guard format == .xlsx else {
+            return Data((text.utf8.count == text.utf16.count ? text : "\u{FEFF}" + text).utf8)
+        }
         let parts = parts.map { ($0, #"<?xml version="1.0" encoding="UTF-8" standalone="yes"?>"# + $1) }
-        guard rows <= Self.sheetRows, parts.reduce(0, { $0 + $1.1.utf8.count }) <= ListLimits.unpackedBytes else {
-            throw ListError("The list is too large for a workbook.", remedy: "Use CSV, or select fewer cards.")
+        guard rows <= Self.sheetRows, parts.reduce(0, { $0 + $1.1.utf8.count }) <= ListLimits.unpackedBytes
+        else {
+            throw ListError(
+                "The list is too large for a workbook.", remedy: "Use CSV, or select fewer cards.")
         }
         return try ZipArchive.pack(parts)
     }
 
     private static func escaped(_ cell: String) -> String {
         var text = ""
-        for scalar in (cell.utf8.contains(UInt8(ascii: "_")) ? cell.replacing(#/_(?=x[0-9A-Fa-f]{4}_)/#, with: "_x005F_") : cell).unicodeScalars {
+        for scalar
+            in (cell.utf8.contains(UInt8(ascii: "_"))
+            ? cell.replacing(#/_(?=x[0-9A-Fa-f]{4}_)/#, with: "_x005F_") : cell).unicodeScalars
+        {
             switch scalar.value {
             case 0x26, 0x3C, 0x3E: text += "&#\(scalar.value);"
             case 0..<0x20, 0xFFFE, 0xFFFF: text += String(format: "_x%04X_", scalar.value)
@@ -70,11 +80,16 @@ package struct ListWriter {
     /// Style 1 has the number format 49 (text). It applies to whole columns, so that added rows are text as well.
     private var parts: [(String, String)] {
         let schemas = "http://schemas.openxmlformats.org"
-        let (main, links) = ("\(schemas)/spreadsheetml/2006/main", "\(schemas)/officeDocument/2006/relationships")
+        let (main, links) = (
+            "\(schemas)/spreadsheetml/2006/main", "\(schemas)/officeDocument/2006/relationships"
+        )
         let media = "application/vnd.openxmlformats-officedocument.spreadsheetml"
         func relationships(_ targets: KeyValuePairs<String, String>) -> String {
-            let items = targets.map { #"<Relationship Id="\#($0)" Type="\#(links)/\#($0)" Target="\#($1)"/>"# }
-            return #"<Relationships xmlns="\#(schemas)/package/2006/relationships">\#(items.joined())</Relationships>"#
+            let items = targets.map {
+                #"<Relationship Id="\#($0)" Type="\#(links)/\#($0)" Target="\#($1)"/>"#
+            }
+            return
+                #"<Relationships xmlns="\#(schemas)/package/2006/relationships">\#(items.joined())</Relationships>"#
         }
         let types = """
             <Types xmlns="\(schemas)/package/2006/content-types">
@@ -101,8 +116,12 @@ package struct ListWriter {
             <sheetData>\(text)</sheetData></worksheet>
             """
         return [
-            ("[Content_Types].xml", types), ("_rels/.rels", relationships(["officeDocument": "xl/workbook.xml"])),
-            ("xl/_rels/workbook.xml.rels", relationships(["worksheet": "worksheets/sheet1.xml", "styles": "styles.xml"])),
+            ("[Content_Types].xml", types),
+            ("_rels/.rels", relationships(["officeDocument": "xl/workbook.xml"])),
+            (
+                "xl/_rels/workbook.xml.rels",
+                relationships(["worksheet": "worksheets/sheet1.xml", "styles": "styles.xml"])
+            ),
             ("xl/workbook.xml", workbook), ("xl/styles.xml", styles), ("xl/worksheets/sheet1.xml", sheet),
         ]
     }

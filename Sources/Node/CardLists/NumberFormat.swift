@@ -29,7 +29,9 @@ enum NumberFormat {
         } else if code.contains(where: { "ymdhs".contains($0) }) {
             self = .date
         } else {
-            self = code.allSatisfy { "0 -".contains($0) } ? .padded(UInt8(clamping: code.count { $0 == "0" })) : .general
+            self =
+                code.allSatisfy { "0 -".contains($0) }
+                ? .padded(UInt8(clamping: code.count { $0 == "0" })) : .general
         }
     }
 
@@ -40,12 +42,14 @@ enum NumberFormat {
         let digits = Int64(exactly: value).map { String($0) } ?? String(value)
         switch self {
         case .general: return digits
-        case .padded(let width): return String(repeating: "0", count: value < 0 ? 0 : max(0, Int(width) - digits.count)) + digits
+        case .padded(let width):
+            return String(repeating: "0", count: value < 0 ? 0 : max(0, Int(width) - digits.count)) + digits
         case .scientific: return String(format: "%.2E", value)
         case .date:
             // Day 25569 is 1970-01-01.
             guard (25_569..<2_958_466).contains(value) else { return "(date or time)" }
-            return String(Timestamp.text(secondsSince1970: (Int64(value) - 25_569) * 86_400).prefix(10)).replacing("-", with: "/")
+            return String(Timestamp.text(secondsSince1970: (Int64(value) - 25_569) * 86_400).prefix(10))
+                .replacing("-", with: "/")
         }
     }
 }

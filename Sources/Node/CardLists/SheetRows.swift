@@ -19,13 +19,19 @@ final class SheetRows: RowSource {
                 line = attributes["r"].flatMap { UInt32($0) }.map { Int($0) } ?? line + 1
                 (row.line, column) = (line, -1)
             case .start("c", let attributes):
-                column = attributes["r"].flatMap { ListHeader.column(letters: $0.prefix { $0.isLetter }) } ?? column + 1
+                column =
+                    attributes["r"].flatMap { ListHeader.column(letters: $0.prefix { $0.isLetter }) }
+                    ?? column + 1
                 let text = try cell(attributes)
                 guard text != "" else { continue }
-                guard column >= row.cells.count else { throw workbook.archive.damaged("its cells are out of order") }
+                guard column >= row.cells.count else {
+                    throw workbook.archive.damaged("its cells are out of order")
+                }
                 bytes += text?.utf8.count ?? 0
                 guard bytes + column <= ListLimits.rowBytes else {
-                    throw ListError("\(workbook.archive.name):\(line): the row is longer than \(ListLimits.rowBytes >> 10) KiB.")
+                    throw ListError(
+                        "\(workbook.archive.name):\(line): the row is longer than \(ListLimits.rowBytes >> 10) KiB."
+                    )
                 }
                 if text == nil { row.brokenCells.append(column) }
                 row.cells += repeatElement("", count: column - row.cells.count)
@@ -50,7 +56,8 @@ final class SheetRows: RowSource {
         case "s": return Self.text(try workbook.sharedString(Int(stored)))
         case "n":
             let style = attributes["s"].flatMap { Int($0) } ?? 0
-            return (workbook.formats.indices.contains(style) ? workbook.formats[style] : .general).text(stored)
+            return (workbook.formats.indices.contains(style) ? workbook.formats[style] : .general).text(
+                stored)
         default: return Self.text(content)
         }
     }

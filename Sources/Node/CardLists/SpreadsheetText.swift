@@ -9,7 +9,7 @@ enum SpreadsheetText {
         "E", "JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC",
     ]
     /// Spreadsheets display longer numbers in scientific notation, and save them to CSV as displayed.
- private static let digits = 11
+    private static let digits = 11
 
     /// A field as it stands in a file.
     static func field(_ text: String, separator: UInt8) -> String {
@@ -22,7 +22,9 @@ enum SpreadsheetText {
     static func cell(_ bytes: [UInt8]) -> String {
         guard !bytes.isEmpty else { return "" }
         let text = String(decoding: bytes, as: UTF8.self)
-        if bytes[0] > 0x20, bytes[bytes.count - 1] > 0x20, text.utf8.count == text.utf16.count { return plain(text) }
+        if bytes[0] > 0x20, bytes[bytes.count - 1] > 0x20, text.utf8.count == text.utf16.count {
+            return plain(text)
+        }
         return plain(text.trimmingCharacters(in: .whitespacesAndNewlines))
             .precomposedStringWithCanonicalMapping.replacing("\u{A0}", with: " ")
     }
@@ -36,7 +38,7 @@ enum SpreadsheetText {
     private static func isMistaken(_ text: String) -> Bool {
         guard let first = text.utf8.first else { return false }
         if "=+-@\t\r".utf8.contains(first) { return true }
- if ["true", "false"].contains(text.lowercased()) { return true }
+        if ["true", "false"].contains(text.lowercased()) { return true }
         guard text.utf8.contains(where: { isDigit($0) }) else { return false }
         if text.utf8.allSatisfy({ isDigit($0) }) {
             return text.utf8.count > digits || first == UInt8(ascii: "0") && text.utf8.count > 1

@@ -36,7 +36,8 @@ final class TextDecoder {
             default: specified == .shiftJIS ? "CP932" : (specified ?? .utf8).rawValue.uppercased()
             }
         guard let converter = iconv_open("UTF-8", encoding), Int(bitPattern: converter) != -1 else {
-            throw ListError("This system cannot convert \(encoding).", remedy: "Save the list as 'CSV UTF-8'.")
+            throw ListError(
+                "This system cannot convert \(encoding).", remedy: "Save the list as 'CSV UTF-8'.")
         }
         (self.input, self.encoding, self.converter) = (input, encoding, converter)
     }

@@ -21,20 +21,28 @@ final class Workbook {
 
     init(_ input: ListInput, limit: Int) throws(ListError) {
         archive = try ZipArchive(input, limit: limit)
-        guard let main = try relationships(of: "").first(where: { $0.type.hasSuffix("/officeDocument") }) else {
+        guard let main = try relationships(of: "").first(where: { $0.type.hasSuffix("/officeDocument") })
+        else {
             throw archive.damaged("it contains no document")
         }
         let parts = try relationships(of: main.path)
-        let paths = Dictionary(parts.filter { $0.type.hasSuffix("/worksheet") }.map { ($0.id, $0.path) }) { first, _ in first }
+        let paths = Dictionary(parts.filter { $0.type.hasSuffix("/worksheet") }.map { ($0.id, $0.path) }) {
+            first, _ in first
+        }
         try elements(of: main.path) { name, attributes in
             guard name == "sheet", let path = paths[attributes["id"] ?? ""] else { return }
-            sheets.append(Sheet(name: attributes["name"] ?? "", path: path, isHidden: attributes["state"] ?? "visible" != "visible"))
+            sheets.append(
+                Sheet(
+                    name: attributes["name"] ?? "", path: path,
+                    isHidden: attributes["state"] ?? "visible" != "visible"))
         }
         guard (1...Self.sheetLimit).contains(sheets.count) else {
             throw archive.damaged("it must contain 1 to \(Self.sheetLimit) worksheets")
         }
         if let part = parts.first(where: { $0.type.hasSuffix("/styles") }) { try readStyles(part.path) }
-        if let part = parts.first(where: { $0.type.hasSuffix("/sharedStrings") }) { try readStrings(part.path) }
+        if let part = parts.first(where: { $0.type.hasSuffix("/sharedStrings") }) {
+            try readStrings(part.path)
+        }
     }
 
     func sharedString(_ index: Int?) throws(ListError) -> [UInt8] {
@@ -51,12 +59,16 @@ final class Workbook {
         }
     }
 
-    private func relationships(of path: String) throws(ListError) -> [(id: String, type: String, path: String)] {
+    private func relationships(of path: String) throws(ListError) -> [(
+        id: String, type: String, path: String
+    )] {
         let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
         var found: [(id: String, type: String, path: String)] = []
         try elements(of: "\(folder)_rels/\(path.dropFirst(folder.count)).rels") { _, attributes in
-            guard let id = attributes["Id"], let type = attributes["Type"], let target = attributes["Target"] else { return }
-            found.append((id, type, target.hasPrefix("/") ? String(target.dropFirst()) : folder.prefix(255) + target))
+            guard let id = attributes["Id"], let type = attributes["Type"], let target = attributes["Target"]
+            else { return }
+            found.append(
+                (id, type, target.hasPrefix("/") ? String(target.dropFirst()) : folder.prefix(255) + target))
         }
         return found
     }

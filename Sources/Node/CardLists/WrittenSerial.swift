@@ -12,9 +12,12 @@ struct WrittenSerial {
 
     /// - Throws: what is wrong with it.
     init(_ written: String, _ type: CredentialTypeInfo) throws(ListError) {
-        func invalid(_ reason: String) -> ListError { ListError("the serial number \(written.quotedCell) \(reason)") }
+        func invalid(_ reason: String) -> ListError {
+            ListError("the serial number \(written.quotedCell) \(reason)")
+        }
         guard !Self.isNumber(written) else {
-            throw invalid("has lost digits in a spreadsheet. Format the column as text and enter the values again")
+            throw invalid(
+                "has lost digits in a spreadsheet. Format the column as text and enter the values again")
         }
         let form = SerialForm(rawValue: type.serials) ?? .text
         var text = written.filter { !$0.isWhitespace && $0 != ":" && (form == .text || $0 != "-") }
@@ -22,17 +25,23 @@ struct WrittenSerial {
         case .hex:
             text = text.uppercased()
             if text.hasPrefix("0X") { text.removeFirst(2) }
-            guard text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else { throw invalid("is not hexadecimal") }
+            guard text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else {
+                throw invalid("is not hexadecimal")
+            }
             if type.numberFormat == .decimal, !text.count.isMultiple(of: 2) { text = "0" + text }
             guard text.count.isMultiple(of: 2) else {
-                let hint = type.family == CardFamily.piv.rawValue ? ". Decimal YubiKey serial numbers need a type with the YubiKey preset" : ""
+                let hint =
+                    type.family == CardFamily.piv.rawValue
+                    ? ". Decimal YubiKey serial numbers need a type with the YubiKey preset" : ""
                 throw invalid(
                     "has \(text.count) digits, but hexadecimal serial numbers have an even number. A spreadsheet may "
                         + "have removed leading zeros\(hint)")
             }
         case .decimal:
             // With a hyphen, it could be a range or a date.
-            guard !written.contains("-"), !written.contains(":"), text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else {
+            guard !written.contains("-"), !written.contains(":"),
+                text.utf8.allSatisfy({ (0x30...0x39).contains($0) })
+            else {
                 throw invalid("is not a decimal number")
             }
             text = String(text.dropLast().drop { $0 == "0" } + text.suffix(1))
@@ -51,7 +60,7 @@ struct WrittenSerial {
     /// as in 12345678.0.
     private static func isNumber(_ written: String) -> Bool {
         guard written.utf8.contains(where: { (0x2B...0x2E).contains($0) }) else { return false }
- let text = written.uppercased().replacing(",", with: ".")
+        let text = written.uppercased().replacing(",", with: ".")
         if text.hasSuffix(".0"), text.dropLast(2).allSatisfy(\.isNumber) { return true }
         let parts = text.split(separator: "E+", omittingEmptySubsequences: false)
         return parts.count == 2 && Int(parts[1]) != nil && Double(parts[0]) != nil

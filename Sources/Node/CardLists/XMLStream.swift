@@ -29,14 +29,17 @@ final class XMLStream {
         guard let parser = XML_ParserCreate(nil) else { throw ListError("Out of memory.") }
         (self.part, self.parser) = (part, parser)
         XML_SetUserData(parser, Unmanaged.passUnretained(self).toOpaque())
-        XML_SetStartElementHandler(parser) { context, name, attributes in XMLStream.from(context)?.start(name, attributes) }
+        XML_SetStartElementHandler(parser) { context, name, attributes in
+            XMLStream.from(context)?.start(name, attributes)
+        }
         XML_SetEndElementHandler(parser) { context, name in
             guard let stream = XMLStream.from(context) else { return }
             stream.depth -= 1
             stream.events.append(.end(stream.localName(name)))
         }
         XML_SetCharacterDataHandler(parser) { context, text, count in
-            XMLStream.from(context)?.events.append(.text(Array(UnsafeRawBufferPointer(start: text, count: Int(count)))))
+            XMLStream.from(context)?.events.append(
+                .text(Array(UnsafeRawBufferPointer(start: text, count: Int(count)))))
         }
         XML_SetStartDoctypeDeclHandler(parser) { context, _, _, _, _ in
             XMLStream.from(context)?.stop("it contains a document type declaration")
@@ -72,7 +75,8 @@ final class XMLStream {
             case .text(let bytes):
                 if isValue, !isPhonetic { text += bytes }
                 guard text.count <= ListLimits.rowBytes else {
-                    throw ListError("\(part.archive.name) has a cell longer than \(ListLimits.rowBytes >> 10) KiB.")
+                    throw ListError(
+                        "\(part.archive.name) has a cell longer than \(ListLimits.rowBytes >> 10) KiB.")
                 }
             case .end(let name):
                 if name == element { return (text, hasFormula) }

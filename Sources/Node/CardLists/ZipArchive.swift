@@ -11,7 +11,10 @@ final class ZipArchive {
     private var unpacked = 0
 
     init(_ input: ListInput, limit: Int) throws(ListError) {
-        let source = if let path = input.path { zip_source_file_create(path, 0, -1, nil) } else { Self.source(input.head) }
+        let source =
+            if let path = input.path { zip_source_file_create(path, 0, -1, nil) } else {
+                Self.source(input.head)
+            }
         guard let source, let archive = zip_open_from_source(source, ZIP_RDONLY, nil) else {
             zip_source_free(source)
             throw ListError(
@@ -24,19 +27,24 @@ final class ZipArchive {
     deinit { zip_discard(archive) }
 
     func damaged(_ reason: String) -> ListError {
-        ListError("\(name) is not a valid .xlsx workbook: \(reason).", remedy: "Save it again as .xlsx or CSV.")
+        ListError(
+            "\(name) is not a valid .xlsx workbook: \(reason).", remedy: "Save it again as .xlsx or CSV.")
     }
 
     func open(_ path: String, limit partLimit: Int = .max) throws(ListError) -> Part {
         var status = zip_stat_t()
-        guard zip_stat(archive, path, ZIP_FL_NOCASE, &status) == 0 else { throw damaged("a required part is missing") }
+        guard zip_stat(archive, path, ZIP_FL_NOCASE, &status) == 0 else {
+            throw damaged("a required part is missing")
+        }
         guard status.size <= min(limit - unpacked, partLimit) else {
             throw ListError(
                 "\(name) exceeds the limit of \(min(limit, partLimit) >> 20) MiB when unpacked.",
                 remedy: "Split the workbook, or save it as CSV.")
         }
         unpacked += Int(status.size)
-        guard let file = zip_fopen_index(archive, status.index, 0) else { throw damaged("a part cannot be unpacked") }
+        guard let file = zip_fopen_index(archive, status.index, 0) else {
+            throw damaged("a part cannot be unpacked")
+        }
         return Part(archive: self, file: file, size: Int(status.size))
     }
 

@@ -28,9 +28,12 @@ extension Routes {
                 (options.rowLimit, options.unpackedLimit) = (Limits.rows, Limits.unpackedBytes)
                 let (types, keys) = (try await directory.types(), try await directory.masterKeyLabels())
                 let reader = try ListReader(
-                    ListInput(name: body.name, bytes: Array(body.content)), fields: ImportList.fields, required: "serial", options)
+                    ListInput(name: body.name, bytes: Array(body.content)), fields: ImportList.fields,
+                    required: "serial", options)
                 preview.unusedColumns = reader.unusedColumns
-                let list = try ImportList(reader, defaults: body.defaults, allowsMixedLengths: body.mixedLengths, types: types, masterKeys: keys)
+                let list = try ImportList(
+                    reader, defaults: body.defaults, allowsMixedLengths: body.mixedLengths, types: types,
+                    masterKeys: keys)
                 try await list.validate(with: directory)
                 let effects = try await list.preview(nil, in: directory)
                 preview.requests = list.requests(for: effects[.add] ?? [])
@@ -42,7 +45,9 @@ extension Routes {
             }
             return try JSONResponse.encodeByParts(preview)
         }
-        return Response(status: .ok, headers: [.contentType: "application/json"], body: ResponseBody(byteBuffer: ByteBuffer(bytes: json)))
+        return Response(
+            status: .ok, headers: [.contentType: "application/json"],
+            body: ResponseBody(byteBuffer: ByteBuffer(bytes: json)))
     }
 
     func exportList(_ request: Request, _ context: ManagementContext) async throws -> Response {
@@ -50,22 +55,34 @@ extension Routes {
         guard let format = ListFormat(rawValue: String(request.uri.queryParameters["format"] ?? "csv")) else {
             throw ManagementError.invalid("the format is unknown", "Use csv or xlsx.")
         }
-        let file = try await processList { try await $0.export(query, as: format, limit: Limits.exportedCards).file }
-        let type = format == .csv ? "text/csv; charset=utf-8" : "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
+        let file = try await processList {
+            try await $0.export(query, as: format, limit: Limits.exportedCards).file
+        }
+        let type =
+            format == .csv
+            ? "text/csv; charset=utf-8" : "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
         return Response(
-            status: .ok, headers: [.contentType: type, .contentDisposition: "attachment; filename=cards.\(format.rawValue)"],
+            status: .ok,
+            headers: [
+                .contentType: type, .contentDisposition: "attachment; filename=cards.\(format.rawValue)",
+            ],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: file)))
     }
 
     /// Runs `work` outside the event loops, which must not block.
-    private func processList(_ work: @escaping @Sendable (NodeDirectory) async throws -> Data) async throws -> Data {
+    private func processList(_ work: @escaping @Sendable (NodeDirectory) async throws -> Data) async throws
+        -> Data
+    {
         try await read(through: Limits.gate) { [service] () async throws(ManagementError) in
             do {
-                return try await withTaskExecutorPreference(globalConcurrentExecutor) { try await work(NodeDirectory(service: service)) }
+                return try await withTaskExecutorPreference(globalConcurrentExecutor) {
+                    try await work(NodeDirectory(service: service))
+                }
             } catch let error as ListError {
                 throw ManagementError(.invalidRequest, detail: error.detail, whatToDo: error.remedy)
             } catch {
-                throw error as? ManagementError ?? ManagementError(.internalError, detail: "The list could not be processed.")
+                throw error as? ManagementError
+                    ?? ManagementError(.internalError, detail: "The list could not be processed.")
             }
         }
     }
@@ -114,7 +131,9 @@ private struct NodeDirectory: CardDirectory {
 
     func types() async throws -> [CredentialTypeInfo] { try await service.cards.credentialTypes() }
     func masterKeyLabels() async throws -> [String] { try await service.keys.masterKeys().map(\.label) }
-    func page(_ query: ListCredentials) async throws -> CredentialListPage { try await service.cards.credentials(query) }
+    func page(_ query: ListCredentials) async throws -> CredentialListPage {
+        try await service.cards.credentials(query)
+    }
 
     func card(_ name: CredentialName) async throws -> CredentialInfo? {
         do throws(ManagementError) {

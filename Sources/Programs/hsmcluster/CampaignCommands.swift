@@ -31,8 +31,8 @@ extension Credentials {
             @Option(help: "Only cards of this type.")
             var type: String?
 
- @Flag(help: "Count the cards that need an update without starting a campaign.")
- var check = false
+            @Flag(help: "Count the cards that need an update without starting a campaign.")
+            var check = false
 
             @OptionGroup var request: RequestOptions
             @OptionGroup var options: GlobalOptions
@@ -42,7 +42,9 @@ extension Credentials {
             private func count() async throws {
                 try await options.performWithList { directory in
                     var total = 0
-                    try await directory.forEachCard(ListCredentials(type: type, states: [ListCredentials.updateNeeded])) { _ in total += 1 }
+                    try await directory.forEachCard(
+                        ListCredentials(type: type, states: [ListCredentials.updateNeeded])
+                    ) { _ in total += 1 }
                     switch options.output {
                     case .json: Output.json(["total": total])
                     case .text: print("Would prepare updates for \(cardCount(total)).")

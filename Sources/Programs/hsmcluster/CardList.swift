@@ -48,7 +48,9 @@ struct DerivationTerms {
     fileprivate func changed(by record: ListReader.Row) throws(CommandFailure) -> DerivationTerms {
         func value<Value>(_ name: String, _ read: (String) -> Value?) throws(CommandFailure) -> Value? {
             guard let text = record[name] else { return nil }
-            guard let value = read(text) else { throw failure("\(text.quotedCell) is not a valid value for \(name).") }
+            guard let value = read(text) else {
+                throw failure("\(text.quotedCell) is not a valid value for \(name).")
+            }
             return value
         }
         var terms = self
@@ -78,7 +80,7 @@ struct CardList {
         "type", "serial", "holder", "master", "method", "input", "bits", "purpose", "keyType", "oddParity",
         "keyVersion",
     ]
-    
+
     let path: String
     private(set) var cards: [Card] = []
     private let separator: UInt8?
@@ -105,16 +107,22 @@ struct CardList {
                 throw ListError(error.detail)
             }
             if let serial = row["serial"] {
-                var name = KeyName(type: row["type"], serial: serial, master: request.master, terms: request.request)
+                var name = KeyName(
+                    type: row["type"], serial: serial, master: request.master, terms: request.request)
                 name.terms.input = []
-                if let other = positions[name].map({ cards[$0] }), other.request.request != request.request || other.holder != row["holder"] {
+                if let other = positions[name].map({ cards[$0] }),
+                    other.request.request != request.request || other.holder != row["holder"]
+                {
                     throw ListError(
                         "the card is also on line \(other.line), with a different input or holder. To derive several keys "
                             + "for it, give the rows different values in a column 'type'")
                 }
                 positions[name] = cards.count
             }
-            cards.append(Card(line: row.line, type: row["type"], serial: row["serial"], holder: row["holder"], request: request))
+            cards.append(
+                Card(
+                    line: row.line, type: row["type"], serial: row["serial"], holder: row["holder"],
+                    request: request))
         }.check()
     }
 
@@ -171,7 +179,7 @@ struct DerivedKeys {
     /// As in the file that the cards came from, so that the same spreadsheet opens both.
     var separator: UInt8?
 
- private static let columns: [(heading: String, value: @Sendable (Line) -> String?)] = [
+    private static let columns: [(heading: String, value: @Sendable (Line) -> String?)] = [
         ("type", { $0.type }), ("serial", { $0.serial }), ("holder", { $0.holder }), ("input", { $0.input }),
         ("master", { $0.master }), ("method", { $0.method }), ("bits", { "\($0.bits)" }), ("kcv", { $0.kcv }),
         ("kcvGlobalPlatform", { $0.kcvGlobalPlatform }), ("key", { $0.key }),

@@ -16,7 +16,9 @@ struct CardSearch: ParsableArguments {
             valueName: "label"))
     var masterKey: String?
 
-    @Option(help: ArgumentHelp("Only cards whose holder contains these words, ignoring case and accents.", valueName: "text"))
+    @Option(
+        help: ArgumentHelp(
+            "Only cards whose holder contains these words, ignoring case and accents.", valueName: "text"))
     var holder: String?
 
     @Option(help: ArgumentHelp("Only cards whose serial number contains this text.", valueName: "text"))

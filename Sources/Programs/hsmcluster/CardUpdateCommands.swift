@@ -53,7 +53,9 @@ extension Credentials {
         func run() async throws {
             guard [challenge != nil, newKey != nil, abandon].count(where: { $0 }) <= 1 else {
                 return try options.fail(
-                    .usage("--challenge, --new-key and --abandon are different steps.", whatToDo: "Specify only one.")
+                    .usage(
+                        "--challenge, --new-key and --abandon are different steps.",
+                        whatToDo: "Specify only one.")
                 )
             }
             if let challenge {
@@ -243,13 +245,16 @@ enum CardAnswers {
         _ card: Credentials.Card, _ challenge: String, _ triesLeft: Int?, _ ticket: String?,
         _ request: RequestOptions, _ options: GlobalOptions, isManual: Bool = false
     ) async throws {
-        guard let bytes = Hex.decode(challenge.filter { !$0.isWhitespace && $0 != "-" && $0 != ":" }), !bytes.isEmpty else {
+        guard let bytes = Hex.decode(challenge.filter { !$0.isWhitespace && $0 != "-" && $0 != ":" }),
+            !bytes.isEmpty
+        else {
             return try options.fail(.usage("The challenge is not hexadecimal."))
         }
         try await options.perform { client throws(ManagementClientError) in
             var body = CardChallenge(challenge: bytes, triesLeft: triesLeft)
- body.isManual = isManual
- let answer = try await client.answerCard(card.name, body, ticket: ticket,
+            body.isManual = isManual
+            let answer = try await client.answerCard(
+                card.name, body, ticket: ticket,
                 requestID: request.idOrNew)
             switch options.output {
             case .json: Output.json(answer)

@@ -57,7 +57,9 @@ struct Cards: AsyncParsableCommand {
                             lines.append(Line(reader: name, problem: "neither a PIV nor a GIDS card"))
                             continue
                         }
-                        var line = Line(reader: name, card: card.kindName, serial: card.printedSerial, key: card.keyKind?.rawValue)
+                        var line = Line(
+                            reader: name, card: card.kindName, serial: card.printedSerial,
+                            key: card.keyKind?.rawValue)
                         do {
                             line.credential = try await registry.find(card)
                             line.serial = line.credential?.serial ?? line.serial
@@ -101,5 +103,3 @@ extension GlobalOptions {
         try reading { () throws(CommandFailure) in try anyReaders() }
     }
 }
-
-

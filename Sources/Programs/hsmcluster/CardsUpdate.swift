@@ -39,7 +39,7 @@ extension Cards {
         var ticketFile: String?
 
         @OptionGroup var keyChange: CardKeyChange
- @OptionGroup var options: GlobalOptions
+        @OptionGroup var options: GlobalOptions
 
         func run() async throws {
             let readers = try options.readers()
@@ -48,9 +48,11 @@ extension Cards {
             }
             let access = try options.resolved(withoutIdentity: ticket != nil)
             var isComplete = false
- try await options.perform(access: access) { client throws(ManagementClientError) in
+            try await options.perform(access: access) { client throws(ManagementClientError) in
                 var run = CardUpdates(
-                    client: client, readers: readers, ticket: ticket?.ticket, ticketCard: try await ticket?.card(client), keyChange: keyChange, includesNew: new, output: options.output
+                    client: client, readers: readers, ticket: ticket?.ticket,
+                    ticketCard: try await ticket?.card(client), keyChange: keyChange, includesNew: new,
+                    output: options.output
                 )
                 isComplete = try await run.work(endsWhenDone: once || ticket != nil)
             }
@@ -64,14 +66,14 @@ struct CardUpdates {
     let client: ManagementClient
     let readers: Readers
     let ticket: String?
- let ticketCard: TicketCard?
- let keyChange: CardKeyChange
+    let ticketCard: TicketCard?
+    let keyChange: CardKeyChange
     let includesNew: Bool
     let output: OutputFormat
     var failed = 0
- var updated = 0
- /// Cards whose update was interrupted, by serial number or, if that could not be read, by reader.
- var unfinished: Set<String> = []
+    var updated = 0
+    /// Cards whose update was interrupted, by serial number or, if that could not be read, by reader.
+    var unfinished: Set<String> = []
 
     /// How often the readers are looked at.
     private static let pause = Duration.milliseconds(300)
@@ -79,9 +81,9 @@ struct CardUpdates {
     private static let longPause = Duration.seconds(2)
 
     /// How often a command that ends by itself retries.
- private static let retryLimit = 5
+    private static let retryLimit = 5
 
- /// What came of one card.
+    /// What came of one card.
     private struct Line: Encodable {
         var reader: String
         var type: String?
@@ -89,7 +91,7 @@ struct CardUpdates {
         var outcome: String
         var masterKey: String?
         var key: String?
- var detail: String?
+        var detail: String?
     }
 
     private enum Outcome {
@@ -120,19 +122,22 @@ struct CardUpdates {
                 case .done(let line):
                     done[reader] = insertion
                     unfinished.subtract([reader, line.serial ?? reader])
- show(line)
+                    show(line)
                     isTold = false
                 case .again(let reason, let serial):
- unfinished.insert(serial ?? reader)
- retries += 1
- isBusy = !endsWhenDone || retries <= Self.retryLimit
+                    unfinished.insert(serial ?? reader)
+                    retries += 1
+                    isBusy = !endsWhenDone || retries <= Self.retryLimit
                     Terminal.note("\(reader): \(reason)".printable)
                     try? await Task.sleep(for: Self.longPause)
                 }
             }
             if endsWhenDone, !isBusy {
                 if isEmpty { Terminal.note("No card is inserted.") }
-                if !unfinished.isEmpty { Terminal.note("error: The update is unfinished. Insert the card and run the command again.") }
+                if !unfinished.isEmpty {
+                    Terminal.note(
+                        "error: The update is unfinished. Insert the card and run the command again.")
+                }
                 return ticket == nil ? failed == 0 && unfinished.isEmpty : updated > 0
             }
             if !isBusy, !isTold {
@@ -141,7 +146,7 @@ struct CardUpdates {
             }
             try? await Task.sleep(for: Self.pause)
         }
- return false
+        return false
     }
 
     private func update(in reader: String) async -> Outcome {
@@ -159,8 +164,8 @@ struct CardUpdates {
                     return .done(line)
                 }
                 if card.identity.isAmbiguous(ticket) { throw CardRegistry.ambiguity([ticket], card.identity) }
- (line.type, line.serial, hasFactoryKey) = (ticket.type, ticket.serial, ticket.hasFactoryKey)
- } else {
+                (line.type, line.serial, hasFactoryKey) = (ticket.type, ticket.serial, ticket.hasFactoryKey)
+            } else {
                 guard let known = try await CardRegistry(client).find(card) else {
                     (line.outcome, line.detail) = ("unknown", "not registered")
                     return .done(line)
@@ -175,14 +180,19 @@ struct CardUpdates {
             }
             let name = CredentialName(type: line.type ?? "", serial: line.serial ?? "")
             Terminal.note("\(reader): updating \(name); do not remove the card.".printable)
-            let info = try await keyChange.perform(on: card, name, hasFactoryKey: hasFactoryKey, ticket: ticket, client)
+            let info = try await keyChange.perform(
+                on: card, name, hasFactoryKey: hasFactoryKey, ticket: ticket, client)
             (line.outcome, line.masterKey, line.key) = ("updated", info.masterKey, info.key)
             return .done(line)
         } catch let error as ReaderError where error.kind == .cardGone {
-            return .again("the card was removed; insert it again to resume the update.", serial: line.type == nil ? nil : line.serial)
+            return .again(
+                "the card was removed; insert it again to resume the update.",
+                serial: line.type == nil ? nil : line.serial)
         } catch let error as ManagementClientError {
             let failure = CommandFailure(error)
-            if failure.retryable { return .again("\(failure.detail) Retrying.", serial: line.type == nil ? nil : line.serial) }
+            if failure.retryable {
+                return .again("\(failure.detail) Retrying.", serial: line.type == nil ? nil : line.serial)
+            }
             line.detail = "\(failure.detail) \(failure.whatToDo)"
         } catch {
             line.detail = "\(error)"
@@ -192,7 +202,7 @@ struct CardUpdates {
 
     private mutating func show(_ line: Line) {
         if line.outcome == "failed" { failed += 1 }
- if line.outcome == "updated" { updated += 1 }
+        if line.outcome == "updated" { updated += 1 }
         guard output == .text else {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -201,12 +211,13 @@ struct CardUpdates {
         let card = [line.type, line.serial].compactMap(\.self).joined(separator: " ")
         let outcome =
             switch line.outcome {
-            case "updated": "updated to \(line.masterKey ?? "the factory key")\(line.key.map { " (\($0))" } ?? "")"
-            case "up-to-date": line.masterKey == nil && !includesNew ? "has its factory key; use --new to replace it" : "no update needed"
+            case "updated":
+                "updated to \(line.masterKey ?? "the factory key")\(line.key.map { " (\($0))" } ?? "")"
+            case "up-to-date":
+                line.masterKey == nil && !includesNew
+                    ? "has its factory key; use --new to replace it" : "no update needed"
             default: line.detail ?? "was not updated"
             }
         print("\(line.reader): \(card.isEmpty ? "the card" : card): \(outcome)".printable)
     }
 }
-
-

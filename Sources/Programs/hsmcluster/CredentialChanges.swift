@@ -58,7 +58,7 @@ extension Credentials {
         private struct Summary: Encodable {
             var changed: Int
             var unchanged: Int
- var refused: Int
+            var refused: Int
         }
 
         func run() async throws {
@@ -71,30 +71,45 @@ extension Credentials {
                 return body
             }
             try await options.performWithList { directory in
-                let list = try await ChangeList(try table.open(file, fields: ChangeList.fields), type: type, defaults: usual, clears: clear, directory)
+                let list = try await ChangeList(
+                    try table.open(file, fields: ChangeList.fields), type: type, defaults: usual,
+                    clears: clear, directory)
                 var outcome = (done: list.items.count, refused: 0)
                 if !check {
                     let retired = list.items.count { $0.change.adding.contains(.retired) }
-                    if retired > 0 { try options.confirm(yes, "\(cardCount(retired)) will be retired permanently.", "Continue?") }
+                    if retired > 0 {
+                        try options.confirm(
+                            yes, "\(cardCount(retired)) will be retired permanently.", "Continue?")
+                    }
                     outcome = try await options.each(list.items, using: directory.client, name: \.name) {
                         client, item throws(ManagementClientError) in
-                        try await client.changeCredential(item.name, item.change, requestID: RequestOptions.fresh)
+                        try await client.changeCredential(
+                            item.name, item.change, requestID: RequestOptions.fresh)
                     } done: { _ in
                     }
                 }
                 switch options.output {
-                case .json: Output.json(Summary(changed: outcome.done, unchanged: list.unchanged, refused: outcome.refused))
+                case .json:
+                    Output.json(
+                        Summary(changed: outcome.done, unchanged: list.unchanged, refused: outcome.refused))
                 case .text:
-                    for item in list.items where check { print("\(item.name): \(Self.text(item.change))".printable) }
-                    print("\(check ? "Would change" : "Changed") \(cardCount(outcome.done)); \(list.unchanged) unchanged.")
+                    for item in list.items where check {
+                        print("\(item.name): \(Self.text(item.change))".printable)
+                    }
+                    print(
+                        "\(check ? "Would change" : "Changed") \(cardCount(outcome.done)); \(list.unchanged) unchanged."
+                    )
                 }
                 if outcome.refused > 0 { throw ExitCode(ExitStatus.refused) }
             }
         }
 
         private static func text(_ change: ChangeCredential) -> String {
-            let texts = [change.holder.map { "holder '\($0)'" }, change.note.map { "note '\($0)'" }].compactMap(\.self)
-            return (texts + change.adding.words.map { "add \($0)" } + change.removing.words.map { "remove \($0)" }).joined(separator: ", ")
+            let texts = [change.holder.map { "holder '\($0)'" }, change.note.map { "note '\($0)'" }]
+                .compactMap(\.self)
+            return
+                (texts + change.adding.words.map { "add \($0)" }
+                + change.removing.words.map { "remove \($0)" }).joined(separator: ", ")
         }
     }
 }

@@ -31,17 +31,21 @@ extension Credentials {
         private struct Summary: Encodable {
             var cards: Int
             var retired: Int
- var file: String
+            var file: String
         }
 
         func run() async throws {
             try await options.performWithList { directory in
                 try WholeFile.check(file, besides: "")
-                let export = try await directory.export(wanted.query(limit: CredentialLimits.page), as: try ListFormat(fileName: file))
+                let export = try await directory.export(
+                    wanted.query(limit: CredentialLimits.page), as: try ListFormat(fileName: file))
                 try WholeFile.write(export.file, to: file, isSecret: false)
                 switch options.output {
                 case .json: Output.json(Summary(cards: export.cards, retired: export.retired, file: file))
-                case .text: print("Exported \(cardCount(export.cards)) (\(export.retired) retired) to \(file)".printable)
+                case .text:
+                    print(
+                        "Exported \(cardCount(export.cards)) (\(export.retired) retired) to \(file)".printable
+                    )
                 }
             }
         }

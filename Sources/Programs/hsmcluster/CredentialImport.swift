@@ -52,7 +52,10 @@ extension Credentials {
         @Flag(help: "Show and remove the cards that the import of this list added.")
         var takeBack = false
 
-        @Option(name: .customLong("import-id"), help: ArgumentHelp("With --take-back: the import to undo, if the list has changed since.", valueName: "id"))
+        @Option(
+            name: .customLong("import-id"),
+            help: ArgumentHelp(
+                "With --take-back: the import to undo, if the list has changed since.", valueName: "id"))
         var importID: String?
 
         @Flag(help: "Skip the confirmation prompt of --take-back.")
@@ -65,7 +68,7 @@ extension Credentials {
 
         func validate() throws {
             if correct, takeBack { throw ValidationError("--correct and --take-back cannot be combined.") }
- if importID != nil, !takeBack { throw ValidationError("--import-id requires --take-back.") }
+            if importID != nil, !takeBack { throw ValidationError("--import-id requires --take-back.") }
         }
 
         private var revision: RegisterCredentials.Revision? {
@@ -79,14 +82,16 @@ extension Credentials {
             try await options.performWithList { directory in
                 var list = try ImportList(
                     try table.open(file, fields: ImportList.fields),
-                    defaults: .init(type: type, states: try CredentialStatus(words: given.state), key: given.key),
+                    defaults: .init(
+                        type: type, states: try CredentialStatus(words: given.state), key: given.key),
                     allowsMixedLengths: mixedLengths || revision != nil, types: try await directory.types(),
                     masterKeys: try await directory.masterKeyLabels())
                 list.id = importID?.lowercased() ?? list.id
                 if !takeBack {
                     let unspecified = list.cards.count { $0.group.key == nil }
                     guard unspecified == 0 || !correct else {
-                        throw ListError("The cards' key is not specified.", remedy: "Use --card-key or a column 'key'.")
+                        throw ListError(
+                            "The cards' key is not specified.", remedy: "Use --card-key or a column 'key'.")
                     }
                     try await list.validate(with: directory)
                     if unspecified > 0 { CredentialStates.warn(of: unspecified) }
@@ -107,7 +112,9 @@ extension Credentials {
         private func apply(_ list: ImportList, _ effects: Effects, _ client: ManagementClient) async throws {
             let cards = revision == nil ? list.cards : effects[takeBack ? .remove : .correct] ?? []
             for line in summary(effects) { Terminal.note(line) }
-            if takeBack, !cards.isEmpty, !yes, Terminal.isInteractive, !Terminal.confirms("Remove \(cardCount(cards.count))?") {
+            if takeBack, !cards.isEmpty, !yes, Terminal.isInteractive,
+                !Terminal.confirms("Remove \(cardCount(cards.count))?")
+            {
                 throw CommandFailure.declined
             }
             let size = correct && cards.count <= Self.individualCorrections ? 1 : CredentialLimits.batch
@@ -129,12 +136,16 @@ extension Credentials {
         private func summary(_ effects: Effects) -> [String] {
             var lines = ImportEffect.allCases.compactMap { effect in
                 effects[effect].map { cards in
-                    let names = cards.prefix(Self.namedCards).map(\.item.serial) + (cards.count > Self.namedCards ? ["…"] : [])
+                    let names =
+                        cards.prefix(Self.namedCards).map(\.item.serial)
+                        + (cards.count > Self.namedCards ? ["…"] : [])
                     return "\(cardCount(cards.count)) \(effect.summary): \(names.joined(separator: ", "))"
                 }
             }
             if effects[.notImported] != nil, effects[.remove] == nil {
-                lines.append("If the list has changed since its import, pass the ID from 'credentials show' as --import-id.")
+                lines.append(
+                    "If the list has changed since its import, pass the ID from 'credentials show' as --import-id."
+                )
             }
             return lines
         }
@@ -150,7 +161,8 @@ extension Credentials {
 
         private func showCheck(_ list: ImportList, _ effects: Effects) {
             let groups = ImportList.grouped(list.cards).map { group, cards in
-                var checked = Checked(type: group.type, cards: cards.count, status: group.states.words, key: group.key)
+                var checked = Checked(
+                    type: group.type, cards: cards.count, status: group.states.words, key: group.key)
                 for (effect, cards) in effects {
                     checked.effects[effect.rawValue] = cards.filter { $0.group == group }.map(\.item.serial)
                 }
@@ -159,7 +171,10 @@ extension Credentials {
             guard options.output == .text else { return Output.json(groups) }
             var table = Table("TYPE", "CARDS", "STATES", "KEY")
             for group in groups {
-                table.add(group.type, "\(group.cards)", group.status.isEmpty ? "-" : group.status.joined(separator: ","), group.key ?? "active (default)")
+                table.add(
+                    group.type, "\(group.cards)",
+                    group.status.isEmpty ? "-" : group.status.joined(separator: ","),
+                    group.key ?? "active (default)")
             }
             if !takeBack { print(table.text(otherwise: "")) }
             print((summary(effects) + ["Nothing was changed."]).joined(separator: "\n"))

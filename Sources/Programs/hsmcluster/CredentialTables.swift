@@ -34,20 +34,22 @@ enum CredentialTables {
             "Key: \(card.masterKey.map { "derived from \($0) with \(card.method ?? "-")" } ?? "factory key")",
         ]
         if let algorithm = card.key { lines.append("Algorithm: \(algorithm)") }
- if let update = card.update {
+        if let update = card.update {
             let place = update.keyHandedOut ? "the card may already have it" : "not yet released"
             lines.append("Next key: derived from \(update.masterKey); \(place)")
         }
         if card.openAnswers > 0 { lines.append("Unconfirmed attempts: \(card.openAnswers)") }
         if card.stuck {
-            lines.append("Authentication is suspended to protect the card; see 'credentials try-again --help'")
+            lines.append(
+                "Authentication is suspended to protect the card; see 'credentials try-again --help'")
         }
         lines.append("Registered: \(card.registeredAt), changed: \(card.changedAt)")
- if let id = card.importID { lines.append("Import ID: \(id)") }
+        if let id = card.importID { lines.append("Import ID: \(id)") }
         return lines.map(\.printable).joined(separator: "\n")
     }
 
-    static func text(_ result: RegistrationResult, _ revision: RegisterCredentials.Revision? = nil) -> String {
+    static func text(_ result: RegistrationResult, _ revision: RegisterCredentials.Revision? = nil) -> String
+    {
         var text: String
         var left = result.differing
         if let revised = result.revised {
@@ -60,7 +62,9 @@ enum CredentialTables {
                 text += ", \(keys) skipped because of a different key (see --correct)"
                 left -= keys
             }
-            if left > 0 { text += ", \(left) skipped because of different values (see 'credentials changes')" }
+            if left > 0 {
+                text += ", \(left) skipped because of different values (see 'credentials changes')"
+            }
         }
         let named = result.differingSerials
         return (text + (named.isEmpty ? "" : ": \(named.joined(separator: ", "))")).printable
@@ -74,7 +78,8 @@ enum CredentialTables {
                 return "\(method.masterKey): \(method.method)\(key) (\(method.credentials))"
             }
             table.add(
-                type.name, type.family, type.key, type.factoryKey, type.readerSerials.map { "\($0) (stored as \(type.serials))" } ?? type.serials, type.method,
+                type.name, type.family, type.key, type.factoryKey,
+                type.readerSerials.map { "\($0) (stored as \(type.serials))" } ?? type.serials, type.method,
                 methods.isEmpty ? "-" : methods.joined(separator: ", "))
         }
         return table.text(otherwise: "no types; define one with 'hsmcluster credentials types define NAME'")

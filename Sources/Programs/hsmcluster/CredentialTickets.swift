@@ -48,32 +48,50 @@ extension Credentials {
         private struct Summary: Encodable {
             var issued: Int
             var skipped: Int
- var refused: Int
+            var refused: Int
             var folder: String
         }
 
         func run() async throws {
             try await options.performWithList { directory in
-                let list = try await TicketList(try table.open(file, fields: TicketList.fields), type: type, directory)
-                for name in list.skipped.prefix(20) { Terminal.note("\(name): skipped; retired or up to date") }
-                let outcome = check ? (done: list.names.count, refused: 0) : try await issue(list.names, directory.client)
+                let list = try await TicketList(
+                    try table.open(file, fields: TicketList.fields), type: type, directory)
+                for name in list.skipped.prefix(20) {
+                    Terminal.note("\(name): skipped; retired or up to date")
+                }
+                let outcome =
+                    check
+                    ? (done: list.names.count, refused: 0) : try await issue(list.names, directory.client)
                 switch options.output {
-                case .json: Output.json(Summary(issued: outcome.done, skipped: list.skipped.count, refused: outcome.refused, folder: to))
+                case .json:
+                    Output.json(
+                        Summary(
+                            issued: outcome.done, skipped: list.skipped.count, refused: outcome.refused,
+                            folder: to))
                 case .text:
-                    print("\(check ? "Would issue" : "Issued") tickets for \(cardCount(outcome.done)) in \(to); \(list.skipped.count) skipped.".printable)
+                    print(
+                        "\(check ? "Would issue" : "Issued") tickets for \(cardCount(outcome.done)) in \(to); \(list.skipped.count) skipped."
+                            .printable)
                 }
                 if outcome.refused > 0 { throw ExitCode(ExitStatus.refused) }
             }
         }
 
-        private func issue(_ names: [CredentialName], _ client: ManagementClient) async throws -> (done: Int, refused: Int) {
+        private func issue(_ names: [CredentialName], _ client: ManagementClient) async throws -> (
+            done: Int, refused: Int
+        ) {
             try? FileManager.default.createDirectory(atPath: to, withIntermediateDirectories: true)
-            guard access(to + "/", W_OK | X_OK) == 0 else { throw CommandFailure.usage("Cannot write to the directory \(to).") }
+            guard access(to + "/", W_OK | X_OK) == 0 else {
+                throw CommandFailure.usage("Cannot write to the directory \(to).")
+            }
             let request = IssueTicket(seconds: days * 86_400)
-            return try await options.each(names, using: client, name: \.self) { client, name throws(ManagementClientError) in
+            return try await options.each(names, using: client, name: \.self) {
+                client, name throws(ManagementClientError) in
                 try await client.issueTicket(name, request, requestID: RequestOptions.fresh)
             } done: { ticket throws(CommandFailure) in
-                try WholeFile.write(Output.encoded(ticket) + Data("\n".utf8), to: "\(to)/\(ticket.type)-\(ticket.serial).ticket", isSecret: true)
+                try WholeFile.write(
+                    Output.encoded(ticket) + Data("\n".utf8),
+                    to: "\(to)/\(ticket.type)-\(ticket.serial).ticket", isSecret: true)
             }
         }
     }

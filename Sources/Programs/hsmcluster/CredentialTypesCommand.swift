@@ -92,7 +92,8 @@ struct CredentialTypes: AsyncParsableCommand {
             let isYubiKey = preset == .yubikey
             let factory = DefineCredentialType.factoryKey(factoryKey)
             let body = DefineCredentialType(
-                name: name, family: family ?? .piv, key: cardKey.value(or: isYubiKey ? .aes192 : nil), factoryKey: factory.published, serials: serials.value(or: isYubiKey ? .decimal : nil),
+                name: name, family: family ?? .piv, key: cardKey.value(or: isYubiKey ? .aes192 : nil),
+                factoryKey: factory.published, serials: serials.value(or: isYubiKey ? .decimal : nil),
                 method: method, replaces: replace, supplierKey: factory.label)
             try await options.perform { client throws(ManagementClientError) in
                 options.show(try await client.defineCredentialType(body, requestID: request.idOrNew))

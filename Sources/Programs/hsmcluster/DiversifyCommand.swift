@@ -79,9 +79,9 @@ struct Diversify: AsyncParsableCommand {
     var keyVersion: String?
 
     @Flag(help: "Validate the --from list without revealing keys or writing a file.")
- var check = false
+    var check = false
 
- @OptionGroup var table: TableOptions
+    @OptionGroup var table: TableOptions
 
     @Flag(help: "Print the key. The caller must be listed in revealDerivedKeys.")
     var reveal = false
@@ -90,7 +90,7 @@ struct Diversify: AsyncParsableCommand {
 
     func validate() throws {
         if from != nil || to != nil || check {
- guard from != nil, to != nil || check, input == nil else {
+            guard from != nil, to != nil || check, input == nil else {
                 throw ValidationError("Use --from with --to or --check, and without --input.")
             }
             return
@@ -118,7 +118,7 @@ struct Diversify: AsyncParsableCommand {
     private struct Summary: Encodable {
         var derived: Int
         var file: String?
-}
+    }
 
     private func derive(_ path: String, _ terms: DerivationTerms) async throws {
         try await options.performWithList { directory in
@@ -134,7 +134,10 @@ struct Diversify: AsyncParsableCommand {
             }
             switch options.output {
             case .json: Output.json(Summary(derived: items.count, file: file))
-            case .text: print(file.map { "Derived \(items.count) keys: \($0.printable)" } ?? "Valid rows: \(items.count). No file was written.")
+            case .text:
+                print(
+                    file.map { "Derived \(items.count) keys: \($0.printable)" }
+                        ?? "Valid rows: \(items.count). No file was written.")
             }
         }
     }

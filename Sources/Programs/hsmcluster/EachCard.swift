@@ -18,37 +18,38 @@ extension GlobalOptions {
     ) async throws -> (done: Int, refused: Int) {
         var count = (done: 0, refused: 0)
         var problem: CommandFailure?
-        
-            var progress = Progress(total: items.count)
-            let failure = await SeveralAtOnce.run(items, atOnce: Self.atOnce) {
-                item async throws(ManagementClientError) -> Result<Answer, ManagementError> in
-                do throws(ManagementClientError) {
-                    return .success(try await work(client, item))
-                } catch {
-                    guard case .problem(let problem) = error.kind, !problem.retryable else { throw error }
-                    return .failure(problem)
-                }
-            } done: { place, result in
-                switch result {
-                case .success(let answer):
-                    do throws(CommandFailure) {
-                        try done(answer)
-                    } catch {
-                        problem = error
-                        return false
-                    }
-                    count.done += 1
-                case .failure(let refusal):
-                    progress.end()
-                    Terminal.note("\(name(items[place])): \(refusal.detail)".printable)
-                    count.refused += 1
-                }
-                progress.show(count.done + count.refused)
-                return true
+
+        var progress = Progress(total: items.count)
+        let failure = await SeveralAtOnce.run(items, atOnce: Self.atOnce) {
+            item async throws(ManagementClientError) -> Result<Answer, ManagementError> in
+            do throws(ManagementClientError) {
+                return .success(try await work(client, item))
+            } catch {
+                guard case .problem(let problem) = error.kind, !problem.retryable else { throw error }
+                return .failure(problem)
             }
-            progress.end()
-            if let failure {
-            Terminal.note("\(count.done) of \(items.count) cards are done; run the command again to continue.")
+        } done: { place, result in
+            switch result {
+            case .success(let answer):
+                do throws(CommandFailure) {
+                    try done(answer)
+                } catch {
+                    problem = error
+                    return false
+                }
+                count.done += 1
+            case .failure(let refusal):
+                progress.end()
+                Terminal.note("\(name(items[place])): \(refusal.detail)".printable)
+                count.refused += 1
+            }
+            progress.show(count.done + count.refused)
+            return true
+        }
+        progress.end()
+        if let failure {
+            Terminal.note(
+                "\(count.done) of \(items.count) cards are done; run the command again to continue.")
             throw failure
         }
         if let problem {

@@ -10,7 +10,9 @@ import ManagementModel
 extension TextEncoding: ExpressibleByArgument {}
 
 struct TableOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Map a field to a column, as in serial=CSN; may be repeated.", valueName: "name=heading"))
+    @Option(
+        help: ArgumentHelp(
+            "Map a field to a column, as in serial=CSN; may be repeated.", valueName: "name=heading"))
     var column: [String] = []
 
     @Option(help: ArgumentHelp("Do not read this column; may be repeated.", valueName: "heading"))
@@ -30,7 +32,9 @@ struct TableOptions: ParsableArguments {
         (options.ignoredColumns, options.hasNoHeader) = (ignoreColumn, noHeader)
         (options.sheet, options.encoding) = (sheet, encoding)
         for text in column {
-            let parts = text.split(separator: "=", maxSplits: 1).map { $0.trimmingCharacters(in: .whitespaces) }
+            let parts = text.split(separator: "=", maxSplits: 1).map {
+                $0.trimmingCharacters(in: .whitespaces)
+            }
             guard parts.count == 2 else {
                 throw ListError("--column \(text) has no heading.", remedy: "Use the form serial=CSN.")
             }
@@ -40,7 +44,8 @@ struct TableOptions: ParsableArguments {
         }
         let reader = try ListReader(ListInput(path: path), fields: fields, required: required, options)
         if !reader.unusedColumns.isEmpty {
-            Terminal.note("note: columns that are not read: \(reader.unusedColumns.joined(separator: ", "))".printable)
+            Terminal.note(
+                "note: columns that are not read: \(reader.unusedColumns.joined(separator: ", "))".printable)
         }
         return reader
     }
@@ -74,14 +79,17 @@ struct RemoteDirectory: CardDirectory {
 
     func types() async throws -> [CredentialTypeInfo] { try await client.credentialTypes() }
     func masterKeyLabels() async throws -> [String] { try await client.masterKeys().map(\.label) }
-    func page(_ query: ListCredentials) async throws -> CredentialListPage { try await client.credentials(query) }
+    func page(_ query: ListCredentials) async throws -> CredentialListPage {
+        try await client.credentials(query)
+    }
 
     func card(_ name: CredentialName) async throws -> CredentialInfo? {
         do throws(ManagementClientError) {
             return try await client.credential(name)
         } catch {
             // A serial number that is invalid for the type is not registered either.
-            guard let code = error.clusterError?.code, [.credentialUnknown, .invalidRequest].contains(code) else { throw error }
+            guard let code = error.clusterError?.code, [.credentialUnknown, .invalidRequest].contains(code)
+            else { throw error }
             return nil
         }
     }
@@ -92,7 +100,9 @@ struct RemoteDirectory: CardDirectory {
             return nil
         } catch {
             if error.isUnknownMember("check") { return nil }
-            guard CommandFailure(error).exitStatus == ExitStatus.refused, error.clusterError?.retryable == false else { throw error }
+            guard CommandFailure(error).exitStatus == ExitStatus.refused,
+                error.clusterError?.retryable == false
+            else { throw error }
             return error.clusterError
         }
     }

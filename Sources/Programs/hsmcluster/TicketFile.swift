@@ -13,10 +13,14 @@ struct TicketFile {
         issued = try? JSONDecoder().decode(IssuedTicket.self, from: Data(text.utf8))
         // Mail programs add quotation marks and wrap long lines.
         let words = text.split { !$0.isLetter && !$0.isNumber }.map { String($0) }
-        guard let ticket = issued?.ticket ?? (words + [words.joined()]).first(where: { TicketValue($0) != nil }) else {
+        guard
+            let ticket = issued?.ticket ?? (words + [words.joined()]).first(where: { TicketValue($0) != nil })
+        else {
             throw .usage(
                 "'\(path.printable)' does not contain an update ticket.",
-                whatToDo: "Save the 64 hexadecimal digits from the console or from 'hsmcluster credentials ticket'.")
+                whatToDo:
+                    "Save the 64 hexadecimal digits from the console or from 'hsmcluster credentials ticket'."
+            )
         }
         self.ticket = ticket
     }
@@ -26,8 +30,11 @@ struct TicketFile {
             return try await client.card(ofTicket: ticket)
         } catch {
             // A node of an earlier version cannot look tickets up.
-            guard let issued, [.notFound, .unauthorized].contains(error.clusterError?.code) else { throw error }
-            return TicketCard(type: issued.type, serial: issued.serial, numberFormat: nil, hasFactoryKey: false)
+            guard let issued, [.notFound, .unauthorized].contains(error.clusterError?.code) else {
+                throw error
+            }
+            return TicketCard(
+                type: issued.type, serial: issued.serial, numberFormat: nil, hasFactoryKey: false)
         }
     }
 }

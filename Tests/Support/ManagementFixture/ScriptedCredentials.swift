@@ -109,7 +109,7 @@ extension ScriptedCluster {
                 name: name, holder: item.holder ?? "", status: request.status.words,
                 masterKey: "CMS MK 4099", method: "sp800-108-cmac", updateNeeded: false, update: nil,
                 openAnswers: 0, stuck: false, registeredAt: 0, changedAt: 0)
- cards[name]?.importID = request.importID
+            cards[name]?.importID = request.importID
         }
         return result
     }

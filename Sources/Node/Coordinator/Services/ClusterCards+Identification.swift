@@ -22,7 +22,9 @@ extension ClusterCards {
     package func recordAlgorithm(
         _ name: CredentialName, _ request: CardAlgorithm, ticket: TicketValue?, requestID: RequestID
     ) async throws(ManagementError) -> CredentialInfo {
-        try await changed(.recordAlgorithm(name, request.key, supportsAES: request.supportsAES), ticket: ticket?.hash, requestID)
+        try await changed(
+            .recordAlgorithm(name, request.key, supportsAES: request.supportsAES), ticket: ticket?.hash,
+            requestID)
     }
 
     package func card(of ticket: TicketValue) async throws(ManagementError) -> TicketCard {
@@ -42,19 +44,24 @@ extension ClusterCards {
 
     /// Checks the length of a PIV witness before the attempt is counted. After an interrupted move from triple DES to
     /// AES, the length also shows which key the card has.
-    func checkWitness(_ length: Int, of name: CredentialName, ticket: TicketValue?) async throws(ManagementError) {
+    func checkWitness(_ length: Int, of name: CredentialName, ticket: TicketValue?)
+        async throws(ManagementError)
+    {
         let (kinds, expected) = await onLoop { loop in
             let catalog = loop.snapshot.catalog
             return (catalog.possibleAlgorithms(name), catalog.nextTrial(name, triesLeft: nil)?.keyKind)
         }
         if let kind = kinds.first(where: { $0.blockBytes == length }) {
             guard let expected, expected.blockBytes != length else { return }
-            _ = try await change(.recordAlgorithm(name, kind, supportsAES: nil), ticket: ticket?.hash, Identifier128.fresh())
+            _ = try await change(
+                .recordAlgorithm(name, kind, supportsAES: nil), ticket: ticket?.hash, Identifier128.fresh())
             return
         }
         // This node may not have applied the previous step yet.
         let card = try await credential(name)
-        guard let kind = card.key.flatMap({ CardKeyKind(rawValue: $0) }), kind.blockBytes != length else { return }
+        guard let kind = card.key.flatMap({ CardKeyKind(rawValue: $0) }), kind.blockBytes != length else {
+            return
+        }
         if card.update?.keyHandedOut == true, kinds.count < 2, length == 8 || length == 16 { return }
         throw Self.wrongLength(length, kind)
     }
@@ -67,8 +74,10 @@ extension ClusterCards {
 
     /// Rejects a step that belongs only to key updates if the caller has just the help-desk role.
     func denyHelpDesk(unless ticket: TicketValue?) throws(ManagementError) {
-        guard ticket == nil, let roles = CallContext.origin?.roles, roles.contains(.helpDesk), !roles.contains(.frontEnd)
+        guard ticket == nil, let roles = CallContext.origin?.roles, roles.contains(.helpDesk),
+            !roles.contains(.frontEnd)
         else { return }
-        throw ManagementError(.notAllowed, detail: "The help-desk role can authenticate to a card only to unblock its PIN.")
+        throw ManagementError(
+            .notAllowed, detail: "The help-desk role can authenticate to a card only to unblock its PIN.")
     }
 }

@@ -88,7 +88,8 @@ extension ClusterCards {
         _ requestID: RequestID
     ) async throws(ManagementError) -> CredentialTrial {
         let question = Array(SHA256.hash(request.challenge).prefix(Self.questionBytes))
-        var command = CredentialCommand.beginTrial(name, challenge: own, triesLeft: request.triesLeft, question: question)
+        var command = CredentialCommand.beginTrial(
+            name, challenge: own, triesLeft: request.triesLeft, question: question)
         if request.isManual, own.isEmpty, await supportsCardDetails {
             command = .beginManualTrial(name, triesLeft: request.triesLeft, question: question)
         }
@@ -105,7 +106,7 @@ extension ClusterCards {
         _ name: CredentialName, _ request: CardOutcome, ticket: TicketValue?, requestID: RequestID
     ) async throws(ManagementError) -> CredentialInfo {
         if let isTaken = request.isKeyTaken {
- try denyHelpDesk(unless: ticket)
+            try denyHelpDesk(unless: ticket)
             return try await changed(
                 .noteKey(name, number: request.attempt, isTaken: isTaken), ticket: ticket?.hash, requestID)
         }
@@ -120,7 +121,8 @@ extension ClusterCards {
                 guard try await isProved(trial, by: request.proof) else {
                     throw ManagementError(
                         .credentialState, detail: "The card has not proved that it has the key.",
-                        whatToDo: "Send the card's response to the challenge as 'proof'.", requestID: requestID)
+                        whatToDo: "Send the card's response to the challenge as 'proof'.",
+                        requestID: requestID)
                 }
             }
         }
@@ -159,7 +161,9 @@ extension ClusterCards {
         guard case .trial(let trial) = try await change(command, ticket: ticket?.hash, requestID) else {
             throw unexpected(requestID)
         }
-        if trial.key != expected?.key || trial.keyKind != expected?.keyKind { made = try await make(trial, requestID) }
+        if trial.key != expected?.key || trial.keyKind != expected?.keyKind {
+            made = try await make(trial, requestID)
+        }
         guard let made else { throw unexpected(requestID) }
         var key = made.value.bytes()
         defer { key.zero() }

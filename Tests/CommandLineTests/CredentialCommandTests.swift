@@ -270,7 +270,7 @@ import Testing
             let risky = try await line.run(
                 "credentials", "update", "staff", "0A", "--challenge", "A892D75601617C5D", "--tries-left", "1"
             )
-            #expect(risky.status == 2 && risky.standardError.contains("might block itself"))
+            #expect(risky.status == 2 && risky.standardError.contains("could block the card"))
             #expect(
                 try await line.run("credentials", "report", "staff", "0A", "--attempt", "1", "--accepted")
                     .status

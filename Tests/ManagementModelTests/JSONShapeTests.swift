@@ -99,7 +99,7 @@ import Testing
                 {"code":"no-quorum","detail":"1 of 3 nodes answers.",\
                 "requestID":"00000000-0000-0000-0000-000000000001","retryable":true,"status":503,\
                 "title":"The cluster has no quorum","type":"urn:hsmcluster:problem:no-quorum",\
-                "whatToDo":"Bring a majority of the nodes back, then repeat the request."}
+                "whatToDo":"Restore a majority of the nodes, then retry."}
                 """)
         #expect(try JSONDecoder().decode(ManagementError.self, from: Data(text.utf8)) == error)
     }

@@ -178,15 +178,15 @@ extension ManagementError.Code {
         case .noQuorum:
             Facts(
                 httpStatus: 503, retryable: true, title: "The cluster has no quorum",
-                whatToDo: "Bring a majority of the nodes back, then repeat the request.")
+                whatToDo: "Restore a majority of the nodes, then retry.")
         case .noLeader:
             Facts(
                 httpStatus: 503, retryable: true, title: "The cluster has no leader",
-                whatToDo: "Wait a moment for the election, then repeat the request.")
+                whatToDo: "Wait for the election to finish, then retry.")
         case .notEnoughEndpoints:
             Facts(
                 httpStatus: 503, retryable: true, title: "Too few endpoints are in service",
-                whatToDo: "See 'hsmcluster endpoints list', bring endpoints back, then repeat the request.")
+                whatToDo: "See 'hsmcluster endpoints list', return endpoints to service, then retry.")
         case .unknownAlgorithm:
             Facts(
                 httpStatus: 400, retryable: false, title: "Unknown algorithm",
@@ -197,16 +197,17 @@ extension ManagementError.Code {
                 whatToDo: "Correct the request.")
         case .keyStoreExists:
             Facts(
-                httpStatus: 409, retryable: false, title: "The key store exists",
+                httpStatus: 409, retryable: false, title: "The key store already exists",
                 whatToDo: "Choose another name, or use the existing one.")
         case .noKeyStore:
             Facts(
                 httpStatus: 409, retryable: false, title: "There is no key store",
-                whatToDo: "See 'hsmcluster keystore list'; make one with 'hsmcluster keystore add NAME'.")
+                whatToDo: "See 'hsmcluster keystore list', or create one with 'hsmcluster keystore add NAME'."
+            )
         case .generationFailed:
             Facts(
                 httpStatus: 502, retryable: false, title: "The key was not generated",
-                whatToDo: "Nothing usable was left behind. See the endpoints, then ask with a new request id."
+                whatToDo: "No usable key was created. Check the endpoints, then retry with a new request id."
             )
         case .generationPending:
             Facts(
@@ -214,19 +215,19 @@ extension ManagementError.Code {
                 whatToDo: "Ask again with the same request id.")
         case .componentRefused:
             Facts(
-                httpStatus: 422, retryable: false, title: "A component or check value was refused",
+                httpStatus: 422, retryable: false, title: "A component or check value was rejected",
                 whatToDo:
-                    "Nothing was imported. Have the custodians check their components, then repeat the command."
+                    "Nothing was imported. Ask the custodians to check their components, then retry."
             )
         case .masterKeyUnknown:
             Facts(
                 httpStatus: 404, retryable: false, title: "No such master key",
-                whatToDo: "See 'hsmcluster masterkey list' for the labels; only an active key derives.")
+                whatToDo: "See 'hsmcluster masterkey list' for the labels. Derivation requires a usable key.")
         case .revealNotAllowed:
             Facts(
-                httpStatus: 403, retryable: false, title: "Derived keys may not be seen",
+                httpStatus: 403, retryable: false, title: "Revealing derived keys is not permitted",
                 whatToDo:
-                    "Leave --reveal out, or add the client's name to 'revealDerivedKeys' in the nodes' configuration."
+                    "Omit --reveal, or add this client to 'revealDerivedKeys' in node.yaml."
             )
         case .derivationFailed:
             Facts(
@@ -244,22 +245,22 @@ extension ManagementError.Code {
                 whatToDo: "See 'hsmcluster credentials list' and 'hsmcluster credentials types list'.")
         case .credentialConflict:
             Facts(
-                httpStatus: 409, retryable: false, title: "Something else stands in the way",
+                httpStatus: 409, retryable: false, title: "Conflict with an existing record",
                 whatToDo: "See 'hsmcluster credentials types list'.")
         case .credentialState:
             Facts(
-                httpStatus: 409, retryable: false, title: "The credential's state does not allow it",
+                httpStatus: 409, retryable: false, title: "Not allowed in the card's current state",
                 whatToDo: "See 'hsmcluster credentials show TYPE SERIAL'.")
         case .cardAtRisk:
             Facts(
-                httpStatus: 409, retryable: false, title: "The card might block itself",
+                httpStatus: 409, retryable: false, title: "Another attempt could block the card",
                 whatToDo:
-                    "Look at the card and at its record first; then 'hsmcluster credentials try-again TYPE SERIAL' "
-                    + "lets it be tried again.")
+                    "Check the card and its record, then allow another attempt with 'hsmcluster "
+                    + "credentials try-again TYPE SERIAL'.")
         case .ticketRefused:
             Facts(
                 httpStatus: 403, retryable: false, title: "The update ticket is not valid",
-                whatToDo: "Have an administrator issue a new one.")
+                whatToDo: "Request a new ticket.")
         default: nil
         }
     }
@@ -269,7 +270,7 @@ extension ManagementError.Code {
         case .labelAmbiguous:
             Facts(
                 httpStatus: 409, retryable: false, title: "The tokens' key labels are ambiguous",
-                whatToDo: "An operator has to decide how the existing keys are numbered.")
+                whatToDo: "Set the numbering of the existing keys with 'hsmcluster masterkey numbering'.")
         case .requestIDConflict:
             Facts(
                 httpStatus: 409, retryable: false, title: "The request id was used for another request",
@@ -280,19 +281,19 @@ extension ManagementError.Code {
                 whatToDo: "See 'hsmcluster endpoints list' for the names.")
         case .endpointExists:
             Facts(
-                httpStatus: 409, retryable: false, title: "The endpoint exists",
-                whatToDo: "Choose another name; one that is to be opened in another way is removed first.")
+                httpStatus: 409, retryable: false, title: "The endpoint already exists",
+                whatToDo: "Choose another name. To redefine an endpoint, remove it first.")
         case .endpointTokenTaken:
             Facts(
                 httpStatus: 409, retryable: false, title: "The token belongs to another endpoint",
-                whatToDo: "Name another token, or remove the other endpoint first.")
+                whatToDo: "Specify another token, or remove the other endpoint first.")
         case .endpointNeeded:
             Facts(
-                httpStatus: 409, retryable: false, title: "Master keys need the endpoint",
+                httpStatus: 409, retryable: false, title: "Master keys depend on the endpoint",
                 whatToDo: "Add another endpoint and wait until it has the keys, then remove this one.")
         case .endpointWithdrawn:
             Facts(
-                httpStatus: 409, retryable: false, title: "The endpoint was taken out by an operator",
+                httpStatus: 409, retryable: false, title: "The endpoint was drained or removed",
                 whatToDo: "Run 'hsmcluster endpoints enable NAME' first.")
         case .operationUnknown:
             Facts(
@@ -304,16 +305,16 @@ extension ManagementError.Code {
                 whatToDo: "See 'hsmcluster nodes list' for the numbers.")
         case .membershipConflict:
             Facts(
-                httpStatus: 409, retryable: false, title: "The members cannot be changed now",
+                httpStatus: 409, retryable: false, title: "The membership cannot be changed now",
                 whatToDo: "See 'hsmcluster nodes list'.")
         case .nodeRemoved:
             Facts(
                 httpStatus: 503, retryable: true, title: "This node was removed from the cluster",
-                whatToDo: "Ask another node; take this one out of the client's configuration and stop it.")
+                whatToDo: "Use another node. Stop this node and remove it from the client configuration.")
         case .transferFailed:
             Facts(
-                httpStatus: 409, retryable: false, title: "Leadership was not handed over",
-                whatToDo: "See 'hsmcluster nodes list', and name a voter that is alive and up to date.")
+                httpStatus: 409, retryable: false, title: "Leadership transfer failed",
+                whatToDo: "See 'hsmcluster nodes list', and specify a voter that is alive and up to date.")
         case .storageReadOnly:
             Facts(
                 httpStatus: 503, retryable: true, title: "A node cannot write its log",
@@ -322,8 +323,8 @@ extension ManagementError.Code {
             Facts(
                 httpStatus: 503, retryable: true, title: "The disk is full",
                 whatToDo:
-                    "Free space on the file system of the nodes' state directories, then repeat the request. "
-                    + "Reading goes on meanwhile.")
+                    "Free space on the file system of the nodes' state directories, then retry. "
+                    + "Reads are not affected.")
         case .migrationBlocked:
             Facts(
                 httpStatus: 409, retryable: false, title: "The control plane cannot be migrated",
@@ -331,7 +332,7 @@ extension ManagementError.Code {
         case .upgradePending:
             Facts(
                 httpStatus: 409, retryable: false, title: "Not all nodes are upgraded yet",
-                whatToDo: "Upgrade the nodes that are named, or remove them, then repeat the request.")
+                whatToDo: "Upgrade or remove the listed nodes, then retry.")
         case .timeout:
             Facts(
                 httpStatus: 504, retryable: true, title: "No answer in time",
@@ -339,7 +340,7 @@ extension ManagementError.Code {
         case .busy:
             Facts(
                 httpStatus: 503, retryable: true, title: "The node is busy",
-                whatToDo: "Repeat the request in a moment.")
+                whatToDo: "Retry shortly.")
         case .unauthorized:
             Facts(
                 httpStatus: 401, retryable: false, title: "Not authorised",
@@ -351,7 +352,7 @@ extension ManagementError.Code {
         case .methodNotAllowed:
             Facts(
                 httpStatus: 405, retryable: false, title: "Method not allowed",
-                whatToDo: "Use a method that the Allow header names.")
+                whatToDo: "Use a method listed in the Allow header.")
         case .bodyTooLarge:
             Facts(
                 httpStatus: 413, retryable: false, title: "The request body is too large",
@@ -368,7 +369,7 @@ extension ManagementError.Code {
     private var internalFacts: Facts {
         Facts(
             httpStatus: 500, retryable: false, title: "Internal error",
-            whatToDo: "See the node's log, and report the defect.")
+            whatToDo: "See the node's log, and report the bug.")
     }
 }
 

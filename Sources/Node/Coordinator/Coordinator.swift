@@ -81,7 +81,7 @@ package final class Coordinator: Sendable {
         self.logStore = logStore
         self.catalogStore = catalogStore
         if stores.completedInstallation {
-            logger.info("an installation of a snapshot that a crash had stopped is complete")
+            logger.info("completed a snapshot installation that was interrupted by a crash")
         }
         for finding in stores.findings { logger.critical("\(finding)") }
         let settings = Self.settings(configuration, voters)

@@ -205,7 +205,7 @@ struct Routes: Sendable {
     private static func refusal(_ allowed: [HTTPRequest.Method]) -> Response {
         let names = allowed.map(\.rawValue).joined(separator: ", ")
         var response = JSONResponse.problem(
-            ManagementError(.methodNotAllowed, detail: "This resource knows \(names)."))
+            ManagementError(.methodNotAllowed, detail: "This resource supports \(names)."))
         response.headers[.allow] = names
         return response
     }
@@ -258,7 +258,7 @@ struct Routes: Sendable {
             return try JSONResponse.make(OperationStatus(campaign))
         }
         if let known = desk.find(id) { return try JSONResponse.make(known) }
-        throw ManagementError(.operationUnknown, detail: "No long work was started with the id \(id).")
+        throw ManagementError(.operationUnknown, detail: "No operation has the id \(id).")
     }
 
     private func createKeyStore(_ request: Request, _ context: ManagementContext) async throws -> Response {
@@ -289,7 +289,7 @@ struct Routes: Sendable {
         _ call: @escaping @Sendable () async throws(ManagementError) -> Value
     ) async throws -> Value {
         let expired = ManagementError(
-            .timeout, detail: "The cluster did not answer within \(deadline).", whatToDo: "Try again.")
+            .timeout, detail: "The cluster did not respond within \(deadline).", whatToDo: "Try again.")
         return try await (gate ?? self.gate).run(deadline: deadline, expired: expired, call)
     }
 

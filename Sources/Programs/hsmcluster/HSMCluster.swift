@@ -9,10 +9,11 @@ import ManagementModel
 struct HSMCluster: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hsmcluster",
-        abstract: "Sees to a cluster of redundant HSMs: its nodes, endpoints, key stores and master keys.",
+        abstract: "Manage a cluster of redundant HSMs.",
         discussion: """
-            Any node takes any command and passes it to the leader. The configuration is read from --config, \
-            else $HSMCLUSTER_CONFIG, else ~/.config/hsmcluster/client.yaml, else /etc/hsmcluster/client.yaml (on a node's machine also node.yaml):
+            Any node accepts commands and forwards them to the leader. The configuration is read from the \
+            first of --config, $HSMCLUSTER_CONFIG, ~/.config/hsmcluster/client.yaml, \
+            /etc/hsmcluster/client.yaml and, on a node, node.yaml:
 
               cluster: local
               nodes: ["https://10.0.0.1:7201", "https://10.0.0.2:7201"]
@@ -28,24 +29,35 @@ struct HSMCluster: AsyncParsableCommand {
               hsmcluster masterkey list --output json | jq '.[] | select(.active)'
 
             Exit status:
-              0   done
-              1   failed, or stopped at the question
-              2   refused by the cluster: the request is wrong or in conflict
+              0   success
+              1   failed or not confirmed
+              2   the cluster rejected an invalid or conflicting request
               3   the cluster is unavailable or has no quorum
-              4   the outcome is not known yet: ask again with the same --request-id
-              64  the command line or the configuration is wrong
+              4   the outcome is unknown: retry with the same --request-id
+              64  invalid command line or configuration
               77  not authorised, or a certificate is missing or not accepted
             """,
         version: "hsmcluster \(SoftwareVersion.current)",
-        subcommands: [
-            Status.self, Nodes.self, Sites.self, ControlPlaneCommand.self, Endpoints.self, Connections.self,
-            KeyStore.self,
-            MasterKey.self, Partitions.self, Keys.self,
-            Credentials.self, Cards.self, Diversify.self, Certificates.self, Access.self, Approvals.self,
-            Policy.self, CeremonyCommand.self,
-            Audit.self, BackupCommands.self, RecoveryKeys.self, Doctor.self,
-            Failures.self, Sign.self, Verify.self, Derive.self, Random.self, Sessions.self, Users.self,
-            Completion.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [Status.self, Doctor.self, Nodes.self, Sites.self, ControlPlaneCommand.self]),
+            CommandGroup(name: "HSM", subcommands: [Endpoints.self, Connections.self, Failures.self]),
+            CommandGroup(
+                name: "Key management",
+                subcommands: [KeyStore.self, MasterKey.self, Keys.self, CeremonyCommand.self]),
+            CommandGroup(name: "Smart card", subcommands: [Credentials.self, Cards.self, Diversify.self]),
+            CommandGroup(
+                name: "Application",
+                subcommands: [
+                    Partitions.self, Users.self, Sessions.self, Sign.self, Verify.self, Derive.self,
+                    Random.self,
+                ]),
+            CommandGroup(
+                name: "Access control",
+                subcommands: [Access.self, Approvals.self, Policy.self, Certificates.self, Audit.self]),
+            CommandGroup(name: "Disaster recovery", subcommands: [BackupCommands.self, RecoveryKeys.self]),
+            CommandGroup(name: "Shell", subcommands: [Completion.self]),
         ])
 
     static var _errorLabel: String { "error" }
@@ -73,7 +85,7 @@ struct HSMCluster: AsyncParsableCommand {
 /// `hsmcluster completion`.
 struct Completion: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints a completion script for a shell.",
+        abstract: "Print a shell completion script.",
         discussion: """
             Examples:
               hsmcluster completion bash > ~/.local/share/bash-completion/completions/hsmcluster

@@ -8,12 +8,12 @@ import ManagementModel
 /// `hsmcluster sites`.
 struct Sites: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Lists sites and declares a site down or up.",
+        abstract: "List sites and declare a site down or up.",
         subcommands: [List.self, Down.self, Up.self], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists the sites with their nodes and endpoints; works without a quorum.",
+            abstract: "List the sites with their nodes and endpoints; works without a quorum.",
             discussion: """
                 Example:
                   hsmcluster sites list --output json | jq '.[] | select(.declaredDown).name'
@@ -30,7 +30,7 @@ struct Sites: AsyncParsableCommand {
 
     struct Down: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Declares a site down, so that new keys need no replica there.",
+            abstract: "Declare a site down, so that new keys need no replica there.",
             discussion: """
                 A new key normally needs verified replicas in two sites. After this command it may exist in one site \
                 only, until the other returns and receives a copy. The minimum number of replicas still applies. \
@@ -47,7 +47,7 @@ struct Sites: AsyncParsableCommand {
 
     struct Up: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Withdraws 'sites down', so that the site counts for new keys again.",
+            abstract: "Undo 'sites down', so that the site counts for new keys again.",
             discussion: """
                 Example:
                   hsmcluster sites up dc-2

@@ -52,7 +52,7 @@ struct ChaosHistory: Sendable {
         switch failure.problem?.code {
         case .requestIDConflict?: return .conflict
         case .generationFailed?:
-            // "CMS MK 4102 was given up: …"
+            // "CMS MK 4102 was abandoned: …"
             let text = failure.problem?.detail ?? ""
             guard let digits = text.firstMatch(of: #/CMS MK (\d+)/#)?.1, let number = UInt64(digits) else {
                 return .unknown

@@ -58,7 +58,8 @@ import Testing
             [status(Self.one, 4_099, .active), status(Self.two, 4_100, .failed)], asked: 50, answered: 60)
         history.generated(
             Self.two, .aes256, asked: 70, answered: 80,
-            .failure(problem(.generationFailed, "CMS MK 4100 was given up: no endpoint. Its number is lost."))
+            .failure(
+                problem(.generationFailed, "CMS MK 4100 was abandoned: no endpoint. Its number is lost."))
         )
         #expect(history.catalog.check() == .linearizable)
         #expect(history.refusedForGood == 1)
@@ -90,7 +91,7 @@ import Testing
             isIllegal {
                 $0.generated(
                     Self.one, .aes256, asked: 50, answered: 60,
-                    .failure(problem(.generationFailed, "CMS MK 4099 was given up: it was not.")))
+                    .failure(problem(.generationFailed, "CMS MK 4099 was abandoned: it was not.")))
             }, "a usable key that is said to have failed")
         #expect(isIllegal { $0.read([KeyStoreStatus](), asked: 50, answered: 60) }, "a lost key store")
         #expect(isIllegal { $0.read([store("other")], asked: 50, answered: 60) }, "a store of nobody")

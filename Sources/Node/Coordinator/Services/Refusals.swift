@@ -11,7 +11,7 @@ extension ManagementError {
         case .noQuorum(let reachable, let voters):
             let detail =
                 voters == 0
-                ? "This node waits for the others to take it in."
+                ? "This node is waiting to join the cluster."
                 : "\(reachable) of \(voters) nodes can be reached; a majority is needed."
             self.init(.noQuorum, detail: detail, requestID: requestID)
         case .controlPlaneUnavailable(let reason):
@@ -24,9 +24,9 @@ extension ManagementError {
         case .noLeader:
             self.init(.noLeader, detail: "No leader was elected in time.", requestID: requestID)
         case .pending(let id):
-            self.init(.generationPending, detail: "The cluster is still working on it.", requestID: id)
+            self.init(.generationPending, detail: "The request is still in progress.", requestID: id)
         case .timedOut:
-            self.init(.timeout, detail: "The cluster did not answer in time.", requestID: requestID)
+            self.init(.timeout, detail: "The cluster did not respond in time.", requestID: requestID)
         case .overloaded:
             self.init(.busy, detail: "Too many requests are waiting.", requestID: requestID)
         case .notEnoughEndpoints(let inService, let needed):
@@ -52,47 +52,49 @@ extension ManagementError {
                     + "'hsmcluster sites down \(sites.first ?? "NAME")'.", requestID: requestID)
         case .generationFailed(let label, let reason):
             self.init(
-                .generationFailed, detail: "\(label) was given up: \(reason). Its number is not used again.",
+                .generationFailed,
+                detail: "\(label) was abandoned: \(reason). Its number will not be reused.",
                 requestID: requestID)
         case .nodeUnknown(let node):
             self.init(.nodeUnknown, detail: "The cluster has no such node: \(node).", requestID: requestID)
         case .transferFailed(let node, let reason):
             let target = node.map { " to node \($0)" } ?? ""
             self.init(
-                .transferFailed, detail: "Leadership was not handed over\(target): \(reason).",
+                .transferFailed, detail: "Leadership was not transferred\(target): \(reason).",
                 requestID: requestID)
         case .membershipBusy(let node):
             self.init(
                 .membershipConflict, detail: "Node \(node) is being added, promoted or removed.",
-                whatToDo: "Repeat the command in a moment.", requestID: requestID)
+                whatToDo: "Retry shortly.", requestID: requestID)
         case .nodeLagging(let node, let behind):
             self.init(
                 .membershipConflict,
-                detail: "Node \(node) is not connected to the leader, or still lacks \(behind) log entries.",
+                detail: "Node \(node) is not connected to the leader, or is \(behind) log entries behind.",
                 whatToDo: "Wait until 'hsmcluster nodes list' shows that it has caught up.",
                 requestID: requestID)
         case .quorumAtRisk(let reachable, let voters):
             self.init(
                 .membershipConflict,
-                detail: "Only \(reachable) of the \(voters) voters that would be left can be reached.",
-                whatToDo: "Bring the other voters back, or promote a new one, first.", requestID: requestID)
+                detail: "Only \(reachable) of the \(voters) remaining voters can be reached.",
+                whatToDo: "First restore the other voters, or promote a new one.", requestID: requestID)
         case .nodeRemoved:
             self.init(
                 .nodeRemoved, detail: "This node was removed from the cluster.", requestID: requestID)
         case .storageFailed(let reason):
             self.init(
-                .storageReadOnly, detail: "This node does not take part: \(reason).", requestID: requestID)
+                .storageReadOnly, detail: "This node has halted: \(reason).", requestID: requestID)
         case .diskFull(let nodes):
             let names = nodes.map(\.description).joined(separator: ", ")
             self.init(
                 .diskFull,
                 detail:
-                    "No space is left on the disk of node \(names), and without it nothing can be written.",
+                    "No space is left on the disk of node \(names), which is required for writes.",
                 requestID: requestID)
         case .upgradePending(let nodes):
             let names = nodes.map(\.description).joined(separator: ", ")
             self.init(
-                .upgradePending, detail: "An older version runs on node \(names) and cannot carry this out.",
+                .upgradePending,
+                detail: "Node \(names) runs an older version that does not support this request.",
                 requestID: requestID)
         case .catalog(let refusal):
             self.init(refusal, requestID: requestID)
@@ -106,9 +108,9 @@ extension ManagementError {
         case .endpointUnknown(let name):
             self.init(.endpointUnknown, detail: "The cluster has no endpoint \(name).", requestID: requestID)
         case .keyStoreExists(let name):
-            self.init(.keyStoreExists, detail: "A key store \(name) exists already.", requestID: requestID)
+            self.init(.keyStoreExists, detail: "Key store \(name) already exists.", requestID: requestID)
         case .keyStoreUnknown(let name):
-            let detail = name.map { "There is no key store \($0)." } ?? "No key store has been made yet."
+            let detail = name.map { "There is no key store \($0)." } ?? "No key store has been created yet."
             self.init(.noKeyStore, detail: detail, requestID: requestID)
         case .keyStoreIncomplete(let name, let missing, let count):
             self.init(.incomplete(name, missing, count), requestID: requestID)
@@ -118,7 +120,7 @@ extension ManagementError {
                 requestID: requestID)
         case .keyStoreActive(let name):
             self.init(
-                .keyStoreActive, detail: "The key store \(name) is the one in use.", requestID: requestID)
+                .keyStoreActive, detail: "Key store \(name) is active.", requestID: requestID)
         case .keyStoreNeeded(let name, let labels, let count):
             let more = count > labels.count ? " and \(count - labels.count) more" : ""
             self.init(
@@ -135,7 +137,9 @@ extension ManagementError {
                 requestID: requestID)
         case .keyStoreUnfit(let name):
             let detail =
-                name.map { "The active key store \($0) is a software key store; HSMs make no keys for it." }
+                name.map {
+                    "The active key store \($0) is a software key store; its keys cannot be generated on an HSM."
+                }
                 ?? "There is no software key store."
             self.init(.keyStoreUnfit, detail: detail, requestID: requestID)
         case .requestConflict(let id):
@@ -146,7 +150,7 @@ extension ManagementError {
             self.init(
                 .labelAmbiguous,
                 detail:
-                    "\(label) can only be read as a hexadecimal number, so the next number is not certain.",
+                    "\(label) has a hexadecimal number, so the next label number is ambiguous.",
                 requestID: requestID)
         case .endpointWithdrawn(let name):
             self.init(
@@ -162,11 +166,11 @@ extension ManagementError {
                 requestID: requestID)
         case .endpointExists(let name):
             self.init(
-                .endpointExists, detail: "The cluster has an endpoint \(name) already.",
+                .endpointExists, detail: "Endpoint \(name) already exists.",
                 requestID: requestID)
         case .tokenTaken(let name):
             self.init(
-                .endpointTokenTaken, detail: "Endpoint \(name) opens the same token already.",
+                .endpointTokenTaken, detail: "Endpoint \(name) already uses the same token.",
                 requestID: requestID)
         case .objectUnknown(let number):
             self.init(
@@ -177,20 +181,22 @@ extension ManagementError {
         case .objectRefused(let problem): self.init(problem, requestID: requestID)
         case .tooManyObjects(let limit):
             self.init(
-                .invalidRequest, detail: "Applications have made \(limit) objects, the most that are kept.",
+                .invalidRequest, detail: "The limit of \(limit) application objects has been reached.",
                 requestID: requestID)
         case .sealOutdated:
             self.init(
                 .softwareStoreLocked,
-                detail: "The passphrase of the software key store was changed at the same moment.",
-                whatToDo: "Repeat the command.", requestID: requestID)
+                detail: "The passphrase of the software key store was changed concurrently.",
+                whatToDo: "Run the command again.", requestID: requestID)
         case .credential(let refusal): self.init(refusal, requestID: requestID)
         case .access(let refusal): self.init(refusal, requestID: requestID)
         case .outOfBounds(let reason):
-            self.init(.invalidRequest, detail: "The cluster refused it: \(reason).", requestID: requestID)
+            self.init(
+                .invalidRequest, detail: "The cluster rejected the request: \(reason).", requestID: requestID)
         case .loginClaimed, .pinRejected, .operationUnknown, .keyNotPending, .anotherAttemptWon,
             .notEnoughReplicas, .proofDiffers, .notAnOrphan, .notADuplicate:
-            self.init(.internalError, detail: "The catalog refused it: \(refusal).", requestID: requestID)
+            self.init(
+                .internalError, detail: "The catalog rejected the request: \(refusal).", requestID: requestID)
         }
     }
 }
@@ -216,7 +222,7 @@ extension ManagementError {
         self.init(
             .keyStoreIncomplete,
             detail: missing.isEmpty
-                ? "Filling the key store \(incompleteness.name) was given up."
+                ? "Replication to key store \(incompleteness.name) was abandoned."
                 : "The key store \(incompleteness.name) was not activated; it lacks \(list)\(more).",
             requestID: requestID)
     }

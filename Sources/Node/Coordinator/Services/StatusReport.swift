@@ -221,16 +221,16 @@ struct StatusReport {
                 return "removed by an operator"
             }
             return
-                "removed by an operator, though this node's configuration file names it: take it out there, or run "
-                + "'hsmcluster endpoints enable \(name)'"
+                "removed by an operator, but still listed in this node's configuration file: delete "
+                + "it there, or run 'hsmcluster endpoints enable \(name)'"
         }
         if record.withdrawal == .drained {
             return "drained by an operator, until 'hsmcluster endpoints enable \(name)'"
         }
         if let rejectedBy = record.rejectedBy {
             return
-                "the token rejected the PIN of node \(rejectedBy); it is not tried again. Correct the PIN, then run "
-                + "'hsmcluster endpoints retry-login \(name)'"
+                "the token rejected the PIN of node \(rejectedBy); it will not be retried. Correct "
+                + "the PIN, then run 'hsmcluster endpoints retry-login \(name)'"
         }
         if let problem = node.ownershipProblem(of: name) { return problem }
         if record.isInService { return nil }
@@ -256,36 +256,40 @@ struct StatusReport {
 
     private var warnings: [String] {
         var warnings: [String] = []
-        if let haltReason { warnings.append("node \(node.settings.id) does not take part: \(haltReason)") }
+        if let haltReason { warnings.append("node \(node.settings.id) has halted: \(haltReason)") }
         if node.isRemoved {
             warnings.append(
-                "node \(node.settings.id) was removed from the cluster and takes no part any more: stop it")
+                "node \(node.settings.id) was removed from the cluster and is no longer a member: stop it")
         } else if let outage = node.log.condition.outage {
             warnings.append("changes are not possible: \(outage)")
         } else if let awaited = node.log.condition.bootstrapAwaits {
             let unheard = awaited.map(\.description).joined(separator: ", ")
             warnings.append(
-                "node \(node.settings.id) has an empty disk and waits for node \(unheard) to say whether the cluster is "
-                    + "new: a new one begins once all its nodes run and reach each other")
+                "node \(node.settings.id) has no stored state and is waiting for node \(unheard): a "
+                    + "new cluster starts when all its nodes are running and connected")
         } else if node.isForgetful {
             warnings.append(
-                "node \(node.settings.id) has lost what it voted for; the others make it a learner and then a voter "
-                    + "again, as long as a majority is left without it")
+                "node \(node.settings.id) has lost its Raft state; it rejoins as a learner and is "
+                    + "then promoted, provided that the other nodes have a quorum")
         } else if node.voters.isEmpty {
             warnings.append(
-                "node \(node.settings.id) waits to be added: run 'hsmcluster nodes add \(node.settings.id) ...'"
+                """
+                node \(node.settings.id) is waiting to be added: run 'hsmcluster nodes add \
+                \(node.settings.id) ...'
+                """
             )
         } else if node.log.leader == nil {
             warnings.append(
                 node.reachesMajority
-                    ? "no leader: an election is under way"
-                    : "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be reached; "
-                        + "what follows may be out of date")
+                    ? "no leader: an election is in progress"
+                    : "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be "
+                        + "reached; this status may be out of date")
         }
         if node.isStorageFull {
             warnings.append(
-                "the disk of node \(node.settings.id) is full: it takes no entries, does not lead and serves reads "
-                    + "only; free space for \(configuration.stateDirectory), and it goes on by itself")
+                "the disk of node \(node.settings.id) is full: the node is read-only and cannot "
+                    + "lead; it resumes automatically when you free space for "
+                    + "\(configuration.stateDirectory)")
         }
         let full = node.fullVoters.filter { $0 != node.settings.id }
         if !full.isEmpty {
@@ -295,8 +299,8 @@ struct StatusReport {
         let outdated = node.members(olderThan: node.settings.commandVersion).map(\.description)
         if !outdated.isEmpty {
             warnings.append(
-                "node \(outdated.joined(separator: ", ")) runs an older version, and what it cannot carry out is refused: "
-                    + "upgrade it, or remove it if it does not come back")
+                "node \(outdated.joined(separator: ", ")) runs an older version, so newer features "
+                    + "are unavailable: upgrade it, or remove it if it is permanently down")
         }
         if let lost = node.log.condition.lostEnd {
             warnings.append(
@@ -319,14 +323,14 @@ extension StatusReport {
         guard configuration.bootstrap == nil, !access.hasAdministrator else { return [] }
         if !access.rules.isClosed, !node.catalog.keyStores.isEmpty {
             return [
-                "every client certificate may do everything, as before there were accounts: make an administrator with "
-                    + "'hsmcluster access add NAME --role administrator'"
+                "no accounts exist, so every client certificate has full access: create an "
+                    + "administrator with 'hsmcluster access add NAME --role administrator'"
             ]
         }
         guard let enrolment = access.rules.enrolment else { return [] }
         return [
-            "the cluster has no administrator: see 'hsmcluster access enrol --help'; the token lies in the state directory of "
-                + "node \(enrolment.node)"
+            "the cluster has no administrator: see 'hsmcluster access enrol --help'; the token is in "
+                + "the state directory of node \(enrolment.node)"
         ]
     }
 

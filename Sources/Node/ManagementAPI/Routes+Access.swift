@@ -20,51 +20,37 @@ extension Routes {
 
     /// Whoever has a token changes it into a fresh one; with that, a link that holds one works once.
     func renewToken(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let shown = request.headers[.authorization]?.split(separator: " ").last.flatMap { TokenValue($0) }
         guard context.caller?.kind == .token, let shown else {
             throw ManagementError(.unauthorized, detail: "The request has no token to renew.")
         }
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                IssueToken.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.access.renewToken(hash: shown.hash, body, requestID: id)
-            }
+        return try await change(request, context, body: IssueToken.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.access.renewToken(hash: shown.hash, body, requestID: id)
         }
     }
 
     func accounts(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.access.accounts() })
     }
 
     func createAccount(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                CreateAccount.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.access.createAccount(body, requestID: id)
-            }
+        try await change(request, context, body: CreateAccount.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.access.createAccount(body, requestID: id)
         }
     }
 
     func changeAccount(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = Self.account(in: context)
-        return try await change(request, status: .ok) { id in
-            let body = try await RequestReading.body(
-                ChangeAccount.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.access.changeAccount(name, body, requestID: id)
-            }
+        return try await change(request, context, body: ChangeAccount.self, status: .ok) {
+            body, id async throws(ManagementError) in
+            try await service.access.changeAccount(name, body, requestID: id)
         }
     }
 
     func removeAccount(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = Self.account(in: context)
         return try await change(request, status: .ok) { id in
             { () async throws(ManagementError) in try await service.access.removeAccount(name, requestID: id)
@@ -73,19 +59,14 @@ extension Routes {
     }
 
     func issueToken(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = Self.account(in: context)
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                IssueToken.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.access.issueToken(name, body, requestID: id)
-            }
+        return try await change(request, context, body: IssueToken.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.access.issueToken(name, body, requestID: id)
         }
     }
 
     func revokeToken(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let (name, token) = (Self.account(in: context), context.parameters.get("id") ?? "")
         return try await change(request, status: .ok) { id in
             { () async throws(ManagementError) in
@@ -95,19 +76,16 @@ extension Routes {
     }
 
     func enrol(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                Enrol.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in try await service.access.enrol(body, requestID: id) }
+        try await change(request, context, body: Enrol.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.access.enrol(body, requestID: id)
         }
     }
 
     // MARK: Two people
 
     func approvals(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.access.approvals() })
     }
 
@@ -122,7 +100,6 @@ extension Routes {
     private func decide(
         _ request: Request, _ context: ManagementContext, approves: Bool
     ) async throws -> Response {
-        let service = service
         let text = context.parameters.get("id") ?? ""
         return try await change(request, status: .ok) { id in
             guard let approval = ClusterModel.RequestID(text) else {
@@ -135,28 +112,22 @@ extension Routes {
     }
 
     func policy(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read { () async throws(ManagementError) in
                 try await service.access.policy().shown(to: request)
             })
     }
 
     func setPolicy(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
-            let body = try await RequestReading.body(
-                AccessPolicy.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.access.setPolicy(body, requestID: id).shown(to: request)
-            }
+        try await change(request, context, body: AccessPolicy.self, status: .ok) {
+            body, id async throws(ManagementError) in
+            try await service.access.setPolicy(body, requestID: id).shown(to: request)
         }
     }
 
     // MARK: Audit
 
     func audit(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let question = try Self.question(of: request)
         let page = try await read { () async throws(ManagementError) in
             try await service.access.audit(question)

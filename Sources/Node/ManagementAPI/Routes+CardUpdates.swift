@@ -7,8 +7,7 @@ import ManagementModel
 
 extension Routes {
     func beginUpdate(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
             return { () async throws(ManagementError) in
                 try await service.cards.beginUpdate(name, ticket: ticket, requestID: id)
@@ -19,7 +18,8 @@ extension Routes {
     func recordAlgorithm(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await change(request, status: .ok) { [service] id in
             let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
-            let body = try await RequestReading.body(CardAlgorithm.self, of: request, context: context, within: longest)
+            let body = try await RequestReading.body(
+                CardAlgorithm.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
                 try await service.cards.recordAlgorithm(name, body, ticket: ticket, requestID: id)
             }
@@ -28,15 +28,17 @@ extension Routes {
 
     func ticketCard(_ request: Request, _ context: ManagementContext) async throws -> Response {
         guard let ticket = try Self.ticket(of: request) else {
-            throw ManagementError.invalid("the Update-Ticket header is missing", "Send the ticket in that header.")
+            throw ManagementError.invalid(
+                "the Update-Ticket header is missing", "Send the ticket in that header.")
         }
         return try JSONResponse.make(
-            try await read { [service] () async throws(ManagementError) in try await service.cards.card(of: ticket) })
+            try await read { [service] () async throws(ManagementError) in
+                try await service.cards.card(of: ticket)
+            })
     }
 
     func beginReset(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = Self.credential(in: context)
             return { () async throws(ManagementError) in
                 try await service.cards.beginReset(name, requestID: id)
@@ -45,8 +47,7 @@ extension Routes {
     }
 
     func abandonUpdate(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = Self.credential(in: context)
             return { () async throws(ManagementError) in
                 try await service.cards.abandonUpdate(name, requestID: id)
@@ -55,8 +56,7 @@ extension Routes {
     }
 
     func answerCard(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
             let body = try await RequestReading.body(
                 CardChallenge.self, of: request, context: context, within: longest)
@@ -67,8 +67,7 @@ extension Routes {
     }
 
     func reportCard(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
             let body = try await RequestReading.body(
                 CardOutcome.self, of: request, context: context, within: longest)
@@ -79,8 +78,7 @@ extension Routes {
     }
 
     func newKey(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let (name, ticket) = (Self.credential(in: context), try Self.ticket(of: request))
             let body = try await RequestReading.body(
                 NewKeyRequest.self, of: request, context: context, within: longest)
@@ -91,8 +89,7 @@ extension Routes {
     }
 
     func tryAgain(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = Self.credential(in: context)
             let body = try await RequestReading.body(
                 TryAgain.self, of: request, context: context, within: longest)
@@ -103,8 +100,7 @@ extension Routes {
     }
 
     func issueTicket(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
+        try await change(request, status: .created) { id in
             let name = Self.credential(in: context)
             let body = try await RequestReading.body(
                 IssueTicket.self, of: request, context: context, within: longest)
@@ -115,25 +111,19 @@ extension Routes {
     }
 
     func campaigns(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.cards.campaigns() })
     }
 
     func startCampaign(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                StartCampaign.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.cards.startCampaign(body, requestID: id)
-            }
+        try await change(request, context, body: StartCampaign.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.cards.startCampaign(body, requestID: id)
         }
     }
 
     func cancelCampaign(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             guard let campaign = context.parameters.get("id").flatMap({ ClusterModel.RequestID($0) }) else {
                 throw ManagementError.invalid(
                     "the id is not a UUID", "See 'hsmcluster credentials campaign list'.")

@@ -6,12 +6,9 @@ import ManagementModel
 
 extension Routes {
     func migrateControlPlane(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
-            let body = try await RequestReading.body(
-                MigrateControlPlane.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in try await service.nodes.migrate(body, requestID: id)
-            }
+        try await change(request, context, body: MigrateControlPlane.self, status: .ok) {
+            body, id async throws(ManagementError) in
+            try await service.nodes.migrate(body, requestID: id)
         }
     }
 }

@@ -6,16 +6,14 @@ import ManagementModel
 
 extension Routes {
     func credentialTypes(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.cards.credentialTypes() })
     }
 
     func defineCredentialType(
         _ request: Request, _ context: ManagementContext
     ) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
+        try await change(request, status: .created) { id in
             let body = try await RequestReading.body(
                 DefineCredentialType.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
@@ -28,8 +26,7 @@ extension Routes {
     }
 
     func removeCredentialType(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let type = context.parameters.get("type") ?? ""
             return { () async throws(ManagementError) in
                 try await service.cards.removeCredentialType(type, requestID: id)
@@ -38,8 +35,7 @@ extension Routes {
     }
 
     func setDiversification(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let type = context.parameters.get("type") ?? ""
             let body = try await RequestReading.body(
                 SetDiversification.self, of: request, context: context, within: longest)
@@ -50,8 +46,7 @@ extension Routes {
     }
 
     func changeCardKey(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let type = context.parameters.get("type") ?? ""
             let body = try await RequestReading.body(
                 ChangeCardKey.self, of: request, context: context, within: longest)
@@ -73,8 +68,7 @@ extension Routes {
     }
 
     func registerCredentials(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let body = try await RequestReading.body(
                 RegisterCredentials.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
@@ -87,7 +81,6 @@ extension Routes {
     }
 
     func credentials(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let query = try Self.query(of: request)
         let page = try await read { () async throws(ManagementError) in
             try await service.cards.credentials(query)
@@ -96,22 +89,19 @@ extension Routes {
     }
 
     func credential(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = Self.credential(in: context)
         return try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.cards.credential(name) })
     }
 
     func cardHistory(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = Self.credential(in: context)
         return try JSONResponse.make(
             try await read { () async throws(ManagementError) in try await service.cards.cardHistory(name) })
     }
 
     func changeCredential(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = Self.credential(in: context)
             let body = try await RequestReading.body(
                 ChangeCredential.self, of: request, context: context, within: longest)

@@ -6,31 +6,22 @@ import ManagementModel
 
 extension Routes {
     func endpoints(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await read(request, stale: \.endpoints) { () async throws(ManagementError) in
+        try await read(request, stale: \.endpoints) { () async throws(ManagementError) in
             try await service.endpoints.endpoints()
         }
     }
 
     func addEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                AddEndpoint.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.endpoints.addEndpoint(body, requestID: id)
-            }
+        try await change(request, context, body: AddEndpoint.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.endpoints.addEndpoint(body, requestID: id)
         }
     }
 
     func tryEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
-            let body = try await RequestReading.body(
-                TryEndpoint.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.endpoints.tryEndpoint(body, requestID: id)
-            }
+        try await change(request, context, body: TryEndpoint.self, status: .ok) {
+            body, id async throws(ManagementError) in
+            try await service.endpoints.tryEndpoint(body, requestID: id)
         }
     }
 
@@ -64,8 +55,7 @@ extension Routes {
     func changeEndpoint(
         _ request: Request, _ context: ManagementContext, _ read: () async throws -> EndpointChange
     ) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = try Self.endpoint(in: context)
             let change = try await read()
             return { () async throws(ManagementError) in
@@ -75,7 +65,6 @@ extension Routes {
     }
 
     func checkEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = try Self.endpoint(in: context)
         return try JSONResponse.make(
             try await read { () async throws(ManagementError) in

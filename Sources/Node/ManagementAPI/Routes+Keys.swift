@@ -7,8 +7,7 @@ import ManagementModel
 
 extension Routes {
     func importMasterKey(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created, expired: .generationPending) { id in
+        try await change(request, status: .created, expired: .generationPending) { id in
             try demandImport(context.caller)
             let body = try await RequestReading.body(
                 ImportMasterKey.self, of: request, context: context, within: longest)

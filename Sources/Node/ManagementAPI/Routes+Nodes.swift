@@ -6,37 +6,28 @@ import ManagementModel
 
 extension Routes {
     func nodes(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read(through: statusGate) { () async throws(ManagementError) in
                 await service.nodes.nodes()
             })
     }
 
     func transferLeadership(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
-            let body = try await RequestReading.body(
-                TransferLeadership.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.nodes.transferLeadership(body, requestID: id)
-            }
+        try await change(request, context, body: TransferLeadership.self, status: .ok) {
+            body, id async throws(ManagementError) in
+            try await service.nodes.transferLeadership(body, requestID: id)
         }
     }
 
     func addNode(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created) { id in
-            let body = try await RequestReading.body(
-                AddNode.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in try await service.nodes.addNode(body, requestID: id)
-            }
+        try await change(request, context, body: AddNode.self, status: .created) {
+            body, id async throws(ManagementError) in
+            try await service.nodes.addNode(body, requestID: id)
         }
     }
 
     func promoteNode(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let node = try Self.node(in: context)
             return { () async throws(ManagementError) in
                 try await service.nodes.promoteNode(node, requestID: id)
@@ -45,8 +36,7 @@ extension Routes {
     }
 
     func removeNode(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let node = try Self.node(in: context)
             return { () async throws(ManagementError) in
                 try await service.nodes.removeNode(node, requestID: id)

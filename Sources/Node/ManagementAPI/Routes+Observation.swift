@@ -40,8 +40,7 @@ extension Routes {
     }
 
     private func fitness() async throws -> NodeFitness {
-        let service = service
-        return try await read(through: statusGate) { () async throws(ManagementError) in
+        try await read(through: statusGate) { () async throws(ManagementError) in
             await service.nodes.fitness()
         }
     }

@@ -6,8 +6,7 @@ import ManagementModel
 
 extension Routes {
     func sites(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try JSONResponse.make(
+        try JSONResponse.make(
             try await read(through: statusGate) { () async throws(ManagementError) in
                 await service.nodes.status().sites ?? []
             })
@@ -24,8 +23,7 @@ extension Routes {
     private func declareSite(isDown: Bool, _ request: Request, _ context: ManagementContext) async throws
         -> Response
     {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = context.parameters.get("name") ?? ""
             guard SiteName.isValid(name) else {
                 throw ManagementError.invalid("the site name is not valid", SiteName.advice)

@@ -14,7 +14,6 @@ extension Routes {
         guard try Self.consistency(of: request) == .stale else {
             return try JSONResponse.make(try await read(call))
         }
-        let service = service
         // Through the gate of the status, since it is asked for just when all else hangs.
         let status = try await read(through: statusGate) { () async throws(ManagementError) in
             await service.nodes.status()
@@ -35,7 +34,6 @@ extension Routes {
 
     /// The node's catalog as a file.
     func backup(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let backup = try await read(through: statusGate) { () async throws(ManagementError) in
             try await service.nodes.backup()
         }

@@ -211,7 +211,6 @@ struct Routes: Sendable {
     }
 
     private func status(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let status = try await read(through: statusGate) { () async throws(ManagementError) in
             await service.nodes.status()
         }
@@ -219,14 +218,12 @@ struct Routes: Sendable {
     }
 
     private func keyStores(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await read(request, stale: \.keyStores) { () async throws(ManagementError) in
+        try await read(request, stale: \.keyStores) { () async throws(ManagementError) in
             try await service.keys.keyStores()
         }
     }
 
     private func masterKeys(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let page = try ListPage(request)
         return try await read(request, page, by: \.label, stale: \.masterKeys) {
             () async throws(ManagementError) in
@@ -240,7 +237,6 @@ struct Routes: Sendable {
             throw ManagementError.invalid("the id is not a UUID", "Use the request's Idempotency-Key.")
         }
         if let known = desk.find(id), known.state != .running { return try JSONResponse.make(known) }
-        let service = service
         let keys = try await read { () async throws(ManagementError) in try await service.keys.masterKeys() }
         if let key = keys.first(where: { $0.requestID == id }) {
             let stores = try await read { () async throws(ManagementError) in
@@ -262,25 +258,21 @@ struct Routes: Sendable {
     }
 
     private func createKeyStore(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .created, expired: .generationPending) { id in
-            let body = try await RequestReading.body(
-                CreateKeyStore.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.keys.createKeyStore(body, requestID: id)
-            }
+        try await change(
+            request, context, body: CreateKeyStore.self, status: .created, expired: .generationPending
+        ) {
+            body, id async throws(ManagementError) in
+            try await service.keys.createKeyStore(body, requestID: id)
         }
     }
 
     private func generateMasterKey(_ request: Request, _ context: ManagementContext) async throws -> Response
     {
-        let service = service
-        return try await change(request, status: .created, expired: .generationPending) { id in
-            let body = try await RequestReading.body(
-                GenerateMasterKey.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.keys.generateMasterKey(body, requestID: id)
-            }
+        try await change(
+            request, context, body: GenerateMasterKey.self, status: .created, expired: .generationPending
+        ) {
+            body, id async throws(ManagementError) in
+            try await service.keys.generateMasterKey(body, requestID: id)
         }
     }
 

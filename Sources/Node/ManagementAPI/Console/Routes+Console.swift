@@ -36,7 +36,6 @@ extension Routes {
     }
 
     private func nodeOrigins() async -> [String] {
-        let service = service
         // A node that does not know the others can still show what it knows.
         let nodes = try? await read(through: statusGate) { () async throws(ManagementError) in
             await service.nodes.nodes()

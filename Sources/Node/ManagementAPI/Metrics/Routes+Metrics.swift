@@ -7,7 +7,6 @@ import ManagementModel
 
 extension Routes {
     func metrics(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let (status, measures) = try await read(through: statusGate) { () async throws(ManagementError) in
             (await service.nodes.status(), await service.nodes.measures())
         }

@@ -1,4 +1,4 @@
-"""All nodes and all SoftHSM tokens are destroyed. One file and two of three shares restore onto NSS and opencryptoki."""
+"""All nodes and SoftHSM tokens are destroyed. One file and two of three shares restore onto NSS and opencryptoki."""
 
 import hashlib
 import re
@@ -55,7 +55,7 @@ def run(site):
     assert site.warns("backup restore")
     site.ask("backup", "restore", "cluster.backup", *shares)
     site.await_endpoints("in service", HSMS[:2])
-    assert all(key["sources"] == HSMS[:2] for key in site.keys().values()), site.keys()
+    assert all(key["sources"] == HSMS[:2] for key in site.key_states().values()), site.key_states()
     for name in HSMS[:2]:
         site.ask("endpoints", "drain", name)
         assert results(site) == expected, f"without {name}"

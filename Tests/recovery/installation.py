@@ -87,7 +87,7 @@ class Installation(ExitStack):
     def read(self, path):
         return wait_for(path, lambda: self.get(path))
 
-    def keys(self):
+    def key_states(self):
         return {key["label"]: key for key in self.read("/v1/key-states")}
 
     def warns(self, text):

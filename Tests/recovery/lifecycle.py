@@ -73,22 +73,22 @@ def application_key_states(site, application):
 def delayed_deletion(site, application, token):
     assert site.ask("keys", "policy")["deletionDelaySeconds"] == 7 * 86400
     application.generate_rsa("web")
-    signature, label = application.sign("web"), f"HSMCluster key {site.keys()['web']['number']}"
+    signature, label = application.sign("web"), f"HSMCluster key {site.key_states()['web']['number']}"
     site.ask("backup", "cluster.backup")
     application.destroy("web")
     assert application.find("web") == []
     site.ask("keys", "undelete", "web")
     assert len(application.find("web")) == 2 and application.sign("web") == signature
 
-    absent = site.keys()["web"]["sources"][0]
+    absent = site.key_states()["web"]["sources"][0]
     site.script("kill", "endpoint", absent)
     wait_for("the warning", lambda: site.warns("one more HSM failure"))
     application.destroy("web")
     site.ask("keys", "purge", "web", "--yes")
-    wait_for("two confirmations", lambda: site.keys()["web"]["unconfirmed"] == [absent])
+    wait_for("two confirmations", lambda: site.key_states()["web"]["unconfirmed"] == [absent])
     site.refused("key-state", "keys", "undelete", "web")
     site.script("start", "endpoint", absent)
-    wait_for("the last confirmation", lambda: "web" not in site.keys())
+    wait_for("the last confirmation", lambda: "web" not in site.key_states())
     assert all(label not in dict(site.replicas(name)) for name in HSMS)
 
     site.ask("backup", "restore", "cluster.backup", *token)
@@ -98,7 +98,7 @@ def delayed_deletion(site, application, token):
 
     site.ask("keys", "policy", "--deletion-delay", "1s")
     application.destroy("data")
-    wait_for("the expiry", lambda: "data" not in site.keys())
+    wait_for("the expiry", lambda: "data" not in site.key_states())
 
 
 def master_key_states(site, application):
@@ -119,7 +119,9 @@ def master_key_states(site, application):
     site.ask("policy", "require", "destruction")
     assert "PKCS#11" in with_approval(site, "masterkey", "destroy", MASTER, "--yes")["warning"]
     assert application.find(MASTER) == []
-    wait_for("the purge", lambda: not any(site.keys()[MASTER][member] for member in ("undeletable", "unconfirmed")))
+    wait_for(
+        "the purge", lambda: not any(site.key_states()[MASTER][member] for member in ("undeletable", "unconfirmed"))
+    )
     assert error_of(application.generate_aes, MASTER) == "CKR_ATTRIBUTE_VALUE_INVALID"
 
 

@@ -1,4 +1,4 @@
-"""Every HSM is replaced twice while an application signs and derives. No call fails, and every key keeps two sources."""
+"""Every HSM is replaced twice while an application signs and derives. No call fails, and no source is lost."""
 
 import threading
 from collections import Counter
@@ -44,10 +44,12 @@ def load(application, stop):
 
 def await_sources(site, names):
     """Each key has one object on each token, and two of them are extractable."""
-    wait_for("two sources", lambda: all(len(set(key["sources"]) & set(names)) == 2 for key in site.keys().values()))
+    wait_for(
+        "two sources", lambda: all(len(set(key["sources"]) & set(names)) == 2 for key in site.key_states().values())
+    )
 
     def tokens_agree():
-        replicas, count = [replica for name in names for replica in site.replicas(name)], len(site.keys())
+        replicas, count = [replica for name in names for replica in site.replicas(name)], len(site.key_states())
         sources = Counter(label for label, extractable in replicas if extractable)
         return len(replicas) == count * len(names) and list(sources.values()) == [2] * count
 
@@ -62,7 +64,7 @@ def drain_and_return(site, present):
 
 
 def replace(site, present, new, drains):
-    old, labels = present.pop(0), list(site.keys())
+    old, labels = present.pop(0), list(site.key_states())
     site.create_token(new)
     site.ask(
         *("connections", "add", new, "--template", "softhsm", "--label", new),
@@ -71,7 +73,7 @@ def replace(site, present, new, drains):
     )
     present.append(new)
     site.await_endpoints("in service", [new])
-    keys = site.keys()
+    keys = site.key_states()
     assert all(new in keys[label]["replicas"] for label in labels)
     if drains:
         site.ask("endpoints", "drain", old)
@@ -81,7 +83,7 @@ def replace(site, present, new, drains):
 
 
 def zeroize(site, present):
-    name = site.keys()[MASTER]["sources"][0]
+    name = site.key_states()[MASTER]["sources"][0]
     site.refused("recovery-conflict", "endpoints", "refill", name, "--yes")
     site.script("down")
     site.tool(name, "--init-token", "--label", name, "--so-pin", "env:SO_PIN")

@@ -20,7 +20,7 @@ def run(site):
         site.ask("backup", "old.backup")
         application.generate_rsa("newer")
         signatures = application.sign("web"), application.sign("newer")
-    newer = f"HSMCluster key {site.keys()['newer']['number']}"
+    newer = f"HSMCluster key {site.key_states()['newer']['number']}"
     for card in cards[1:]:
         site.rotate()
         card.update()

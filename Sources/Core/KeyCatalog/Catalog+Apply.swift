@@ -136,6 +136,8 @@ extension Catalog {
                 defer { recovery.cause = nil }
                 return applyAudited(command, note, term: term, index: index, &changes)
             case .controlled(let command, let note):
+                recovery.cause = cause(note)
+                defer { recovery.cause = nil }
                 return applyControlled(command, note, term: term, index: index, &changes)
             }
         } catch {

@@ -192,7 +192,13 @@ extension Library {
         _ id: RequestID, _ request: ObjectRequest, _ value: SessionObject?, in view: DirectoryView,
         _ mayBeDone: inout Bool
     ) throws(Refusal) -> [UInt64] {
-        let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        var end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        // The cluster gives an HSM up to two minutes to find large primes.
+        if case .generate(let key) = request,
+            key.publicTemplate?.number(ObjectNumbers.modulusBits) ?? 0 > 2_048
+        {
+            end += 4 * ProviderLimits.clusterNanoseconds
+        }
         var hosts = hosts(for: value, in: view)
         var pause = ProviderLimits.clusterPauseNanoseconds.first
         var shown: Set<Int> = []

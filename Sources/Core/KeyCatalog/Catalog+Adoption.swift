@@ -89,7 +89,7 @@ extension Catalog {
 
     /// Applications' keys that bear a master key's label without being one, by number.
     package var mislabelledKeys: [ManagedKey] {
-        keys.values.filter { key in
+        keyIndex.masterLabels.compactMap { keys[$0] }.filter { key in
             guard let application = key.application, KeyLabel.names(application.template) else {
                 return false
             }

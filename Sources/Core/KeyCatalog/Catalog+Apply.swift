@@ -276,10 +276,12 @@ extension Catalog {
     mutating func store(_ record: ManagedKey, _ changes: inout [RowChange]) {
         var record = record
         track(&record, &changes)
-        keys[record.operation] = record
+        let change = row(Table.keys, record.operation.description, record)
+        keyIndex.replace(
+            keys.updateValue(record, forKey: record.operation), with: record, row: change.value ?? [])
         keyRequests[record.requestID] = record.operation
         noteWork(on: record)
-        changes.append(row(Table.keys, record.operation.description, record))
+        changes.append(change)
     }
 
     mutating func store(_ record: Orphan, _ changes: inout [RowChange]) {

@@ -53,6 +53,7 @@ extension Catalog {
                 else {
                     throw CatalogRowError(table: row.table, key: row.key, detail: "a key is there twice")
                 }
+                keyIndex.replace(nil, with: key, row: value)
             case Table.endpoints:
                 let endpoint = try CBORDecoder.decode(EndpointRecord.self, from: value)
                 try expect(row, endpoint.name.rawValue)

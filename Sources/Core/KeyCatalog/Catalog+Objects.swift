@@ -69,7 +69,7 @@ extension ManagedKey {
 extension Catalog {
     /// The keys of the CMS by label number, without those of applications.
     package var masterKeysInOrder: [ManagedKey] {
-        keys.values.filter { $0.application == nil }.sorted {
+        keyIndex.masterKeys.compactMap { keys[$0] }.sorted {
             ($0.number, $0.operation) < ($1.number, $1.operation)
         }
     }
@@ -98,7 +98,7 @@ extension Catalog {
     }
 
     mutating func takeNumbers(_ changes: inout [RowChange]) throws(CatalogRefusal) -> UInt64 {
-        let inUse = objects.count + keys.values.count { $0.isShown || $0.isPublicHalfShown }
+        let inUse = objects.count + keyIndex.shown
         guard inUse < ApplicationObjectLimits.objects else {
             throw .tooManyObjects(ApplicationObjectLimits.objects)
         }

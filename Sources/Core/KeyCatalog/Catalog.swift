@@ -43,6 +43,7 @@ package struct Catalog: Hashable, Sendable {
     package var planted = Planted()
     /// What is being read; empty once the catalog is complete.
     var loading = CredentialLoading()
+    package internal(set) var keyIndex = KeyIndex()
     /// Operations by client request.
     var keyRequests: [RequestID: OperationID] = [:]
     /// The keys with work left: pending, or without a verified replica on some endpoint. Kept by whatever changes

@@ -278,7 +278,7 @@ package struct CatalogView: Hashable, Sendable, Codable {
 
     init(_ catalog: Catalog, appliedIndex: LogIndex) {
         keyStores = catalog.keyStores.values.sorted { $0.name < $1.name }
-        keys = catalog.keysInOrder
+        keys = catalog.masterKeysInOrder
         endpoints = catalog.endpoints.values.sorted { $0.name < $1.name }
         orphans = catalog.orphans.keys.sorted().compactMap { catalog.orphans[$0] }
             .filter { $0.state != .destroyed }

@@ -9,11 +9,15 @@ extension Directory {
 
     /// The directory as the bytes of its file.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
-    package func encode() throws(WireError) -> [UInt8] {
-        guard endpoints.count <= DirectoryLimits.endpoints, keys.count <= DirectoryLimits.keys,
+    /// - Parameter entries: Further keys, which precede `keys`.
+    package func encode(with entries: EncodedEntries = EncodedEntries()) throws(WireError) -> [UInt8] {
+        guard endpoints.count <= DirectoryLimits.endpoints,
+            keys.count + entries.count <= DirectoryLimits.keys,
             mechanisms.count <= DirectoryLimits.mechanisms
         else { throw .tooLarge }
-        var body = ByteWriter(capacity: 4_096 + keys.count * 256)
+        var body = ByteWriter(capacity: 65_536 + keys.count * 256 + entries.byteCount)
+        // The length and the checksum are filled in last.
+        body.append(Self.magic + [UInt8](repeating: 0, count: 16))
         body.write(epoch)
         for text in [clusterName, tokenLabel, tokenSerialNumber] { try Self.write(text, into: &body) }
         body.write(deadlineMilliseconds)
@@ -32,20 +36,22 @@ extension Directory {
         if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
         if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
-        body.write(UInt32(keys.count))
+        body.write(UInt32(keys.count + entries.count))
+        entries.write(into: &body)
         for key in keys { try key.encode(into: &body, endpointCount: endpoints.count) }
         guard body.bytes.count <= DirectoryLimits.fileBytes else { throw .tooLarge }
-        var file = ByteWriter(capacity: body.bytes.count + 24)
-        file.append(Self.magic)
-        file.write(UInt64(body.bytes.count))
-        file.write(body.bytes.withUnsafeBytes { FNV1a.hash($0) })
-        file.append(body.bytes)
-        return file.bytes
+        let checksum = body.bytes.withUnsafeBytes { FNV1a.hash(UnsafeRawBufferPointer(rebasing: $0[24...])) }
+        body.overwrite(UInt32(body.bytes.count - 24), at: 8)
+        body.overwrite(UInt32(truncatingIfNeeded: checksum), at: 16)
+        body.overwrite(UInt32(checksum >> 32), at: 20)
+        return body.bytes
     }
 
     /// Reads the bytes of a directory file.
-    /// - Parameter bytes: Memory that nobody else can change.
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
+    /// - Parameters:
+    ///   - bytes: Memory that nobody else can change.
+    ///   - headerOnly: Skips the keys and the checksum, for a reader that only passes the file on.
+    package init(decoding bytes: UnsafeRawBufferPointer, headerOnly: Bool = false) throws(WireError) {
         guard bytes.count <= DirectoryLimits.fileBytes + 24 else { throw .tooLarge }
         var reader = ByteReader(bytes)
         try reader.expect(Self.magic)
@@ -53,7 +59,7 @@ extension Directory {
         let checksum = try reader.uint64()
         guard length <= UInt64(reader.remaining) else { throw .truncated }
         guard length == UInt64(reader.remaining) else { throw .trailingBytes }
-        guard FNV1a.hash(UnsafeRawBufferPointer(rebasing: bytes[24...])) == checksum else {
+        guard headerOnly || FNV1a.hash(UnsafeRawBufferPointer(rebasing: bytes[24...])) == checksum else {
             throw .damaged
         }
         epoch = try reader.uint64()
@@ -79,6 +85,7 @@ extension Directory {
                     type: type, minimumKeySize: minimum, maximumKeySize: maximum,
                     flags: try reader.uint64()))
         }
+        if headerOnly { return }
         let keyCount = try reader.count(limit: DirectoryLimits.keys, elementBytes: 52)
         keys.reserveCapacity(keyCount)
         for _ in 0..<keyCount { keys.append(try Key(from: &reader, endpointCount: endpointCount)) }
@@ -143,6 +150,13 @@ extension Directory.Endpoint {
 }
 
 extension Directory.Key {
+    /// The entry for `EncodedEntries`.
+    package func encoded(endpointCount: Int) throws(WireError) -> [UInt8] {
+        var writer = ByteWriter(capacity: 256)
+        try encode(into: &writer, endpointCount: endpointCount)
+        return writer.bytes
+    }
+
     fileprivate func encode(into writer: inout ByteWriter, endpointCount: Int) throws(WireError) {
         guard number > 0, number <= DirectoryLimits.keyNumber, attributes.count <= DirectoryLimits.attributes,
             replicas.count <= endpointCount, identifier.count <= OperationLimits.identifierBytes

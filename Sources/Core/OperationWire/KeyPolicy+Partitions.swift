@@ -14,16 +14,18 @@ extension KeyPolicy {
     private static let guardedPrefix = Array("key rules, version 2:".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
+    func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
+        let isGuarded =
+            !access.isEmpty
+            || rules.contains {
+                $0.type == ObjectNumbers.unwrapTemplate || $0.type == ObjectNumbers.partitionRule
+            }
+        return isGuarded ? Self.guardedPrefix + identifier : identifier
+    }
+
     /// `keys` and `access` as the file stores them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
-        var entries: [([UInt8], [ObjectAttribute])] = keys.map { identifier, rules in
-            let isGuarded =
-                !access.isEmpty
-                || rules.contains {
-                    $0.type == ObjectNumbers.unwrapTemplate || $0.type == ObjectNumbers.partitionRule
-                }
-            return (isGuarded ? Self.guardedPrefix + identifier : identifier, rules)
-        }
+        var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
         let size = ApplicationObjectLimits.objectBytes
         for start in stride(from: 0, to: access.count, by: size) {
             entries.append(

@@ -47,12 +47,22 @@ package struct KeyPolicy: Hashable, Sendable {
     private static let magic = Array("HSMCPOL1".utf8)
 
     /// The content of the policy file.
-    package func encode() throws(WireError) -> [UInt8] {
-        var writer = ByteWriter(capacity: 4_096 + keys.count * 160)
+    /// The rules of one key, for `EncodedEntries`. The form depends on whether `access` is empty.
+    package func encoded(_ rules: [ObjectAttribute], of identifier: [UInt8]) throws(WireError) -> [UInt8] {
+        var writer = ByteWriter(capacity: 256)
+        writer.write(storedIdentifier(identifier, rules))
+        try rules.encode(into: &writer)
+        return writer.bytes
+    }
+
+    /// The file, with the rules in `further` added to `keys`.
+    package func encode(with further: EncodedEntries = EncodedEntries()) throws(WireError) -> [UInt8] {
+        var writer = ByteWriter(capacity: 16_384 + keys.count * 160 + further.byteCount + access.count)
         writer.append(Self.magic)
         writer.write(appliedIndex)
         let entries = storedEntries
-        writer.write(UInt32(entries.count))
+        writer.write(UInt32(entries.count + further.count))
+        further.write(into: &writer)
         for (identifier, attributes) in entries {
             writer.write(identifier)
             try attributes.encode(into: &writer)

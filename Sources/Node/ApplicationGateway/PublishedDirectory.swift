@@ -35,7 +35,9 @@ struct PublishedDirectory {
         var status = stat()
         guard stat(path, &status) == 0 else { return false }
         let found = [Int(status.st_ino), status.st_mtim.tv_sec, status.st_mtim.tv_nsec, Int(status.st_size)]
-        guard found != seen, let read = read(), let directory = try? Directory(decoding: read) else {
+        guard found != seen, let read = read(),
+            let directory = read.withUnsafeBytes({ try? Directory(decoding: $0, headerOnly: true) })
+        else {
             return false
         }
         seen = found

@@ -7,20 +7,21 @@ import OperationWire
 // catalog's; the CKA_ID on the tokens is another one.
 
 extension DirectoryPublisher {
-    /// All that applications have made, by number.
-    static func applicationObjects(
-        _ catalog: Catalog, _ positions: [EndpointName: UInt32]
+    /// The entries that applications see of a key.
+    static func entries(
+        of key: ManagedKey, _ partitions: PartitionRegistry, _ positions: [EndpointName: UInt32]
     ) -> [Directory.Key] {
-        let keys = catalog.keysInOrder.flatMap { key -> [Directory.Key] in
-            guard let application = key.application, let kind = application.kind else { return [] }
-            var shown: [Directory.Key] = []
-            if key.isShown { shown.append(self.key(key, application, kind, positions)) }
-            if key.isShown, key.isExportable(in: catalog.partitions) { shown[0].flags.insert(.extractable) }
-            if key.isPublicHalfShown { shown.append(publicHalf(key, application, kind)) }
-            for index in shown.indices { shown[index].partition = key.partition }
-            return shown
+        // A supplier's key is for cards: a CMS that looks for its master keys has no use for it.
+        if let master = key.master, key.isFactoryKey != true, let entry = self.key(master, positions) {
+            return [entry]
         }
-        return (keys + catalog.objectsInOrder.map(object)).sorted { $0.number < $1.number }
+        guard let application = key.application, let kind = application.kind else { return [] }
+        var shown: [Directory.Key] = []
+        if key.isShown { shown.append(self.key(key, application, kind, positions)) }
+        if key.isShown, key.isExportable(in: partitions) { shown[0].flags.insert(.extractable) }
+        if key.isPublicHalfShown { shown.append(publicHalf(key, application, kind)) }
+        for index in shown.indices { shown[index].partition = key.partition }
+        return shown
     }
 
     private typealias Number = ObjectNumbers
@@ -64,7 +65,7 @@ extension DirectoryPublisher {
             replicas: [])
     }
 
-    private static func object(_ object: ApplicationObject) -> Directory.Key {
+    static func object(_ object: ApplicationObject) -> Directory.Key {
         let given = object.attributes
         let objectClass = given.number(Number.objectClass) ?? 0
         let isCertificate = objectClass == Number.certificateClass

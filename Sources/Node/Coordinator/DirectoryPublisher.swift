@@ -14,13 +14,13 @@ import TokenHostLink
 
 /// Publishes the directory of one node. `consider` is called on the node's queue.
 final class DirectoryPublisher: @unchecked Sendable {
-    // Safe: `inputs`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch`, `lists` and
-    // `isWritten` only on `writing`, which is serial.
+    // Safe: `inputs`, `tracker`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch`,
+    // `lists` and `isWritten` only on `writing`, which is serial.
 
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
     private struct Inputs: Equatable {
-        var keys: [OperationID: ManagedKey]
+        var keys: KeyIndex.Cursor
         var objects: [UInt64: ApplicationObject]
         var endpoints: [EndpointName: EndpointRecord]
         var served: [ServedEndpoint]
@@ -29,7 +29,9 @@ final class DirectoryPublisher: @unchecked Sendable {
         var partitions: PartitionRegistry
 
         init(_ node: Node) {
-            (keys, objects, endpoints) = (node.catalog.keys, node.catalog.objects, node.catalog.endpoints)
+            (keys, objects, endpoints) = (
+                node.catalog.keyIndex.cursor, node.catalog.objects, node.catalog.endpoints
+            )
             served = node.servedEndpoints
             mechanisms = node.allEndpointNames.map(node.mechanisms(of:))
             topology = RouteTopology(node)
@@ -45,6 +47,8 @@ final class DirectoryPublisher: @unchecked Sendable {
     /// Where the node itself looks.
     let board = KeyBoard()
     private var inputs: Inputs?
+    private var tracker = DirectoryTracker()
+    /// Without its keys.
     private var published: Directory?
     /// The directory of the previous run, until the catalog has caught up with it.
     private var previous: Directory?
@@ -86,17 +90,29 @@ final class DirectoryPublisher: @unchecked Sendable {
         var directory = Self.directory(configuration, node)
         directory.topology = now.topology
         directory.slots = now.partitions.slots(cluster: configuration.cluster)
-        if let previous { directory.restoreCatalogState(from: previous) }
+        var changes = tracker.changes(in: node.catalog, endpoints: directory.endpoints.map(\.name))
+        if let previous {
+            directory.restoreCatalogState(from: previous)
+            changes.entries = Dictionary(directory.keys.map { ($0.number, $0) }) { first, _ in first }
+            directory.keys = []
+            tracker = DirectoryTracker()
+        }
         // While no HSM is in service, calls must fail as unavailable and not for an unknown mechanism.
         if directory.mechanisms.isEmpty, directory.offers.isEmpty {
             directory.mechanisms = published?.mechanisms ?? []
         }
         // Key states are not part of the directory.
-        board.publish(directory, node)
-        guard directory != published else { return }
+        let isNew = directory != published || changes.isComplete
+        guard isNew || !changes.entries.isEmpty || changes.keys.contains(where: { $0.state != .pending })
+        else { return }
+        board.publish(directory, changes)
         published = directory
         let applied = node.appliedIndex
-        writing.async { [directory] in self.write(directory, applied: applied) }
+        writing.async { [directory, changes] in
+            if self.lists.apply(changes, to: directory) || isNew || !self.isWritten {
+                self.write(directory, applied: applied)
+            }
+        }
     }
 
     /// The catalog on disk trails the log, so after a crash a node knows less than it has published.
@@ -123,8 +139,8 @@ final class DirectoryPublisher: @unchecked Sendable {
         directory.epoch = Directory.epoch(after: epoch, applied: applied.rawValue)
         let path = runDirectory + "/" + PulsePage.directoryFileName
         do {
-            try lists.separate(from: &directory)
-            try Self.replace(path, with: try directory.encode())
+            try lists.write(&directory)
+            try Self.replace(path, with: try directory.encode(with: lists.shared))
         } catch {
             return logger.error(
                 "the directory for applications cannot be written to \(path): \(error). Check stateDirectory and its permissions."
@@ -181,7 +197,7 @@ extension DirectoryPublisher {
     private static let labelBytes = 32
     private static let secretKeyClass: UInt64 = 4
 
-    /// The directory as it follows from the catalog and this node's tokens; its epoch is 0.
+    /// The directory as it follows from the catalog and this node's tokens; without keys, and with the epoch 0.
     static func directory(_ configuration: NodeConfiguration, _ node: Node) -> Directory {
         // Applications hear nothing of an endpoint that is only tried out.
         let names = node.allEndpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
@@ -194,8 +210,7 @@ extension DirectoryPublisher {
             }
             return (name, known.first { $0.name == name } ?? defined)
         }
-        var positions: [EndpointName: UInt32] = [:]
-        for (position, endpoint) in endpoints.enumerated() { positions[endpoint.name] = UInt32(position) }
+
         let inService = Set(node.catalog.endpointsInService)
         return Directory(
             epoch: 0, clusterName: configuration.cluster, tokenLabel: label(configuration.cluster),
@@ -225,10 +240,7 @@ extension DirectoryPublisher {
                     guard inService.contains(endpoint.name) else { return [] }
                     return node.mechanisms(of: endpoint.name)
                 }),
-            // A supplier's key is for cards: a CMS that looks for its master keys has no use for it.
-            keys: node.catalog.masterKeys.filter { $0.isFactoryKey != true }
-                .compactMap { key($0, positions) }.sorted { $0.number < $1.number }
-                + applicationObjects(node.catalog, positions))
+            keys: [])
     }
 
     /// As many whole characters as fit into CK_TOKEN_INFO.
@@ -292,7 +304,7 @@ extension DirectoryPublisher {
     }
 
     /// A usable key with its verified replicas; nil for others.
-    private static func key(_ key: MasterKey, _ positions: [EndpointName: UInt32]) -> Directory.Key? {
+    static func key(_ key: MasterKey, _ positions: [EndpointName: UInt32]) -> Directory.Key? {
         guard case .usable = key.state, !key.isDeleted, let generated = key.generated,
             (1...DirectoryLimits.keyNumber).contains(key.handle)
         else { return nil }

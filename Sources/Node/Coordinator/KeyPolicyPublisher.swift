@@ -14,7 +14,7 @@ import TokenHostLink
 /// Writes the key policy for this node's token hosts whenever keys or endpoints change.
 final class KeyPolicyPublisher: Sendable {
     private struct Inputs: Equatable {
-        var keys: [OperationID: ManagedKey]
+        var keys: KeyIndex.Cursor
         var endpoints: [EndpointName: EndpointRecord]
         var partitions: PartitionRegistry
         var isCatchingUp: Bool
@@ -27,7 +27,17 @@ final class KeyPolicyPublisher: Sendable {
     /// The policy from before the node started. A restarted node's catalog can be behind it.
     private let previous: KeyPolicy
     private let inputs = Mutex<Inputs?>(nil)
-    private let written = Mutex<KeyPolicy?>(nil)
+    private let content = Mutex(Content())
+    /// Whether the policy has an access section, on which the form of every entry depends.
+    private let hasAccess = Atomic(false)
+
+    private struct Content {
+        /// The policy on file, without the rules in `entries`; nil if the file is out of date.
+        var written: KeyPolicy?
+        var entries = EncodedEntries()
+        /// The number of each key's entry.
+        var places: [OperationID: UInt64] = [:]
+    }
 
     /// - Parameter queue: The queue that writes the directory, so that a key's rules are published before the key.
     init(configuration: NodeConfiguration, queue: DispatchQueue, logger: Logger) {
@@ -44,33 +54,61 @@ final class KeyPolicyPublisher: Sendable {
     func consider(_ node: Node, mayBeBehind: Bool) {
         let applied = node.appliedIndex.rawValue
         let current = Inputs(
-            keys: node.catalog.keys, endpoints: node.catalog.endpoints,
+            keys: node.catalog.keyIndex.cursor, endpoints: node.catalog.endpoints,
             partitions: node.catalog.partitions, isCatchingUp: mayBeBehind && applied < previous.appliedIndex)
-        let hasChanged = inputs.withLock { inputs in
+        let former = inputs.withLock { inputs in
             defer { inputs = current }
-            return inputs != current
+            return inputs
         }
-        guard hasChanged else { return }
+        guard former != current else { return }
         let catalog = node.catalog
-        queue.async { [self] in
-            var policy = KeyPolicy(catalog, configuration.keyProtection)
-            policy.access = ApplicationAccess(catalog, configuration).encoded
+        var policy = KeyPolicy(catalog, configuration.keyProtection)
+        policy.access = ApplicationAccess(catalog, configuration).encoded
+        guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
-            if current.isCatchingUp { (policy.keys, policy.access) = (previous.keys, previous.access) }
-            write(policy, applied: current.isCatchingUp ? previous.appliedIndex : applied)
+            (policy.keys, policy.access) = (previous.keys, previous.access)
+            return queue.async { [self, policy] in
+                write(policy, [], isComplete: false, applied: previous.appliedIndex)
+            }
+        }
+        let hadAccess = hasAccess.exchange(!policy.access.isEmpty, ordering: .relaxed)
+        let isContinuation =
+            hadAccess != policy.access.isEmpty && former?.isCatchingUp == false
+            && former?.partitions == current.partitions
+        let changed = isContinuation ? catalog.keyIndex.changes(since: former?.keys) : nil
+        let keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
+        queue.async { [self, policy] in
+            write(
+                policy, keys.map { ($0, KeyPolicy.rules(of: $0, current.partitions)) },
+                isComplete: changed == nil, applied: applied)
         }
     }
 
     var isCatchingUp: Bool { inputs.withLock { $0?.isCatchingUp == true } }
 
-    private func write(_ policy: KeyPolicy, applied: UInt64) {
-        guard written.withLock({ $0 != policy }) else { return }
+    private func write(
+        _ policy: KeyPolicy, _ changes: [(ManagedKey, [ObjectAttribute]?)], isComplete: Bool, applied: UInt64
+    ) {
         var stamped = policy
         stamped.appliedIndex = applied
         do {
-            try SystemFile.write(try stamped.encode(), to: path + ".new", durably: false)
-            try SystemFile.rename(path + ".new", to: path, durably: false)
-            written.withLock { $0 = policy }
+            try content.withLock { content in
+                if isComplete { content = Content() }
+                for (key, rules) in changes {
+                    let place = content.places[key.operation] ?? UInt64(content.places.count)
+                    content.places[key.operation] = place
+                    // A key whose rules cannot be encoded gets none, which makes it unusable.
+                    let entry = rules.flatMap {
+                        try? policy.encoded($0, of: key.generated?.identity.bytes ?? [])
+                    }
+                    if content.entries.set(entry, at: place) { content.written = nil }
+                }
+                guard content.written != policy else { return }
+                try SystemFile.write(
+                    try stamped.encode(with: content.entries), to: path + ".new", durably: false)
+                try SystemFile.rename(path + ".new", to: path, durably: false)
+                content.written = policy
+            }
         } catch {
             logger.error(
                 "cannot write \(path): \(error). New keys are unusable on this node; check free space and permissions."
@@ -86,32 +124,36 @@ extension KeyPolicy {
         ObjectNumbers.allowedMechanisms, ObjectNumbers.storedAlwaysAuthenticate, ObjectNumbers.unwrapTemplate,
     ])
 
+    /// Nil for a key that applications may not use.
+    fileprivate static func rules(of key: ManagedKey, _ partitions: PartitionRegistry) -> [ObjectAttribute]? {
+        guard key.state == .usable && !key.isDeleted && !key.isInternal && key.isFactoryKey != true else {
+            return nil
+        }
+        var rules = key.partitionRules(in: partitions)
+        // A copy of a master key would escape the master key list and its rules.
+        if key.application == nil { rules.append(ObjectAttribute(ObjectNumbers.copyable, false)) }
+        for attribute in key.requestedAttributes
+        where Self.enforced.contains(attribute.type) && rules.value(attribute.type) == nil {
+            rules.append(attribute)
+        }
+        rules.removeAll {
+            (ObjectNumbers.encrypt...ObjectNumbers.derive).contains($0.type) && !key.permits($0.type)
+        }
+        if key.keyState != .active {
+            // A copy or an export would escape the key's state.
+            rules.set(ObjectAttribute(ObjectNumbers.copyable, false))
+            rules.set(ObjectAttribute(ObjectNumbers.extractable, false))
+        }
+        // Only private keys have CKA_ALWAYS_AUTHENTICATE; the provider never asks for a login for other keys.
+        if key.application?.kind?.isPair != true {
+            rules.removeAll { $0.type == ObjectNumbers.storedAlwaysAuthenticate }
+        }
+        return rules
+    }
+
+    /// The policy without the rules of keys.
     fileprivate init(_ catalog: Catalog, _ settings: KeyProtection) {
         self.init()
-        for key in catalog.keys.values
-        where key.state == .usable && !key.isDeleted && !key.isInternal && key.isFactoryKey != true {
-            guard let identity = key.generated?.identity else { continue }
-            var rules = key.partitionRules(in: catalog.partitions)
-            // A copy of a master key would escape the master key list and its rules.
-            if key.application == nil { rules.append(ObjectAttribute(ObjectNumbers.copyable, false)) }
-            for attribute in key.requestedAttributes
-            where Self.enforced.contains(attribute.type) && rules.value(attribute.type) == nil {
-                rules.append(attribute)
-            }
-            rules.removeAll {
-                (ObjectNumbers.encrypt...ObjectNumbers.derive).contains($0.type) && !key.permits($0.type)
-            }
-            if key.keyState != .active {
-                // A copy or an export would escape the key's state.
-                rules.set(ObjectAttribute(ObjectNumbers.copyable, false))
-                rules.set(ObjectAttribute(ObjectNumbers.extractable, false))
-            }
-            // Only private keys have CKA_ALWAYS_AUTHENTICATE; the provider never asks for a login for other keys.
-            if key.application?.kind?.isPair != true {
-                rules.removeAll { $0.type == ObjectNumbers.storedAlwaysAuthenticate }
-            }
-            keys[identity.bytes] = rules
-        }
         allowedDerivations = settings.allowedDerivations
         if settings.sessionKeyFailover {
             for endpoint in catalog.importTargets {

@@ -6,55 +6,108 @@ import TokenHostLink
 // Moves the partitions' objects from the shared directory into files that only the service's user can read.
 
 struct ObjectListFiles {
-    private struct Written {
-        var list: Directory
-        var digest: UInt64
+    private struct List {
+        var keys: [UInt64: Directory.Key] = [:]
+        /// How many replicas each endpoint has, by its position in the directory.
+        var replicaCounts: [UInt32: Int] = [:]
+        /// The positions of the endpoints that `entries` refer to.
+        var holders: [UInt32] = []
+        var entries = EncodedEntries()
+        /// Nil while the file is out of date.
+        var digest: UInt64?
+
+        mutating func apply(_ changes: [UInt64: Directory.Key?]) {
+            for (number, key) in changes {
+                for replica in keys[number]?.replicas ?? [] {
+                    replicaCounts[replica.endpoint, default: 0] -= 1
+                }
+                for replica in key?.replicas ?? [] { replicaCounts[replica.endpoint, default: 0] += 1 }
+                keys[number] = key
+            }
+            // Nodes can know different endpoints, but they agree on those that hold replicas.
+            let current = replicaCounts.filter { $0.value > 0 }.keys.sorted()
+            var numbers = Set(changes.keys)
+            if current != holders {
+                numbers.formUnion(keys.keys)
+                (holders, digest) = (current, nil)
+            }
+            for number in numbers.sorted() {
+                var key = keys[number]
+                key?.replicas = (keys[number]?.replicas ?? []).map {
+                    .init(
+                        endpoint: UInt32(current.firstIndex(of: $0.endpoint) ?? 0), identifier: $0.identifier)
+                }
+                if entries.set(try? key?.encoded(endpointCount: current.count), at: number) { digest = nil }
+            }
+        }
     }
 
     private let runDirectory: String
-    private var written: [SlotNumber: Written] = [:]
+    private var lists: [SlotNumber: List] = [:]
+    private var written: Set<SlotNumber> = []
+    /// The entries that everybody may see.
+    private(set) var shared = EncodedEntries()
 
     init(runDirectory: String) { self.runDirectory = runDirectory }
 
     private func path(_ slot: SlotNumber) -> String { "\(runDirectory)/\(ObjectListHeader.fileName(slot))" }
 
-    /// Writes the lists that have changed, and leaves in the directory what everybody may see.
-    mutating func separate(from directory: inout Directory) throws {
-        let groups = directory.slots.isEmpty ? [:] : Dictionary(grouping: directory.keys, by: \.partition)
-        for (index, slot) in directory.slots.enumerated() {
-            var list = Directory(
-                epoch: slot.digest, clusterName: "", tokenLabel: "", tokenSerialNumber: "",
-                endpoints: directory.endpoints,
-                mechanisms: [], keys: groups[slot.number] ?? [])
-            // Nodes can know different endpoints, but they agree on those that hold replicas.
-            let holders = Set(list.keys.lazy.flatMap(\.replicas).map(\.endpoint)).sorted().map {
-                Directory.Endpoint(name: directory.endpoints[Int($0)].name, service: .out, socketPath: "")
+    /// Divides the changes between the lists and the shared directory. Returns whether a file is now out of date.
+    /// An entry beyond the limits of the format is left out.
+    mutating func apply(_ changes: DirectoryChanges, to directory: Directory) -> Bool {
+        if changes.isComplete { (lists, shared) = ([:], EncodedEntries()) }
+        for slot in directory.slots.map(\.number) {
+            let own = changes.entries.filter {
+                $0.value?.partition == slot || lists[slot]?.keys[$0.key] != nil
             }
-            (list.keys, list.endpoints) = (list.keys(for: holders), holders)
-            directory.slots[index].digest = try write(
-                list, slot.number, applied: Directory.applied(in: directory.epoch))
+            lists[slot, default: List()].apply(own.mapValues { $0?.partition == slot ? $0 : nil })
         }
-        for slot in written.keys where directory.slot(slot) == nil {
-            try SystemFile.remove(path(slot), durably: false)
-            written[slot] = nil
-        }
+        var hasChanged = lists.values.contains { $0.digest == nil }
         let hidesPrivate = directory.slot(Partition.defaultSlot) != nil
-        directory.keys.removeAll {
-            $0.partition != Partition.defaultSlot || hidesPrivate && $0.flags.contains(.isPrivate)
+        for (number, key) in changes.entries.sorted(by: { $0.key < $1.key }) {
+            let isShared =
+                key?.partition == Partition.defaultSlot
+                && !(hidesPrivate && key?.flags.contains(.isPrivate) == true)
+            if shared.set(
+                isShared ? try? key?.encoded(endpointCount: directory.endpoints.count) : nil, at: number)
+            {
+                hasChanged = true
+            }
+        }
+        return hasChanged
+    }
+
+    /// Writes the lists that have changed, and puts the digests of all into the directory.
+    mutating func write(_ directory: inout Directory) throws {
+        for (index, slot) in directory.slots.enumerated() {
+            directory.slots[index].digest = try lists[slot.number]?.digest ?? write(slot, of: directory)
+        }
+        for slot in written where directory.slot(slot) == nil {
+            try SystemFile.remove(path(slot), durably: false)
+            written.remove(slot)
         }
     }
 
-    private mutating func write(_ list: Directory, _ slot: SlotNumber, applied: UInt64) throws -> UInt64 {
-        if let known = written[slot], known.list == list { return known.digest }
-        let body = try list.encode()
-        let header = ObjectListHeader(digest: body.withUnsafeBytes { FNV1a.hash($0) }, applied: applied)
-        try SystemFile.write(header.encoded + body, to: path(slot) + ".new", durably: false)
-        try SystemFile.rename(path(slot) + ".new", to: path(slot), durably: false)
-        written[slot] = Written(list: list, digest: header.digest)
+    private mutating func write(_ slot: Directory.Slot, of directory: Directory) throws -> UInt64 {
+        let list = lists[slot.number] ?? List()
+        let holders = list.holders.map {
+            Directory.Endpoint(name: directory.endpoints[Int($0)].name, service: .out, socketPath: "")
+        }
+        let body = try Directory(
+            epoch: slot.digest, clusterName: "", tokenLabel: "", tokenSerialNumber: "", endpoints: holders,
+            mechanisms: [], keys: []
+        ).encode(with: list.entries)
+        // The first 24 bytes include the checksum of the rest.
+        let header = ObjectListHeader(
+            digest: FNV1a.hash(body.prefix(24)), applied: Directory.applied(in: directory.epoch))
+        try SystemFile.write(header.encoded + body, to: path(slot.number) + ".new", durably: false)
+        try SystemFile.rename(path(slot.number) + ".new", to: path(slot.number), durably: false)
+        lists[slot.number]?.digest = header.digest
+        written.insert(slot.number)
         return header.digest
     }
 
-    /// Reverses `separate` for the files of a previous run.
+    /// Reassembles the directory from the files of a previous run.
     func joined(_ shared: Directory) -> Directory {
         var whole = shared
         for (index, slot) in shared.slots.enumerated() {

@@ -10,7 +10,7 @@ extension ApplicationKeyType: ExpressibleByArgument {}
 struct Keys: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List and manage the keys in all partitions.",
-        subcommands: [List.self, Show.self, Generate.self, Move.self, Destroy.self]
+        subcommands: [List.self, Show.self, Generate.self, AdoptObjects.self, Move.self, Destroy.self]
             + KeyLifecycleCommands.all, defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {

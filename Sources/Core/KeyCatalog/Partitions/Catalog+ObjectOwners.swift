@@ -10,7 +10,7 @@ extension Partition {
 
 extension ManagedKey {
     /// Whether it counts towards its partition's key quota.
-    fileprivate var occupiesQuota: Bool { isShown || state == .pending && application != nil && !isInternal }
+    var occupiesQuota: Bool { isShown || state == .pending && application != nil && !isInternal }
 
     /// Whether it is an application's secret key with the label of a master key. A deleted key keeps its label for as
     /// long as it can be undeleted.
@@ -27,10 +27,8 @@ extension Catalog {
 
     /// The application keys and the other objects in a partition.
     package func occupancy(of slot: SlotNumber) -> (keys: Int, objects: Int) {
-        var used = (keys: 0, objects: objects.values.count { $0.partition == slot })
-        for key in keys.values where key.partition == slot {
-            if key.occupiesQuota { used.keys += 1 } else if key.isPublicHalfShown { used.objects += 1 }
-        }
+        var used = keyIndex.occupancy[slot] ?? (0, 0)
+        used.objects += objects.values.count { $0.partition == slot }
         return used
     }
 
@@ -74,7 +72,7 @@ extension Catalog {
         guard KeyLabel.names(template) else { return }
         guard slot != Partition.defaultSlot else { throw .objectRefused(.masterLabel) }
         let label = String(decoding: template.value(ObjectNumbers.label) ?? [], as: UTF8.self)
-        let isTaken = keys.values.contains {
+        let isTaken = keyIndex.masterLabels.compactMap { keys[$0] }.contains {
             $0.partition == slot && $0.number != number && $0.hasMasterLabel && $0.applicationLabel == label
         }
         if isTaken { throw .labelTaken(label) }

@@ -13,11 +13,12 @@ extension KeyCustody {
         !hasOlderNodes && known.reachableToken(at: name)?.servesHSMRequests == true
     }
 
-    /// Whether the endpoint must stay out of service and receive no key.
+    /// Whether the endpoint must receive no key. One that has served is not held back by trials that keep failing.
     func isHeldBack(_ name: EndpointName) -> Bool {
-        catalog.undeclaredTwin(of: name) != nil
-            || catalog.endpoints[name]?.wasInService == false && catalog.profile(of: name).restrictions == nil
-                && isQualifiable(name)
+        if catalog.undeclaredTwin(of: name) != nil { return true }
+        guard catalog.profile(of: name).restrictions == nil, isQualifiable(name) else { return false }
+        return catalog.endpoints[name]?.wasInService == false
+            || endpoints[name]?.qualification.failures ?? 0 < 3
     }
 
     private func isQualifiable(_ name: EndpointName) -> Bool {

@@ -89,8 +89,11 @@ extension KeyCustody {
     }
 
     private mutating func queueDueKeys() {
+        // The verification time changes every minute and must not reset the backoff.
+        var records = catalog.endpoints
+        for name in records.keys { records[name]?.verification = nil }
         let inputs = (
-            catalog.endpoints, known.allEndpointNames.filter(known.isReachable), catalog.recovery.recoveryKeys
+            records, known.allEndpointNames.filter(known.isReachable), catalog.recovery.recoveryKeys
         )
         if recovery.examined.map({ $0 != inputs }) ?? true {
             recovery.examined = inputs

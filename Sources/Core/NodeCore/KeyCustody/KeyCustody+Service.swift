@@ -49,7 +49,9 @@ extension KeyCustody {
                 !endpoint.wasInService
                 && endpoints[name].map { $0.backlog.queue.count > 32 && $0.backlog.failuresInARow == 0 }
                     == true
-            if !endpoint.isInService, !isHeldBack(name), !isFilling, !awaitsKeys(endpoint) {
+            if !endpoint.isInService, endpoint.wasInService || !isHeldBack(name), !isFilling,
+                !awaitsKeys(endpoint)
+            {
                 proposeUpkeep("view \(name)", .setService(name, isInService: true, reason: nil))
             }
             return

@@ -24,7 +24,7 @@ extension KeyCustody {
             proposeUpkeep("verification \(name)", .hsm(.recordVerification(name, current)))
         }
         guard !masters.isEmpty else { return }
-        let newest = catalog.keys.values.filter { $0.application == nil && $0.state == .usable }.map(\.order)
+        let newest = catalog.masterKeysInOrder.filter { $0.state == .usable }.map(\.order)
             .sorted().suffix(Self.searchedMasterKeys)
         for key in masters where newest.contains(key.order) {
             if let identity = key.generated?.identity { search(for: identity, on: name, isUrgent: true) }

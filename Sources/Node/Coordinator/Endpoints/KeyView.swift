@@ -88,7 +88,10 @@ struct PublishedKeys: Sendable {
 /// Holds the latest view. Safe to use from any thread.
 final class KeyBoard: Sendable {
     private struct State {
-        var published: PublishedKeys?
+        /// The directory without its keys, while `view` is out of date.
+        var header: Directory?
+        var entries: [UInt64: Directory.Key] = [:]
+        var masters: [OperationID: (label: String, master: PublishedMaster)] = [:]
         var view: KeyView?
         /// The keys that are not active, by their number in the directory.
         var inactive: [UInt64: ManagedKey] = [:]
@@ -96,16 +99,23 @@ final class KeyBoard: Sendable {
     private let state = Mutex(State())
 
     /// Takes a new directory over; its indexes are made when somebody asks.
-    func publish(_ directory: Directory, _ node: Node) {
-        var masters: [String: PublishedMaster] = [:]
-        for key in node.catalog.masterKeys where key.state == .usable && key.keyState == .active {
-            masters[key.label] = PublishedMaster(number: key.number, algorithm: key.algorithm)
-        }
-        let published = PublishedKeys(directory: directory, masters: masters)
-        let inactive = node.catalog.keys.values.filter { $0.state == .usable && $0.keyState != .active }
-        state.withLock {
-            $0.published = published
-            $0.inactive = Dictionary(inactive.map { ($0.handle, $0) }) { first, _ in first }
+    func publish(_ header: Directory, _ changes: DirectoryChanges) {
+        state.withLock { state in
+            if changes.isComplete { state = State(view: state.view) }
+            state.header = header
+            for (number, entry) in changes.entries { state.entries[number] = entry }
+            for key in changes.keys {
+                state.masters[key.operation] = nil
+                if state.inactive[key.handle]?.operation == key.operation { state.inactive[key.handle] = nil }
+                guard key.state == .usable else { continue }
+                if key.keyState != .active {
+                    state.inactive[key.handle] = key
+                } else if let master = key.master {
+                    state.masters[key.operation] = (
+                        key.label, PublishedMaster(number: key.number, algorithm: master.algorithm)
+                    )
+                }
+            }
         }
     }
 
@@ -118,9 +128,12 @@ final class KeyBoard: Sendable {
     /// The latest view; nil before the node has looked at its catalog.
     var view: KeyView? {
         state.withLock { state in
-            if let published = state.published {
-                state.view = KeyView(published, after: state.view)
-                state.published = nil
+            if var directory = state.header.take() {
+                directory.keys = state.entries.keys.sorted().compactMap { state.entries[$0] }
+                let masters = Dictionary(state.masters.values.map { ($0.label, $0.master) }) { first, _ in
+                    first
+                }
+                state.view = KeyView(PublishedKeys(directory: directory, masters: masters), after: state.view)
             }
             return state.view
         }

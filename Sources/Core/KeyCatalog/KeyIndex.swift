@@ -1,0 +1,62 @@
+import ClusterModel
+
+// Answers the questions about all keys that come up with every generation, without a pass over all keys. It is derived
+// from the key records and is not stored.
+
+package struct KeyIndex: Sendable {
+    /// Identifies a history of changes. It covers their content, so a catalog from a snapshot has other cursors.
+    package typealias Cursor = FNV1a
+
+    private static let journalLength = 1_024
+
+    package private(set) var cursor = Cursor()
+    /// The latest changes, each with the cursor before it.
+    private var journal: [(before: Cursor, key: OperationID)] = []
+    private(set) var masterKeys: Set<OperationID> = []
+    /// Application keys with the label of a master key.
+    private(set) var masterLabels: Set<OperationID> = []
+    /// How many keys applications can see at least one half of.
+    private(set) var shown = 0
+    private(set) var occupancy: [SlotNumber: (keys: Int, objects: Int)] = [:]
+
+    /// The keys that have changed since `earlier`; nil if that is no longer known.
+    package func changes(since earlier: Cursor?) -> Set<OperationID>? {
+        guard earlier != cursor else { return [] }
+        return journal.lastIndex { $0.before == earlier }.map { Set(journal[$0...].map(\.key)) }
+    }
+
+    mutating func replace(_ old: ManagedKey?, with new: ManagedKey, row: [UInt8]) {
+        if journal.count == 2 * Self.journalLength { journal.removeFirst(Self.journalLength) }
+        journal.append((cursor, new.operation))
+        cursor.add(row)
+        if let old { count(old, by: -1) }
+        count(new, by: 1)
+        masterKeys.remove(new.operation)
+        masterLabels.remove(new.operation)
+        if let application = new.application {
+            if KeyLabel.names(application.template) { masterLabels.insert(new.operation) }
+        } else {
+            masterKeys.insert(new.operation)
+        }
+    }
+
+    private mutating func count(_ key: ManagedKey, by change: Int) {
+        if key.isShown || key.isPublicHalfShown { shown += change }
+        if key.occupiesQuota {
+            occupancy[key.partition, default: (0, 0)].keys += change
+        } else if key.isPublicHalfShown {
+            occupancy[key.partition, default: (0, 0)].objects += change
+        }
+    }
+}
+
+/// Catalogs with the same keys are equal, whatever the order of their changes.
+extension KeyIndex: Hashable {
+    package static func == (left: KeyIndex, right: KeyIndex) -> Bool {
+        (left.masterKeys, left.masterLabels, left.shown) == (
+            right.masterKeys, right.masterLabels, right.shown
+        )
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(shown) }
+}

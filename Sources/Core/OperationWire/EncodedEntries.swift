@@ -1,0 +1,45 @@
+// The entries of a directory or a key policy in their encoded form. A node encodes an entry only when it changes, and
+// writes the file by copying a few large blocks.
+
+/// Encoded entries in the order of their numbers.
+package struct EncodedEntries: Sendable {
+    private struct Block {
+        var bytes: [UInt8] = []
+        var entries: [(number: UInt64, length: Int)] = []
+
+        /// Returns the change in the number of entries; nil if nothing has changed.
+        mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int? {
+            let index = entries.lastIndex { $0.number < number }.map { $0 + 1 } ?? 0
+            let start = bytes.count - entries[index...].reduce(0) { $0 + $1.length }
+            let exists = index < entries.count && entries[index].number == number
+            let range = start..<start + (exists ? entries[index].length : 0)
+            guard (exists ? Array(bytes[range]) : nil) != new else { return nil }
+            bytes.replaceSubrange(range, with: new ?? [])
+            if exists { entries.remove(at: index) }
+            if let new { entries.insert((number, new.count), at: index) }
+            return (new == nil ? 0 : 1) - (exists ? 1 : 0)
+        }
+    }
+
+    private static let numbersInBlock: UInt64 = 512
+    private var blocks: [UInt64: Block] = [:]
+    package private(set) var count = 0
+
+    package init() {}
+
+    /// Adds, replaces or removes an entry. Returns whether that changed anything.
+    @discardableResult
+    package mutating func set(_ bytes: [UInt8]?, at number: UInt64) -> Bool {
+        let place = number / Self.numbersInBlock
+        let change = blocks[place, default: Block()].set(bytes, at: number)
+        if blocks[place]?.entries.isEmpty == true { blocks[place] = nil }
+        count += change ?? 0
+        return change != nil
+    }
+
+    var byteCount: Int { blocks.values.reduce(0) { $0 + $1.bytes.count } }
+
+    func write(into writer: inout ByteWriter) {
+        for place in blocks.keys.sorted() { writer.append(blocks[place]?.bytes ?? []) }
+    }
+}

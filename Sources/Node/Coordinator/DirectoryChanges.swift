@@ -1,0 +1,60 @@
+import ClusterModel
+import KeyCatalog
+import OperationWire
+
+// Finds the directory entries that have changed, so that the cost of publishing a key does not include building the
+// entries of all others. No reference to the catalog's key table is kept, because the next change would copy it.
+
+/// A change of the directory's entries.
+struct DirectoryChanges: Sendable {
+    /// Whether `entries` replaces all earlier ones.
+    var isComplete = false
+    /// By number; nil removes an entry.
+    var entries: [UInt64: Directory.Key?] = [:]
+    /// The records behind the changed entries.
+    var keys: [ManagedKey] = []
+}
+
+struct DirectoryTracker {
+    private var cursor: KeyIndex.Cursor?
+    private var endpoints: [String] = []
+    private var partitions: PartitionRegistry?
+    private var objects: [UInt64: ApplicationObject] = [:]
+    /// The key that each entry belongs to. A failed key can have the number of another.
+    private var owners: [UInt64: OperationID] = [:]
+
+    /// The changes since the last call.
+    /// - Parameter names: The directory's endpoints, to whose positions the entries refer.
+    mutating func changes(in catalog: Catalog, endpoints names: [String]) -> DirectoryChanges {
+        let changed =
+            names == endpoints && partitions == catalog.partitions
+            ? catalog.keyIndex.changes(since: cursor) : nil
+        if changed == nil { self = DirectoryTracker() }
+        var changes = DirectoryChanges(isComplete: changed == nil)
+        changes.keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
+        let positions = Dictionary(
+            uniqueKeysWithValues: names.enumerated().map { (EndpointName($1), UInt32($0)) })
+        for key in changes.keys {
+            for number in [key.handle, key.publicNumber] where owners[number] == key.operation {
+                owners[number] = nil
+                changes.entries[number] = .some(nil)
+            }
+            for entry in DirectoryPublisher.entries(of: key, catalog.partitions, positions) {
+                owners[entry.number] = key.operation
+                changes.entries[entry.number] = entry
+            }
+        }
+        if objects != catalog.objects {
+            for number in objects.keys where catalog.objects[number] == nil {
+                changes.entries[number] = .some(nil)
+            }
+            for (number, object) in catalog.objects where objects[number] != object {
+                changes.entries[number] = DirectoryPublisher.object(object)
+            }
+        }
+        (cursor, endpoints, partitions, objects) = (
+            catalog.keyIndex.cursor, names, catalog.partitions, catalog.objects
+        )
+        return changes
+    }
+}

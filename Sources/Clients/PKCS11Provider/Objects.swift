@@ -181,9 +181,10 @@ extension Library {
         of object: SessionObject, _ types: [UInt64], session: UInt64, in view: DirectoryView
     ) throws(Refusal) -> [AttributeAnswer] {
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
-        let done = try perform(session: session, in: view, sources: [.session(object)]) { references in
+        let first = try perform(session: session, in: view, sources: [.session(object)]) { references in
             .getAttributes(references[0], types: types)
         }
+        let done = revealing(first, of: object, types, session: session, in: view)
         guard case .attributes(let results) = done.reply.body, results.count == types.count else {
             throw .device
         }

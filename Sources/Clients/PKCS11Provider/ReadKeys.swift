@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -40,7 +41,7 @@ extension SessionObject {
         return Self.maybeRead(template)
     }
 
-    fileprivate static func maybeRead(_ template: [WireAttribute]) -> Bool {
+    static func maybeRead(_ template: [WireAttribute]) -> Bool {
         template.bool(CKA_SENSITIVE) == false && template.bool(CKA_EXTRACTABLE) == true
     }
 
@@ -53,6 +54,29 @@ extension SessionObject {
 }
 
 extension Library {
+    /// Derives a readable key again on other HSMs if this one's policy hides its value.
+    func revealing(
+        _ first: Performed, of object: SessionObject, _ types: [UInt64], session: UInt64,
+        in view: DirectoryView
+    ) -> Performed {
+        func isHidden(_ done: Performed) -> Bool {
+            guard case .attributes(let results) = done.reply.body else { return true }
+            return results.contains { $0.type == UInt64(CKA_VALUE) && $0.value == nil }
+        }
+        guard isHidden(first), case .derive(_, _, let template) = object.recipe.withLock({ $0 }),
+            SessionObject.maybeRead(template)
+        else { return first }
+        var asked = EndpointSet(first.endpoint)
+        while let next = try? perform(
+            session: session, in: view, sources: [.session(object)], excluding: asked,
+            operation: { .getAttributes($0[0], types: types) })
+        {
+            guard isHidden(next) else { return next }
+            asked.insert(next.endpoint)
+        }
+        return first
+    }
+
     /// Derives a key that is expected to be read and no more.
     /// - Returns: Its handle; nil when it has to be derived in the ordinary way.
     func makeToBeRead(

@@ -8,7 +8,7 @@ extension Routes {
     func qualifyEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try await change(request, status: .ok) { id in
-            let name = EndpointName(context.parameters.get("name") ?? "")
+            let name = try Self.endpoint(in: context)
             return { () async throws(ManagementError) in
                 try await service.endpoints.qualifyEndpoint(name, requestID: id)
             }
@@ -18,7 +18,7 @@ extension Routes {
     func shareEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
         return try await change(request, status: .ok) { id in
-            let name = EndpointName(context.parameters.get("name") ?? "")
+            let name = try Self.endpoint(in: context)
             let body = try await RequestReading.body(
                 ShareEndpoint.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
@@ -29,7 +29,7 @@ extension Routes {
 
     func tokenObjects(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let service = service
-        let name = EndpointName(context.parameters.get("name") ?? "")
+        let name = try Self.endpoint(in: context)
         return try JSONResponse.make(
             try await read { () async throws(ManagementError) in
                 try await service.endpoints.tokenObjects(name)
@@ -40,7 +40,7 @@ extension Routes {
         let service = service
         return try await change(request, status: .ok, expired: .generationPending) { id in
             try demandImport(context.caller)
-            let name = EndpointName(context.parameters.get("name") ?? "")
+            let name = try Self.endpoint(in: context)
             let body = try await RequestReading.body(
                 AdoptObject.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in

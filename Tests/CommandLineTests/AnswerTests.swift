@@ -21,9 +21,9 @@ import Testing
                     1 (answers)  follower  -       alive  7     -      127.0.0.1:7101
                     2            leader    -       alive  7     42     127.0.0.1:7102
 
-                    ENDPOINT  STATE             PROFILE  TOKEN  SERIAL NUMBER  OBSERVED BY            ERROR
-                    hsm-a     in service        -        hsm-a  0001           1: in service, 0.3 ms  -
-                    hsm-b     credential error  -        -      -              -                      \
+                    ENDPOINT  STATE             PROFILE  TOKEN  SERIAL NUMBER  OBSERVED BY            VERIFIED  ERROR
+                    hsm-a     in service        -        hsm-a  0001           1: in service, 0.3 ms  -         -
+                    hsm-b     credential error  -        -      -              -                      -         \
                     the token rejected the PIN
 
                     KEY STORE       KIND  STATE  MINIMUM REPLICAS  MASTER KEYS  LACKS

@@ -1,6 +1,6 @@
 // A token for benchmarks with many keys. SoftHSM decrypts every object for each search, so this layer keeps token
-// objects as session objects of a private session and answers searches for them from its own index. They last as long as
-// the process. The caller holds the listing lock for every call here except C_FindObjects and C_FindObjectsFinal.
+// objects as session objects of a private session and answers searches for them from its own index. They last as long
+// as the process. The caller holds the listing lock for all calls but C_FindObjects and C_FindObjectsFinal.
 
 enum { STORED_OBJECTS = 32768, NAME_BYTES = 64, INDEXED = 3 };
 static const CK_ATTRIBUTE_TYPE indexed_types[INDEXED] = {CKA_ID, CKA_LABEL, CKA_CLASS};

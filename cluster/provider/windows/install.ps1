@@ -7,6 +7,8 @@ Run it in this folder, in a 64-bit PowerShell as an administrator:
 Then write the cluster's nodes into %ProgramData%\HSMCluster\provider.conf. Running it again replaces the library.
 .PARAMETER Name
 The installed file name, for applications that expect a specific vendor's library.
+.PARAMETER Directory
+Where to install the library, for applications that expect a vendor's directory. The default is the system directory.
 .PARAMETER Account
 The account of the application's service, which may then read the folder with the configuration and the private key.
 SYSTEM and administrators may anyway.
@@ -16,12 +18,13 @@ Removes the library. The configuration stays.
 param(
     [ValidatePattern('^[A-Za-z0-9._-]+\.dll$')] [string] $Name = 'hsmcluster-pkcs11.dll',
     [string] $Account,
+    [string] $Directory = [Environment]::SystemDirectory,
     [switch] $Remove
 )
 $ErrorActionPreference = 'Stop'
 
 if (-not [Environment]::Is64BitProcess) { throw 'Start the 64-bit PowerShell: the library is for 64-bit applications.' }
-$library = Join-Path ([Environment]::SystemDirectory) $Name
+$library = Join-Path $Directory $Name
 if ((Test-Path $library) -and (Get-Item $library).VersionInfo.ProductName -ne 'HSMCluster') {
     throw "$library belongs to another product. Move it away first, or choose another -Name."
 }
@@ -29,6 +32,7 @@ if ($Remove) {
     Remove-Item $library
     return
 }
+New-Item -ItemType Directory -Force $Directory | Out-Null
 Copy-Item (Join-Path $PSScriptRoot 'hsmcluster-pkcs11.dll') $library
 
 # The private key lies here, too: nobody else may read it.

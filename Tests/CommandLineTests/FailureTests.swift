@@ -82,7 +82,7 @@ import Testing
         try await CommandLine.with(cluster) { line in
             let question = try await line.run("masterkey", "list", "--timeout", "1s")
             #expect(question.status == 3)
-            #expect(question.standardError.hasPrefix("error: No answer in time."))
+            #expect(question.standardError.hasPrefix("error: Request timed out."))
             await cluster.release()
         }
     }

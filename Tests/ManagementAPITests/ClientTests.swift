@@ -219,7 +219,7 @@ import TransportSecurity
             }
             #expect(error?.kind == .timeout)
             #expect(error?.mayHaveArrived == true && error?.requestID == id)
-            #expect(error?.whatToDo == "Ask again with the same request id.")
+            #expect(error?.whatToDo == "Retry with the same request id.")
             await cluster.release()
         }
     }

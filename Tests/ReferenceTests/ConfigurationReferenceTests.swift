@@ -18,6 +18,8 @@ import Testing
           softwareStore: { ? passphrase: { file: p } },
           applications: { ? users: [{ ? name: u, passwordHash: "$6$saltsalt$0123456789abcdefghijklmnop" }] },
           routing: { ? endpoints: [{ ? name: a, failures: { ? } }] },
+          controlPlane: { ? etcd: { ? endpoints: ["https://h:3"], tls: { ? authority: a, certificate: c, key: k },
+            user: { ? name: u, password: { file: p } } } },
           access: { ? bootstrap: [admin] },
           audit: { ? }, deadlines: { ? }, keyProtection: { ? }, limits: { ? }, log: { ? level: info } }
         """

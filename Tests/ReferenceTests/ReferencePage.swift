@@ -18,14 +18,18 @@ struct Entry {
     static func all(in page: String) throws -> [Entry] {
         let text = try String(
             contentsOf: repository.appending(path: "docs/reference/\(page)"), encoding: .utf8)
-        var section = ""
+        var (section, prefix) = ("", "")
         var entries: [Entry] = []
         for line in text.split(separator: "\n") {
             if line.hasPrefix("## ") { section = String(line.dropFirst(3)) }
+            if line.hasPrefix("#") { prefix = "" }
+            if let parent = line.prefixMatch(of: #/These keys are under `([^`]+)`/#) {
+                prefix = "\(parent.1)."
+            }
             guard line.hasPrefix("| `") else { continue }
             let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
             entries += cells[0].matches(of: #/`([^`]+)`/#).map {
-                Entry(section: section, name: String($0.1), cells: Array(cells.dropFirst()))
+                Entry(section: section, name: prefix + String($0.1), cells: Array(cells.dropFirst()))
             }
         }
         return entries

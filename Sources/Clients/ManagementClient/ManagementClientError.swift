@@ -113,14 +113,14 @@ extension ManagementClientError {
         default:
             if isOutOfTime || worst?.kind == .silent {
                 return make(
-                    .timeout, "No answer in time",
+                    .timeout, "Request timed out",
                     mayHaveArrived && requestID != nil
-                        ? "Ask again with the same request id." : "Check the nodes, or increase the timeout.")
+                        ? "Retry with the same request id." : "Check the nodes, or increase the timeout.")
             }
             if mayHaveArrived, requestID != nil {
                 return make(
                     .unreachable, "The connection was lost before the response",
-                    "Ask again with the same request id.")
+                    "Retry with the same request id.")
             }
             return make(
                 .unreachable, "No node can be reached",

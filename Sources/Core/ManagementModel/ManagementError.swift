@@ -212,7 +212,7 @@ extension ManagementError.Code {
         case .generationPending:
             Facts(
                 httpStatus: 504, retryable: true, title: "The key is still being generated",
-                whatToDo: "Ask again with the same request id.")
+                whatToDo: "Retry with the same request id.")
         case .componentRefused:
             Facts(
                 httpStatus: 422, retryable: false, title: "A component or check value was rejected",
@@ -335,8 +335,8 @@ extension ManagementError.Code {
                 whatToDo: "Upgrade or remove the listed nodes, then retry.")
         case .timeout:
             Facts(
-                httpStatus: 504, retryable: true, title: "No answer in time",
-                whatToDo: "Ask again with the same request id.")
+                httpStatus: 504, retryable: true, title: "Request timed out",
+                whatToDo: "Retry with the same request id.")
         case .busy:
             Facts(
                 httpStatus: 503, retryable: true, title: "The node is busy",

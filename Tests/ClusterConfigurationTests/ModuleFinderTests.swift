@@ -93,6 +93,6 @@ import Testing
                 #expect(VendorTemplate.ofModule("/some/where/\(file)") == template)
             }
         }
-        #expect(VendorTemplate.all.first?.note.contains("one endpoint") == true)
+        #expect(VendorTemplate.all.first?.note.contains("endpoints share") == true)
     }
 }

@@ -57,9 +57,14 @@ private func frame(_ message: TokenHostMessage) throws -> [UInt8] {
             label: String(repeating: "x", count: EndpointLimits.attributeBytes),
             identity: [UInt8](repeating: 1, count: EndpointLimits.attributeBytes), algorithm: .aes256,
             isSensitive: true, isExtractable: true)
-        let reply = TokenHostMessage.reply(
-            id: .max,
-            outcome: .success(.objects(Array(repeating: object, count: EndpointLimits.scanObjects))))
+        // Other programs choose their names freely; the cluster's are short.
+        var own = object
+        own.label = KeyLabel.application(.max)
+        own.identity = [UInt8](repeating: 1, count: KeyIdentity.byteCount)
+        let objects =
+            Array(repeating: object, count: 10_000)
+            + Array(repeating: own, count: ApplicationObjectLimits.objects)
+        let reply = TokenHostMessage.reply(id: .max, outcome: .success(.objects(objects)))
         #expect(TokenHostFrame.encode(reply, bound: TokenHostLimits.replyBytes) != nil)
     }
 

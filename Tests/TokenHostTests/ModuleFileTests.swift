@@ -21,7 +21,9 @@ import Testing
         #expect(ModuleFile.objection(to: folder)?.contains("is not a file") == true)
         if geteuid() == 0 {
             #expect(chmod(file, 0o755) == 0 && chown(file, 1, 1) == 0)
-            #expect(ModuleFile.objection(to: file)?.contains("belongs to user 1") == true)
+            #expect(ModuleFile.objection(to: file) == nil)
+            #expect(chown(file, 54_321, 1) == 0)
+            #expect(ModuleFile.objection(to: file)?.contains("belongs to user 54321") == true)
         }
     }
 }

@@ -11,7 +11,7 @@ import Testing
     /// A token that has no derivation and no AES key wrap.
     private func encryptingBench() throws -> Bench {
         let bench = try Bench()
-        bench.endpoint.derivations = [.aes: false, .tripleDES: false]
+        bench.endpoint.cache.derivations.withLock { $0 = [.aes: false, .tripleDES: false] }
         bench.endpoint.wrapMechanisms = [.plain: nil, .padded: nil, .cbc: nil]
         return bench
     }

@@ -191,7 +191,8 @@ extension LogPosition {
 
 func encoded(_ value: some Encodable) -> [UInt8] {
     guard let bytes = try? CBOREncoder.encode(value) else {
-        preconditionFailure("records contain only numbers, text and bytes")
+        // Records contain only numbers, text and bytes.
+        preconditionFailure("a record cannot be encoded")
     }
     return bytes
 }

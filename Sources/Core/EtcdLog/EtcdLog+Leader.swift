@@ -45,7 +45,8 @@ struct Leadership: Sendable {
     mutating func prepare(_ payloads: [Payload]) {
         let batch = Batch(previous: head.end, term: term, payloads: payloads)
         guard let value = try? CBOREncoder.encode(batch) else {
-            preconditionFailure("payloads can be encoded")
+            // Payloads contain only numbers and bytes.
+            preconditionFailure("a batch cannot be encoded")
         }
         var next = head
         next.end = batch.end

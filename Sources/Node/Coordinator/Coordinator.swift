@@ -89,7 +89,8 @@ package final class Coordinator: Sendable {
             settings: settings, controlPlane: stores.recovered.controlPlane(configured: configuration.engine),
             state: stores.recovered, appliedIndex: stores.appliedIndex,
             incarnation: Clock.wallClockMilliseconds, seed: UInt64.random(in: 0 ... .max))
-        guard let log = start.engine() else { preconditionFailure("the settings provide both engines") }
+        // The settings above provide both engines.
+        guard let log = start.engine() else { preconditionFailure("no engine") }
         let node = Node(
             settings: settings, log: log, controlPlane: start.controlPlane, catalog: stores.catalog,
             appliedIndex: stores.appliedIndex,

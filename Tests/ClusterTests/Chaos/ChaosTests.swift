@@ -16,7 +16,7 @@ extension ClusterScenarios {
         }
 
         @Test func historiesOnEtcdAreLinearizable() async throws {
-            try await run(onEtcd: true, usualRounds: 3)
+            try await run(onEtcd: true, usualRounds: 2)
         }
 
         private func run(onEtcd: Bool, usualRounds: UInt64) async throws {

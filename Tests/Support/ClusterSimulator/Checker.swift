@@ -91,7 +91,7 @@ struct Checker {
     mutating func stepped(_ number: Int, _ effects: NodeEffects, _ simulation: Simulation) {
         guard protectedAfterRestore == nil else { return }
         // Most steps change nothing of interest; a copy of the node would cost more than the step.
-        guard let commit = simulation.nodes[number].node?.raft.commitIndex else { return }
+        guard let commit = simulation.nodes[number].node?.log.commitIndex else { return }
         if commit < commits[number] {
             simulation.fail("node \(number + 1) moved its commit index back to \(commit)")
         }

@@ -17,6 +17,7 @@ extension Node {
 
     /// Product code uses `log` instead.
     package var raft: Consensus {
+        // Only tests call this, on nodes that they created with Raft.
         guard let builtin = log as? BuiltinLog else { preconditionFailure("the node uses another engine") }
         return builtin.raft
     }

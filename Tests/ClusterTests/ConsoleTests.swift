@@ -14,7 +14,8 @@ extension ClusterScenarios {
         @Test(
             .enabled("hsmcluster has no accounts yet", areThereAccounts),
             arguments: [
-                "workflow", "losses", "connection", "approval", "ceremony", "people", "desk", "recovery", "helpdesk",
+                "workflow", "losses", "connection", "approval", "ceremony", "people", "desk", "keys",
+                "recovery", "helpdesk",
                 "safety",
                 "accessibility",
             ])

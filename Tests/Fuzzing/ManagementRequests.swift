@@ -26,6 +26,14 @@ enum ManagementRequestsTarget: FuzzTarget {
         _ = checked(RevokeCertificate.self, data)
         _ = checked(AccessPolicy.self, data)
         checkCredentials(data)
+        if let request = try? JSONDecoder().decode(Strict<GenerateApplicationKey>.self, from: data) {
+            hold(
+                request.body.key(RequestID(high: 0, low: 1)).problem == nil,
+                "an unusable template was accepted")
+        }
+        if let request = try? JSONDecoder().decode(Strict<AddApplicationUser>.self, from: data) {
+            hold(!request.body.name.utf8.contains(UInt8(ascii: ":")), "a user name cannot be part of a PIN")
+        }
         _ = checked(EndpointCheck.self, data)
         _ = checked(StaleAnswer<[EndpointStatus]>.self, data)
         _ = checked(ManagementError.self, data)

@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 
 // What applications and token hosts say to each other over shared memory, which the other side may fill with anything,
@@ -8,6 +9,9 @@ enum OperationMessagesTarget: FuzzTarget {
 
     static func check(_ input: [UInt8]) {
         let bytes = Array(input.dropFirst())
+        if let template = try? [ObjectAttribute](packed: bytes) {
+            check(template, bytes, { try $0.packed() }, { try [ObjectAttribute](packed: $0) })
+        }
         switch (input.first ?? 0) % 3 {
         case 0:
             guard let request = try? OperationRequest(decoding: bytes) else { return }

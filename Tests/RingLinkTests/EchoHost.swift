@@ -15,13 +15,16 @@ enum Command {
 
 final class EchoService: RingService {
     let served = Atomic<Int>(0)
+    let clients = Mutex<[RingClientNotes]>([])
     let gone = Mutex<[UInt64]>([])
     let admits: @Sendable (RingPeer) -> Bool
 
     init(admits: @escaping @Sendable (RingPeer) -> Bool = { _ in true }) { self.admits = admits }
 
     func mayConnect(_ peer: RingPeer) -> Bool { admits(peer) }
-    func connected(_ client: UInt64, _ peer: RingPeer, _ notes: RingClientNotes) {}
+    func connected(_ client: UInt64, _ peer: RingPeer, _ notes: RingClientNotes) {
+        clients.withLock { $0.append(notes) }
+    }
     func disconnected(_ client: UInt64) { gone.withLock { $0.append(client) } }
     func makeWorker() -> any RingWorker { EchoWorker(self) }
 }

@@ -56,9 +56,12 @@ struct Application {
 
     static var soon: Int64 { RingClock.now() + 30_000_000_000 }
 
-    func call(_ operation: OperationWire.Operation, session: UInt64 = 1) throws -> OperationReply {
+    func call(_ operation: OperationWire.Operation, session: UInt64 = 1, slot: SlotNumber? = nil) throws
+        -> OperationReply
+    {
         let request = OperationRequest(
-            number: 7, session: session, deadlineMilliseconds: 30_000, operation: operation)
+            number: 7, session: session, deadlineMilliseconds: 30_000,
+            outputLimit: slot ?? UInt32(OperationLimits.dataBytes), operation: operation)
         guard case .streamRest = operation else {
             return try OperationReply(decoding: try client.call(try request.encode(), deadline: Self.soon))
         }

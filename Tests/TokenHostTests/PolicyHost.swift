@@ -32,11 +32,12 @@ final class PolicyHost {
         }
     }
 
-    func connect(as user: String? = "cms") throws -> Application {
+    func connect(as user: String? = "cms", slot: SlotNumber = 1) throws -> Application {
         let application = try Application(configuration.dataSocketPath)
         if let user {
             try #require(
-                try application.call(login(user, "correct horse"), session: 0).returnValue == Number.ok)
+                try application.call(login(user, "correct horse"), session: 0, slot: slot).returnValue
+                    == Number.ok)
         }
         return application
     }

@@ -1,8 +1,8 @@
 # Java's SunPKCS11: keytool makes pairs with certificates in the cluster or takes them from a PKCS #12 file, jarsigner
 # signs.
 #
-# CKA_TOKEN in the configuration makes keytool generate the key as a token object at once; without it, Java would copy a
-# session key, which the cluster does not allow. `-providername` makes it generate there at all, and not in Java.
+# CKA_TOKEN in the configuration makes keytool generate the key as a token object at once; java-ca.sh tests the default,
+# a copy of a session key. `-providername` makes it generate there at all, and not in Java.
 
 # shellcheck shell=bash disable=SC2154,SC2034 # run by Tests/clients/run, which says what is in the environment
 set -euo pipefail

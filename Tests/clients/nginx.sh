@@ -7,6 +7,7 @@ set -euo pipefail
 tool --keypairgen --key-type EC:prime256v1 --label w-key --id 51
 self_signed w-key server
 cat >nginx.conf <<CONFIGURATION
+user $(id -un);
 pid $PWD/nginx.pid;
 error_log $PWD/error.log;
 worker_processes 2;

@@ -29,9 +29,6 @@ ALLOWED = {
         r"C_GetObjectSize \[token .* CKR_OK -> CKR_INFORMATION_SENSITIVE",
         r"C_DigestKey \[token .* CKR_OK -> CKR_KEY_INDIGESTIBLE",
     ],
-    "CKA_LOCAL is false for generated token keys, which are replicated to other HSMs.": [
-        r"C_GetAttributeValue \[token .* LOCAL\] <01> -> <00>"
-    ],
 }
 
 

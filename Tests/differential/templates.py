@@ -3,7 +3,7 @@
 from cryptography.hazmat.primitives import keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
-from cryptoki import CONSTANTS, Frame, Words, words
+from cryptoki import CONSTANTS, Buffer, Frame, Mechanism, Words, words
 from tenants import AES, BLOCK, Session, eventually, expect, outcome
 
 CONSTANTS.update(CKA_UNWRAP_TEMPLATE=0x40000212, CKA_ALLOWED_MECHANISMS=0x40000600, CKA_USAGE_LIMIT=0x80000200)
@@ -95,6 +95,8 @@ def edwards_keys_need_the_single_replica_setting_on_softhsm(admin):
             session.verify("EDDSA", public, signature)
             public_key(admin, name).verify(signature, BLOCK)
             expect(session.flags(private, *HISTORY), [True, True, True])
+        session("C_SignInit", Mechanism("EDDSA", (0, 0, None)), private)
+        expect(session("C_Sign", BLOCK, Buffer(512)), signature)
         session.pair("replicated")
     keys = admin("keys", "list", "--partition", "ssh")
     expect({key["type"]: len(key["replicas"]) > 1 for key in keys}, {"ed25519": False, "ed448": False, "p256": True})

@@ -72,7 +72,9 @@ struct Journey {
                     Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
                 }
                 let refusal = refusal(failure)
-                if refusal == .notLoggedIn { library.login.isRejected.store(true, ordering: .relaxed) }
+                if refusal == .notLoggedIn, unsuitable == .notLoggedIn {
+                    library.login.isRejected.store(true, ordering: .relaxed)
+                }
                 throw refusal
             }
         }

@@ -104,6 +104,11 @@ private func parameter(
         let size = min(MemoryLayout<CK_ULONG>.size, memory.count)
         guard size == MemoryLayout<CK_ULONG>.size else { throw .parameter }
         return .bytes(wideNumbers(.init(rebasing: memory[..<size])) + memory[size...])
+    case .edDSA:
+        // Only Windows packs the flag without padding.
+        let rest = memory.dropFirst(hasWideNumbers ? MemoryLayout<CK_ULONG>.size : 1)
+        return .bytes(
+            boolByte(memory[0] != 0) + (try Structure(.init(rebasing: rest), "np").bytes(1, count: 0)))
     case .oaep: return .oaep(try Structure(memory, "nnnpn").oaep())
     case .gcm where memory.count == Structure.length("pnpnn", 5):
         // The structure of the first v2.40 headers, without the vector's length in bits.

@@ -111,9 +111,10 @@ extension Library {
             throw Refusal(CK_RV(clamping: problem.returnValue))
         }
         for attribute in attributes where attribute.isPermission {
-            if case .missing? = view.key(number: number)?.answer(attribute.type) {
+            guard case .value(let old)? = view.key(number: number)?.answer(attribute.type) else {
                 throw Refusal(CKR_ATTRIBUTE_TYPE_INVALID)
             }
+            guard old != [0] || attribute.value == [0] else { throw Refusal(CKR_ATTRIBUTE_READ_ONLY) }
         }
         _ = try askCluster(.change(number: number, attributes), in: view)
         awaitDirectory { view in

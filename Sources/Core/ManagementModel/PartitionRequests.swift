@@ -2,24 +2,15 @@ import ClusterModel
 
 // The bodies of requests about partitions and application users.
 
-/// A request body that `Checked` reads.
-package protocol CheckedBody: Sendable, Codable {
+/// A strict body whose members are its coding keys, and that checks its values.
+package protocol CheckedBody: StrictBody {
     associatedtype CodingKeys: CodingKey, CaseIterable
     func validate() throws(ManagementError)
 }
 
-/// Decodes a body, and rejects unknown members and invalid values.
-package struct Checked<Body: CheckedBody>: Sendable, Decodable {
-    package let body: Body
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Body.CodingKeys.allCases.map(\.stringValue))
-        body = try Body(from: decoder)
-        try body.validate()
-    }
+extension CheckedBody {
+    package static var members: [String] { CodingKeys.allCases.map(\.stringValue) }
 }
-
-extension Checked: SecretBody where Body: SecretBody {}
 
 /// The body of POST /v1/partitions.
 package struct CreatePartition: CheckedBody {

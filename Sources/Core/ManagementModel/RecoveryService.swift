@@ -37,10 +37,12 @@ package struct Strict<Body: StrictBody>: Decodable, Sendable {
     package init(from decoder: any Decoder) throws {
         try AnyKey.refuseUnknown(in: decoder, known: Body.members)
         body = try Body(from: decoder)
+        try (body as? any CheckedBody)?.validate()
     }
 }
 
-extension Strict: SecretBody where Body == RestoreKey {}
+extension Strict: SecretBody where Body: SecretBody {}
+extension RestoreKey: SecretBody {}
 
 package struct AddRecoveryKey: StrictBody {
     package var name: String

@@ -6,6 +6,8 @@ package enum ParameterLayout {
     case plain, numbers, counter, oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object,
         rsaAESKeyWrap,
         counterKDF
+    /// CK_EDDSA_PARAMS, passed as the prehash flag followed by the context.
+    case edDSA
 
     package init?(_ type: UInt64) {
         switch type {
@@ -18,6 +20,7 @@ package enum ParameterLayout {
         case 0x1050, 0x1051: self = .ecdh
         case 0x360: self = .object
         case 0x1054: self = .rsaAESKeyWrap
+        case 0x1057: self = .edDSA
         case 0x3AC: self = .counterKDF
         case 0x1086: self = .counter
         // PSS; HMACs and MACs of a given length; key extraction.
@@ -44,6 +47,7 @@ extension WireMechanism {
             (.gcm, .gcm?), (.ccm, .ccm?), (.stringData, .stringData?), (.ecdh1, .ecdh?), (.object, .object?),
             (.rsaAESKeyWrap, .rsaAESKeyWrap?):
             true
+        case (.bytes(let bytes), .edDSA?): (1...256).contains(bytes.count)
         case (.cbcEncryptData(let iv, _), .cbcData(let ivBytes)?): iv.count == ivBytes
         // The data types of PKCS#11 v3.0. Later and vendor-defined types can contain key handles.
         case (.counterKDF(_, let parts), .counterKDF?): parts.allSatisfy { (1...4).contains($0.type) }

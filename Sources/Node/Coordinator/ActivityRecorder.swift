@@ -48,9 +48,12 @@ final class ActivityRecorder: Sendable {
             for (use, count) in activity.uses {
                 // The API records its own callers.
                 guard let caller = use.caller, let key = loop.catalog.keys[use.key] else { continue }
-                let name = key.application == nil ? key.label : "\(key.number), \(key.applicationLabel)"
+                let name =
+                    key.application == nil ? key.label : "\(key.number), \(key.applicationLabel.quoted)"
                 loop.audit.record(
-                    AuditEvent(.keyUse, actor: caller.actor, action: "key.use", subject: name, count: count))
+                    AuditEvent(
+                        .keyUse, actor: caller.actor, action: "key.use", subject: name, source: caller.source,
+                        count: count))
             }
         }
     }

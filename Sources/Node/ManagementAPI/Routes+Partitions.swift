@@ -25,7 +25,7 @@ extension Routes {
 
     func createPartition(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await apply(request, status: .created, returning: partition(named:)) {
-            let body: CreatePartition = try await checkedBody(request, context)
+            let body: CreatePartition = try await strictBody(of: request, context)
             return (.create(body), body.name)
         }
     }
@@ -33,21 +33,21 @@ extension Routes {
     func changePartition(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let name = Self.name(in: context)
         return try await apply(request, returning: partition(named:)) {
-            (.change(name, try await checkedBody(request, context)), name)
+            (.change(name, try await strictBody(of: request, context)), name)
         }
     }
 
     func setUserPassword(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let name = Self.name(in: context)
         return try await apply(request, returning: user(named:)) {
-            (.setPassword(name, try await checkedBody(request, context)), name)
+            (.setPassword(name, try await strictBody(of: request, context)), name)
         }
     }
 
     func changeUser(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let name = Self.name(in: context)
         return try await apply(request, returning: user(named:)) {
-            (.changeUser(name, try await checkedBody(request, context)), name)
+            (.changeUser(name, try await strictBody(of: request, context)), name)
         }
     }
 
@@ -80,7 +80,7 @@ extension Routes {
 
     func addUser(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await apply(request, status: .created, returning: user(named:)) {
-            let body: AddApplicationUser = try await checkedBody(request, context)
+            let body: AddApplicationUser = try await strictBody(of: request, context)
             return (.addUser(body), body.name)
         }
     }
@@ -124,7 +124,7 @@ extension Routes {
 
     func generateKey(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await change(request, status: .created) { id in
-            let body: GenerateApplicationKey = try await checkedBody(request, context)
+            let body: GenerateApplicationKey = try await strictBody(of: request, context)
             return { () async throws(ManagementError) in
                 try await service.partitions.generateKey(body, requestID: id)
             }
@@ -133,7 +133,7 @@ extension Routes {
 
     func moveKeys(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await apply(request, returning: items) {
-            let body: MoveKeys = try await checkedBody(request, context)
+            let body: MoveKeys = try await strictBody(of: request, context)
             return (.move(body), body.ids)
         }
     }
@@ -156,12 +156,6 @@ extension Routes {
                 return try await result(subject)
             }
         }
-    }
-
-    private func checkedBody<Body: CheckedBody>(_ request: Request, _ context: ManagementContext) async throws
-        -> Body
-    {
-        try await RequestReading.body(Checked<Body>.self, of: request, context: context, within: longest).body
     }
 
     private func partition(named name: String) async throws(ManagementError) -> PartitionInfo {

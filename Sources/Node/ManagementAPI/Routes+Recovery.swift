@@ -21,7 +21,7 @@ extension Routes {
         ]
     }
 
-    private func strictBody<Body: StrictBody>(
+    func strictBody<Body: StrictBody>(
         of request: Request, _ context: ManagementContext, upTo limit: Int = ManagementLimits.bodyBytes
     ) async throws -> Body {
         try await RequestReading.body(

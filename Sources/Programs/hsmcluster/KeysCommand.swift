@@ -160,6 +160,8 @@ struct Keys: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Destroy an application key, key pair, certificate or data object.",
             discussion: """
+                During the deletion delay (see 'hsmcluster keys policy'), 'hsmcluster keys undelete' restores a key.
+
                 Example:
                   hsmcluster keys destroy tls --partition web --yes
                 """)

@@ -12,8 +12,8 @@ final class UseCounter: Sendable {
 }
 
 final class ActivityLog: Sendable {
-    /// Beyond this many entries, failed logins are counted without their source.
-    private static let sources = 256
+    /// Beyond this many entries, events are counted without their source.
+    private static let sources = 1_024
     /// Keeps a report within the size limit of a message. The rest goes into the next one.
     private static let reportedUses = 20_000
 
@@ -24,6 +24,8 @@ final class ActivityLog: Sendable {
     /// - Parameter caller: Nil for a node.
     func counter(for caller: ApplicationCaller?) -> UseCounter {
         counters.withLock { counters in
+            var caller = caller
+            if counters[caller] == nil, counters.count >= Self.sources { caller?.source = nil }
             let counter = counters[caller] ?? UseCounter()
             counters[caller] = counter
             return counter

@@ -59,7 +59,7 @@ extension DataService {
         client.counter {
             activity.counter(
                 for: client.isNode(among: nodes)
-                    ? nil : ApplicationCaller(user: client.user, partition: client.partition))
+                    ? nil : client.caller(among: nodes))
         }.add(count, to: key)
     }
 }

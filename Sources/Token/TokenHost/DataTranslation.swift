@@ -23,7 +23,14 @@ enum DataTranslation {
         }
         switch wire.parameter {
         case .none: return Mechanism(type)
-        case .bytes(let parameter): return Mechanism(type, parameter: parameter)
+        case .bytes(let parameter):
+            guard case .edDSA? = ParameterLayout(wire.type) else {
+                return Mechanism(type, parameter: parameter)
+            }
+            return structure([
+                .number(UInt(parameter[0])), .number(UInt(parameter.count - 1)),
+                .pointer(Array(parameter.dropFirst())),
+            ])
         case .oaep(let parameter): return structure(oaep(parameter))
         case .gcm(let iv, let ivBits, let additionalData, let tagBits):
             return structure(

@@ -9,7 +9,15 @@ extension TokenOperator {
 
     /// EdDSA is deterministic, so replicas are compared by a signature, without the public key.
     func edwardsFingerprint(of key: ObjectHandle, _ challenge: [UInt8]) throws -> [UInt8] {
-        try session.digest(try session.sign(challenge, with: key, using: Self.edDSA), using: .digest(.sha256))
+        let signature: [UInt8]
+        do {
+            signature = try session.sign(challenge, with: key, using: Self.edDSA)
+        } catch  where error.returnValue == .mechanismParameterInvalid {
+            // The standard requires CK_EDDSA_PARAMS for Ed448, but not every token does.
+            let pure = Mechanism(Self.edDSA.type, structure: [.number(0), .number(0), .pointer([])])
+            signature = try session.sign(challenge, with: key, using: pure)
+        }
+        return try session.digest(signature, using: .digest(.sha256))
     }
 
     func wrapsEdwardsKeys(for destination: TransportPublicKey) throws -> Bool {

@@ -148,16 +148,22 @@ extension Catalog {
     }
 
     private func objectNames(in command: PartitionCommand) -> String {
-        func name(_ number: UInt64) -> String {
-            objectName(number) + (partition(ofObject: number).map { " in \(partitions.name(of: $0))" } ?? "")
-        }
+        let numbers: Set<UInt64>
         switch command {
-        case .move(let numbers, _):
-            let rest = numbers.count - CatalogLimits.labelsNamed
-            return numbers.prefix(CatalogLimits.labelsNamed).map(name).joined(separator: "; ")
-                + (rest > 0 ? "; \(rest) more" : "")
-        case .destroy(let number, _): return name(number)
+        case .move(let moved, _): numbers = Set(moved)
+        case .destroy(let number, _): numbers = [number]
         default: return ""
         }
+        var names: [(number: UInt64, text: String, slot: SlotNumber)] = numbers.compactMap { number in
+            objects[number].map { (number, objectName(number), $0.partition) }
+        }
+        for key in keys.values
+        where !key.isInternal && (numbers.contains(key.number) || numbers.contains(key.publicNumber)) {
+            if let application = key.application {
+                names.append((key.number, application.summary, key.partition))
+            }
+        }
+        return names.sorted { $0.number < $1.number }.map { "\($0.text) in \(partitions.name(of: $0.slot))" }
+            .joined(separator: "; ")
     }
 }

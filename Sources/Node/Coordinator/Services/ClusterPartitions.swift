@@ -215,14 +215,6 @@ struct ClusterPartitions: PartitionService, ServicePart {
 
     /// This node's catalog, with every change that was acknowledged before the call.
     private func currentCatalog() async throws(ManagementError) -> Catalog {
-        guard case .committed(let index) = try await ask(.confirmRead, requestID: nil) else {
-            throw unexpected(nil)
-        }
-        repeat {
-            if let catalog = await onLoop({ $0.snapshot.appliedIndex >= index ? $0.catalog : nil }) {
-                return catalog
-            }
-        } while (try? await Task.sleep(for: .milliseconds(5))) != nil
-        throw ManagementError(.timeout, detail: "This node has not caught up with the cluster.")
+        try await ClusterRecovery(handle: handle).currentNode().catalog
     }
 }

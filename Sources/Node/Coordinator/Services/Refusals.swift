@@ -129,7 +129,7 @@ extension ManagementError {
                 requestID: requestID)
         case .labelTaken(let label):
             self.init(
-                .labelTaken, detail: "A master key of the cluster has the number of \(label).",
+                .labelTaken, detail: "Another key has the label or number of \(label).",
                 requestID: requestID)
         case .numberingDecided(let numbering):
             self.init(

@@ -1,0 +1,77 @@
+import ClusterModel
+import KeyCatalog
+import Testing
+
+// The catalog's own checks, which hold even if two requests pass the leader's checks at the same time.
+
+@Suite struct PartitionTests {
+    private func object(_ request: ObjectRequest, _ number: UInt64, in slot: SlotNumber?) -> CatalogCommand {
+        var order = ObjectOrder(
+            requestID: identifier(number), operation: identifier(number), minimumReplicas: 1,
+            repairSources: 1, createdAt: 0)
+        order.owner = slot.map { ObjectOwner(partition: $0) }
+        return .object(request, order)
+    }
+
+    private func key(_ label: String, use: UInt64 = ObjectNumbers.encrypt) -> ObjectRequest {
+        .generate(
+            ApplicationKey(
+                mechanism: 0x1080,
+                template: [
+                    ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
+                    ObjectAttribute(ObjectNumbers.valueLength, number: 32), ObjectAttribute(use, true),
+                ], publicTemplate: nil))
+    }
+
+    @Test func ownersQuotasAndLabelsAreEnforcedAndStored() throws {
+        var ledger = prepared()
+        let first = ApplicationObjectLimits.firstNumber
+        let create = CatalogCommand.partitions(
+            .create(name: "web", tokenLabel: "web", PartitionSettings(quota: 2)), identifier(50))
+        let steps: [(CatalogCommand, CatalogRefusal?)] = [
+            (create, nil), (create, nil),
+            (.partitions(.delete(name: "web"), identifier(50)), .requestConflict(identifier(50))),
+            (object(.create([ObjectAttribute(ObjectNumbers.objectClass, number: 0)]), 1, in: nil), nil),
+            (object(.destroy(number: first), 2, in: 2), .objectUnknown(first)),
+            (.partitions(.move(numbers: [first], to: "web"), identifier(51)), nil),
+            (
+                object(.change(number: first, [ObjectAttribute(ObjectNumbers.label, [65])]), 3, in: nil),
+                .objectUnknown(first)
+            ),
+            (object(key("CMS MK 4099"), 4, in: 2), nil),
+            (object(key("CMS MK 4099"), 4, in: 1), .requestConflict(identifier(4))),
+            (object(key("CMS MK 4099"), 5, in: 2), .labelTaken("CMS MK 4099")),
+            // Entries of older leaders have no owner, and replay with the result that they had.
+            (object(key("kek", use: ObjectNumbers.wrap), 6, in: nil), .objectRefused(.inconsistent)),
+            (object(key("kek", use: ObjectNumbers.wrap), 6, in: 2), nil),
+            (object(key("third"), 7, in: 2), .partition(.quotaExceeded("web", limit: 2, isForKeys: true))),
+            (
+                .partitions(.delete(name: "web"), identifier(52)),
+                .partition(.notEmpty("web", objects: 3, users: 0))
+            ),
+            (
+                .partitions(
+                    .recordUse([KeyUseCount(key: identifier(4), user: "cms", count: 2, lastUsedAt: 1)]),
+                    identifier(53)), nil
+            ),
+        ]
+        for (command, wanted) in steps {
+            let before = ledger.catalog
+            var refusal: CatalogRefusal?
+            if case .refused(let found) = ledger.apply(command) { refusal = found }
+            #expect(refusal == wanted, "\(command)")
+            #expect(refusal == nil || ledger.catalog == before)
+        }
+        for rows in [Array(ledger.rows.values), ledger.catalog.allRows] {
+            #expect(try Catalog(rows: rows) == ledger.catalog)
+        }
+    }
+
+    @Test func everyFieldOfAKeyHasAStoredName() throws {
+        var ledger = prepared()
+        ledger.apply(intent(1))
+        let fields = Mirror(reflecting: try #require(ledger.catalog.keys[identifier(1)])).children.compactMap(
+            \.label)
+        #expect(fields.filter { ManagedKey.CodingKeys(rawValue: $0) == nil } == ["kind"])
+    }
+}

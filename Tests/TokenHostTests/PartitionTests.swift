@@ -1,0 +1,130 @@
+import ClusterModel
+import Foundation
+import OperationWire
+import Testing
+import TokenHostLink
+
+// Requests go to the token host directly, as a modified provider would send them.
+
+@Suite struct PartitionTests {
+    private let uses = (ObjectNumbers.encrypt...ObjectNumbers.derive).map { ObjectAttribute($0, true) }
+    private let keyWrap = WireMechanism(Number.aesKeyWrap)
+
+    /// The user `shop` is in slot 2.
+    private func publish(to host: PolicyHost, _ change: (inout ApplicationAccess) -> Void = { _ in }) throws {
+        var access = ApplicationAccess()
+        access.users = [ApplicationUser(name: "shop", role: .user, passwordHash: passwordHash)]
+        access.users[0].slot = 2
+        change(&access)
+        let encoded = access.encoded
+        try host.publish { $0.access = encoded }
+    }
+
+    private func expect(
+        _ code: UInt64, from application: Application, _ operations: OperationWire.Operation...,
+        at location: SourceLocation = #_sourceLocation
+    ) throws {
+        for operation in operations {
+            #expect(try application.code(operation) == code, "\(operation)", sourceLocation: location)
+        }
+    }
+
+    private func mac(_ key: ObjectReference) -> OperationWire.Operation {
+        .data(.sign, key: key, WireMechanism(Number.aesCMAC), input: [1], signature: [])
+    }
+
+    @Test func nothingCrossesBetweenPartitions() async throws {
+        try await PolicyHost.with { host in
+            try await host.enableStorage()
+            try publish(to: host)
+            let rules = uses + [ObjectAttribute(ObjectNumbers.extractable, true)]
+            let keys = [
+                try await host.key(1, rules: rules),
+                try await host.key(
+                    2, rules: rules + [ObjectAttribute(ObjectNumbers.partitionRule, number: 2)]),
+            ]
+            let clients = [try host.connect(), try host.connect(as: "shop", slot: 2)]
+            for (index, key) in keys.enumerated() {
+                let (owner, other, own) = (clients[index], clients[1 - index], keys[1 - index])
+                try expect(Number.ok, from: owner, mac(key))
+                try expect(
+                    Number.keyHandleInvalid, from: other, mac(key), .getAttributes(key, types: [3]),
+                    .objectSize(key),
+                    .copyObject(key, template: []), .wrap(wrappingKey: own, keyWrap, key: key),
+                    .streamUpdateKey(1, key))
+                try expect(Number.objectHandleInvalid, from: other, mac(try owner.makeKey()))
+                try expect(0x40, from: other, .openData(try owner.bytes(.sealData([1]))))
+                let generation = KeyGeneration(
+                    WireMechanism(Number.aesKeyGeneration), template: secretKeyTemplate + [attribute(2, [0])])
+                guard
+                    case .packaged(_, _, let packages) = try owner.call(
+                        .generatePackaged(generation, mayDefer: false)
+                    ).body
+                else { throw Missing(description: "no package") }
+                try expect(Number.functionNotPermitted, from: other, .restore(packages[0]))
+                try Data([UInt8(index)]).write(
+                    to: URL(filePath: host.endpoint.folder + "/objects-\(index + 1)"))
+                #expect(try owner.bytes(.listObjects(page: 0)) == [UInt8(index)])
+            }
+            try expect(Number.userNotLoggedIn, from: try host.connect(as: nil), .listObjects(page: 0))
+            try expect(Number.pinIncorrect, from: clients[0], login("shop", "correct horse"))
+            #expect(try clients[0].call(login("shop", "correct horse"), slot: 2).returnValue == 0x100)
+        }
+    }
+
+    @Test func removalEndsSessionsAndOverridesTheConfigurationAndThePasswordCache() async throws {
+        try await PolicyHost.with { host in
+            let key = try await host.key(1, rules: uses)
+            let application = try host.connect()
+            let open = try application.objects(
+                .generateKey(
+                    WireMechanism(Number.aesKeyGeneration), template: secretKeyTemplate + [attribute(2, [0])])
+            )[0]
+            try publish(to: host) { $0.removedUsers = ["cms"] }
+            try expect(Number.pinIncorrect, from: try host.connect(as: nil), login("cms", "correct horse"))
+            // The interval at which logins are checked.
+            try await Task.sleep(for: .milliseconds(110))
+            try expect(Number.userNotLoggedIn, from: application, mac(key))
+            try expect(Number.objectHandleInvalid, from: application, mac(open))
+        }
+    }
+
+    @Test func masterKeysCanBeRestrictedToNamedUsers() async throws {
+        try await PolicyHost.with { host in
+            try publish(to: host) { $0.masterKeyUsers = ["cms"] }
+            let master = try await host.key(
+                1, rules: uses + [ObjectAttribute(ObjectNumbers.masterKeyRule, true)])
+            let plain = try await host.key(2, rules: uses)
+            try expect(Number.ok, from: try host.connect(), mac(master))
+            try expect(Number.functionNotPermitted, from: try host.connect(as: "web"), mac(master))
+            try expect(Number.ok, from: try host.connect(as: "web"), mac(plain))
+        }
+    }
+
+    @Test func anUnwrapTemplateCannotBeAvoided() async throws {
+        try await PolicyHost.with { host in
+            let required = try [ObjectAttribute(ObjectNumbers.extractable, false)].packed()
+            let key = try await host.key(
+                1, rules: uses + [ObjectAttribute(ObjectNumbers.unwrapTemplate, required)])
+            let application = try host.connect()
+            let wrapped = try application.bytes(
+                .wrap(wrappingKey: key, keyWrap, key: try application.makeKey()))
+            let template = secretKeyTemplate.filter { $0.type != ObjectNumbers.valueLength }
+            try expect(
+                0xD1, from: application,
+                .unwrap(unwrappingKey: key, keyWrap, wrapped: wrapped, template: template))
+            let carrier = try application.objects(
+                .unwrap(
+                    unwrappingKey: key, keyWrap, wrapped: wrapped,
+                    template: template + [attribute(ObjectNumbers.carrier, yes)]))[0]
+            try expect(
+                Number.actionProhibited, from: application, mac(carrier),
+                .getAttributes(carrier, types: [0x161, 0x11]),
+                .copyObject(carrier, template: []), .wrap(wrappingKey: key, keyWrap, key: carrier))
+            let exportable = ApplicationKey(
+                mechanism: Number.aesKeyGeneration,
+                template: [ObjectAttribute(ObjectNumbers.extractable, true)], publicTemplate: nil)
+            try expect(0xD1, from: application, .keep(RequestID(high: 1, low: 1), exportable, carrier))
+        }
+    }
+}

@@ -436,12 +436,12 @@ struct Checker {
                     + "before it was asked")
         }
         acknowledged = max(acknowledged, view.appliedIndex)
-        if view.appliedIndex == applied, view.keys != catalog.keysInOrder {
+        if view.appliedIndex == applied, view.keys != catalog.masterKeysInOrder {
             simulation.fail("a read showed other keys than the log at \(applied) makes")
         }
         let shown = Set(view.keys.filter { $0.state == .usable }.map(\.operation))
         for (operation, index) in usableAt where index <= view.appliedIndex && !shown.contains(operation) {
-            simulation.fail("a read lacks a usable key")
+            if catalog.keys[operation]?.master != nil { simulation.fail("a read lacks a usable master key") }
         }
     }
 

@@ -48,7 +48,7 @@ extension Simulation {
             let last = followers.min(by: { $0.appliedIndex < $1.appliedIndex })
         else { return reply }
         view.keyStores = last.catalog.keyStores.values.sorted { $0.name < $1.name }
-        view.keys = last.catalog.keysInOrder
+        view.keys = last.catalog.masterKeysInOrder
         view.appliedIndex = last.appliedIndex
         return .catalog(view)
     }

@@ -20,7 +20,8 @@ extension KeyCustody {
                 parts.append("\(name): \(failure.detail)")
             } else if isBlocked(key, on: name, work) {
                 parts.append(
-                    "\(name): the key cannot be exported to it; see 'hsmcluster connections qualify'")
+                    "\(name): the key is not extractable or cannot be imported; see 'hsmcluster connections qualify'"
+                )
             } else if !known.isUsable(name) {
                 parts.append("\(name): not usable by node \(settings.id)")
             }

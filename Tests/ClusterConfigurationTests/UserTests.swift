@@ -54,7 +54,7 @@ import Testing
         #expect(!text.contains("correct horse"))
     }
 
-    @Test func applicationsOfOtherMachinesAreServedOnlyWhereWrittenAndWithALogin() throws {
+    @Test func applicationsOfOtherMachinesAreServedOnlyWhereWritten() throws {
         let listening = Samples.node.replacing(
             "api: \"127.0.0.1:7201\" }", with: "api: \"127.0.0.1:7201\", applications: \"127.0.0.1:7301\" }")
         let login =
@@ -64,7 +64,8 @@ import Testing
         }
         #expect(try read(Samples.node + login).applicationListener == nil)
         #expect(try read(listening + login).applicationListener?.port == 7301)
-        #expect(throws: ConfigurationError.self) { try read(listening) }
+        // Users can be in the catalog. The gateway serves no remote application until there is one.
+        #expect(try read(listening).applicationListener?.port == 7301)
         let twice = listening.replacing("127.0.0.1:7301", with: "127.0.0.1:7201")
         #expect(throws: ConfigurationError.self) { try read(twice + login) }
     }

@@ -11,7 +11,8 @@ extension ClusterScenarios {
         }
 
         @Test(arguments: [
-            "bind", "functions", "gnupg", "gnutls", "java", "knot", "nginx", "nss", "opendnssec", "openssl",
+            "bind", "functions", "gnupg", "gnutls", "java", "java-ca", "knot", "nginx", "nss", "opendnssec",
+            "openssl",
             "openvpn", "p11-kit",
             "python", "ssh", "strongswan", "stunnel",
         ])

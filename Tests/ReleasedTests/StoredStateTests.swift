@@ -42,6 +42,9 @@ import WireFormat
             #expect(masters.allSatisfy { $0.state == .usable && $0.verifiedEndpoints.count == 3 })
             #expect(catalog.activeMasterKey?.label == "CMS MK 4109")
             #expect(catalog.activeKeyStore?.name == "HSM Keystore" && catalog.keyStores.count == 2)
+            let slots = Set(catalog.keysInOrder.map(\.partition) + catalog.objectsInOrder.map(\.partition))
+            #expect(slots == [Partition.defaultSlot])
+            #expect(!catalog.partitions.requiresLogin && !catalog.partitions.hidesDefaultPartition)
             // The pair that signs the audit has no name.
             let names = catalog.keysInOrder.compactMap(\.application).map { $0.template.value(label) ?? [] }
             #expect(names == ["", "web", "small", "store"].map { Array($0.utf8) })

@@ -42,6 +42,16 @@ extension NodeLoop {
                         returnValue: ObjectOutcome.ReturnValue.actionProhibited,
                         reason: "the user may not manage keys"))
             }
+            // An older leader would accept the attribute, and its token hosts would ignore it.
+            guard
+                !request.hasUnwrapTemplate
+                    || self.snapshot.members(olderThan: PartitionCommand.version).isEmpty
+            else {
+                return finish(
+                    .refused(
+                        returnValue: ObjectProblem.inconsistent.returnValue,
+                        reason: "CKA_UNWRAP_TEMPLATE requires that all nodes are upgraded"))
+            }
             guard case .keep(let key, let object) = request else {
                 let asked = ClientRequest.objects(request, requestID: id)
                 return self.ask(asked, Identifier128.fresh(), origin, finish)
@@ -170,6 +180,13 @@ extension ClientRequest {
 }
 
 extension ObjectRequest {
+    fileprivate var hasUnwrapTemplate: Bool {
+        switch self {
+        case .generate(let key), .keep(let key, _): key.template.value(ObjectNumbers.unwrapTemplate) != nil
+        case .create, .change, .destroy: false
+        }
+    }
+
     /// What is asked for, for logs.
     fileprivate var name: String {
         switch self {

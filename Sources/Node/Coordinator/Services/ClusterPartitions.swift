@@ -93,6 +93,11 @@ struct ClusterPartitions: PartitionService, ServicePart {
     }
 
     func apply(_ change: PartitionChange, requestID: RequestID) async throws(ManagementError) {
+        // An older leader could not decode the request, and would not respond.
+        let older = await onLoop { $0.snapshot.members(olderThan: PartitionCommand.version) }
+        guard older.isEmpty else {
+            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
+        }
         _ = try await ask(
             .change(.partitions(try await command(for: change), requestID)), requestID: requestID)
         try? await Task.sleep(for: Self.propagation)

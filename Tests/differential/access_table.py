@@ -1,8 +1,9 @@
 """Tries every operation as every kind of user on every interface, and compares the result with the documentation."""
 
-from cluster import REPOSITORY, Failure
 from cryptoki import Words
 from tenants import BLOCK, Session, expect, outcome
+
+from cluster import REPOSITORY, Failure
 
 PAGE = REPOSITORY / "docs/reference/key-access.md"
 ROLES = ["user", "use-only", "observer"]

@@ -75,7 +75,9 @@ def only_keys_created_for_export_are_exported(admin):
             expect(encrypted(keywrap.aes_key_unwrap(KEK, session.wrap(kek, key))), session.encrypt(key))
         session("C_SetAttributeValue", locked, {"EXTRACTABLE": False})
         temporary = session.aes(TOKEN=False, EXTRACTABLE=False)
-        copies = [session("C_CopyObject", one, {"TOKEN": True, "EXTRACTABLE": True}, Words()) for one in (temporary, earlier)]
+        copies = [
+            session("C_CopyObject", one, {"TOKEN": True, "EXTRACTABLE": True}, Words()) for one in (temporary, earlier)
+        ]
         expect(session.encrypt(copies[0]), session.encrypt(temporary))
         for handle in earlier, locked, session.aes(), session.aes(EXTRACTABLE=True, WRAP_WITH_TRUSTED=True), *copies:
             expect((session.flags(handle, "LOCAL"), outcome(session.wrap, kek, handle)), ([True], "KEY_UNEXTRACTABLE"))

@@ -8,8 +8,9 @@ import subprocess
 import time
 from contextlib import contextmanager
 
-from cluster import PATIENCE_SECONDS, Failure
 from cryptoki import OS_LOCKING, READ_WRITE, Buffer, Mechanism, Module, TokenError, Words
+
+from cluster import PATIENCE_SECONDS, Failure
 
 PASSWORD = "correct horse"
 BLOCK = bytes(16)

@@ -34,6 +34,7 @@ extension Catalog {
 
     /// Whether a replica on this endpoint may be extractable. In a shared store it is only if another HSM needs a copy.
     package func canBeSource(_ key: ManagedKey, on name: EndpointName) -> Bool {
+        guard !key.isSingleReplica else { return false }
         guard profile(of: name).exports(isPair: key.application?.kind?.isPair == true) else { return false }
         guard let store = endpoints[name]?.sharedStore else { return true }
         return presentEndpoints.contains { endpoints[$0]?.sharedStore != store && imports(key.shape, $0) }

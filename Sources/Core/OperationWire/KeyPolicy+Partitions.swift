@@ -1,7 +1,7 @@
 import ClusterModel
 
-// An older token host reads the same policy file, but knows neither partitions nor the catalog's users. Keys whose rules
-// it would ignore are stored under an identifier that no HSM object has, so it cannot use them at all.
+// An older token host reads the same policy file, but knows neither partitions nor the catalog's users. Keys whose
+// rules it would ignore are stored under an identifier that no HSM object has, so it cannot use them at all.
 
 extension ObjectNumbers {
     /// In a key's rules: its partition, unless that is the default one.

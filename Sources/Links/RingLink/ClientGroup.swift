@@ -1,7 +1,7 @@
 internal import Synchronization
 
-// Workers are shared among groups first and among a group's connections second, so a group gains nothing by opening more
-// connections or sending slower requests. A token host has one group for each partition.
+// Workers are shared among groups first and among a group's connections second, so a group gains nothing by opening
+// more connections or sending slower requests. A token host has one group for each partition.
 
 /// The connections of one group.
 struct ClientGroup {

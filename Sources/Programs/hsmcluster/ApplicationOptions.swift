@@ -20,6 +20,9 @@ struct ApplicationOptions: ParsableArguments {
             valueName: "file"), completion: .file())
     var pinFile: String?
 
+    @Option(help: ArgumentHelp("The token label of a partition. Defaults to slot 1.", valueName: "label"))
+    var tokenLabel: String?
+
     @Option(help: "The output format.")
     var output: OutputFormat = .text
 
@@ -69,13 +72,23 @@ struct ApplicationOptions: ParsableArguments {
         return try Secret.asked("user:password: ")
     }
 
+    private func selectedToken(of module: Module) throws -> Token {
+        let tokens = try module.slots(withToken: true).map(\.token)
+        guard let first = tokens.first else { throw CommandFailure.noToken }
+        guard let tokenLabel else { return first }
+        guard let token = try tokens.first(where: { try $0.info().label == tokenLabel }) else {
+            throw CommandFailure.refusedHere(
+                "No token is labelled '\(tokenLabel.printable)'.",
+                "'hsmcluster partitions list' shows the labels.")
+        }
+        return token
+    }
+
     /// Runs `body` with a session on the cluster's token, logged in where the cluster wants that and `logsIn` says so.
     func perform(logsIn: Bool = true, _ body: (inout Session) throws -> Void) throws {
         do {
             let module = try Module(path: try modulePath())
-            guard let token = try module.slots(withToken: true).first?.token else {
-                throw CommandFailure.noToken
-            }
+            let token = try selectedToken(of: module)
             var session = try token.openSession(readWrite: false)
             // Whoever names a password file wants to know when it is wrong.
             if logsIn || pinFile != nil, try token.info().flags.contains(.requiresLogin) {

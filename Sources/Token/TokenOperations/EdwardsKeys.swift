@@ -1,4 +1,4 @@
-// Several tokens generate Ed25519 and Ed448 keys but cannot wrap them, so only a trial shows whether they can be replicated.
+// Several tokens generate Ed25519 and Ed448 keys but cannot wrap them, so replication needs a trial first.
 
 import ClusterModel
 import PKCS11

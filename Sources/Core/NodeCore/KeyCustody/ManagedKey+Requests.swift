@@ -20,7 +20,7 @@ extension ManagedKey {
     }
 
     func generation(_ identity: KeyIdentity, isExtractable: Bool) -> EndpointRequest {
-        .generate(specification(identity, isExtractable: isExtractable && !isSingleReplica))
+        .generate(specification(identity, isExtractable: isExtractable))
     }
 
     package func proving(_ identity: KeyIdentity) -> EndpointRequest {

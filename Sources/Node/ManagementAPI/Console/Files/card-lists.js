@@ -22,7 +22,7 @@ async function run(job, step) {
   Object.assign(job, { isBusy: true, problem: null })
   changed()
   await step().catch((problem) => { job.problem = problem })
-  job.isBusy = false
+  Object.assign(job, { isBusy: false })
   changed()
 }
 
@@ -70,7 +70,7 @@ export function importList(types, keyField, imported) {
         h('button', { class: 'main', key: isValid ? 'import' : 'preview', disabled: isBusy || (isValid && preview.added === 0) },
           isValid ? `Register ${several(preview.added, 'card')}` : 'Preview'),
       ],
-      submit: (form) => run(job, isValid ? apply : async () => { job.preview = await requestPreview(job.file, values(form)) }),
+      submit: (form) => run(job, isValid ? apply : async () => { Object.assign(job, { preview: await requestPreview(job.file, values(form)) }) }),
     }
   }, { large: true })
 }

@@ -20,7 +20,7 @@ async function load() {
   try {
     Object.assign(known, { all: (await read('/v1/ceremonies')).reverse(), problem: null })
   } catch (problem) {
-    known.problem = problem
+    Object.assign(known, { problem })
   }
   changed()
 }

@@ -54,8 +54,8 @@ package struct LocalEndpoint: Hashable, Sendable {
         return token
     }
 
-    /// What the token host remembers of the PIN.
-    package var pin: PINState? {
+    /// What the token host remembers of the PIN. Inlining it crashes the optimizer of Swift 6.3.1.
+    @inline(never) package var pin: PINState? {
         guard case .serving(_, let pin) = state else { return nil }
         return pin
     }

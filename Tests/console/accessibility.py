@@ -8,7 +8,7 @@ import tempfile
 
 from console import sign_in, view
 
-VIEWS = ["Overview", "Nodes", "Connections", "Operators", "Master keys", "Smart cards", "Approvals", "Accounts", "Audit", "Requests"]
+VIEWS = ["Overview", "Nodes", "Backups", "Key states", "Connections", "Operators", "Master keys", "Smart cards", "Approvals", "Accounts", "Audit", "Requests"]
 DIALOGS = {"Connections": "Add connection", "Operators": "Add service key store", "Master keys": "Generate new master key"}
 # A wheel that carries axe.min.js; nothing of it becomes part of the console.
 AXE = "axe-core-python==0.1.0"

@@ -9,7 +9,13 @@ import RecoveryKit
 struct BackupCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Take, verify and restore backups.",
-        discussion: "'hsmcluster backup FILE' is short for 'hsmcluster backup create FILE'.",
+        discussion: """
+            Without a subcommand, takes a backup; see 'hsmcluster backup create --help'.
+
+            Examples:
+              hsmcluster backup cluster.backup
+              hsmcluster backup /var/backups/hsmcluster --keep 14
+            """,
         subcommands: [BackupCommand.self, Verify.self, Restore.self, Status.self],
         defaultSubcommand: BackupCommand.self)
 

@@ -147,7 +147,7 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
         calls += 1
         thread = (try? String(contentsOfFile: "/proc/thread-self/comm", encoding: .utf8)) ?? ""
         if case .hang = script { await hang() }
-        return ClusterStatus(
+        var status = ClusterStatus(
             cluster: "local", node: node, quorum: true, leader: NodeID(2), term: Term(7),
             commitIndex: LogIndex(42), appliedIndex: LogIndex(41),
             nodes: [
@@ -161,6 +161,10 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
             endpoints: endpointList, keyStores: stores, masterKeys: keys,
             warnings: ["hsm-b needs an operator"], ageMilliseconds: age,
             machine: MachineStatus(clockMilliseconds: 0, freeBytes: 1 << 40, backupAt: nil))
+        status.recovery = RecoverySummary()
+        status.recovery?.recoveryKeys = 1
+        status.recovery?.rotationDueAt = 4_000_000_000
+        return status
     }
 
     /// The two nodes.

@@ -131,7 +131,12 @@ extension KeyCustody {
             .compactMap(\.self)
         // Alternating keeps a step that always fails from blocking the other.
         guard let step = steps.rotated(round / max(1, key.sources.count)) else {
-            recovery.retries[operation] = nil
+            // The copy that is to become a missing source may fail without changing the key's record.
+            let awaitsCopy =
+                key.state == .usable && !key.sources.isEmpty
+                && catalog.lastingSources(of: key).count < key.repairSources
+                && catalog.presentEndpoints.contains { catalog.lacks(key, on: $0) }
+            recovery.retries[operation] = awaitsCopy ? (0, moment.now + settings.longestRetryPause) : nil
             return
         }
         start(step, identity)

@@ -48,6 +48,7 @@ extension KeyCustody {
         // A copy that is about to be made becomes the missing source without replacing an object.
         let isCopyDue = known.allEndpointNames.contains { name in
             catalog.lacks(key, on: name) && (known.isUsable(name) || known.isFilling(name))
+                && catalog.undeclaredTwin(of: name) == nil
                 && copies[CopyKey(operation: key.operation, endpoint: name)]?.wasTried != true
         }
         let sources = key.sources.filter {

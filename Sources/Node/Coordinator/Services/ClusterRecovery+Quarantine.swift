@@ -24,6 +24,8 @@ extension ClusterRecovery {
         let (tokens, unseen) = await scanTokens(of: node)
         var result = KeyRecovery(unseen: unseen)
         var end: ContinuousClock.Instant?
+        // Whether a later request could recover a key that this one leaves.
+        var isIncomplete = false
         for key in Self.quarantined(on: tokens, node.catalog) {
             func leave(_ reason: String) {
                 result.left.append(
@@ -31,6 +33,7 @@ extension ClusterRecovery {
             }
             if let objection = objection(to: key, request, isComplete: unseen.isEmpty, node.catalog) {
                 leave(objection)
+                if !node.catalog.presentEndpoints.allSatisfy(node.catalog.isWritable) { isIncomplete = true }
                 continue
             }
             if end == nil {
@@ -45,11 +48,12 @@ extension ClusterRecovery {
                 try await submit(.recover(try await record(of: key, node)), id)
                 result.recovered.append(key.label)
             } catch {
+                if (error as? ManagementError)?.code != .labelTaken { isIncomplete = true }
                 leave(
                     (error as? ManagementError)?.detail ?? (error as? EndpointFailure)?.detail ?? "\(error)")
             }
         }
-        if request.check != true, unseen.isEmpty, result.remaining == 0,
+        if request.check != true, unseen.isEmpty, result.remaining == 0, !isIncomplete,
             node.catalog.recovery.settings?.rollback?.isReconciled == false
         {
             try await submit(.markReconciled, id)

@@ -1,6 +1,6 @@
 // Cluster – Backups: recovery keys, what a backup contains, who manages each HSM, and what a restore rolled back.
 
-import { chosen, read, send } from './cluster.js'
+import { read, readFile } from './cluster.js'
 import { h } from './dom.js'
 import { count, time } from './format.js'
 import { paged } from './pages.js'
@@ -33,8 +33,7 @@ export function download(name, blob) {
 
 async function takeBackup() {
   try {
-    const answer = await send(chosen(), '/v1/backup')
-    download(`hsmcluster-${new Date().toISOString().replace(/:|\.\d+/g, '')}.backup`, await answer.blob())
+    download(`hsmcluster-${new Date().toISOString().replace(/:|\.\d+/g, '')}.backup`, await readFile('/v1/backup'))
     transfer.problem = null
   } catch (problem) {
     transfer.problem = problem

@@ -110,12 +110,12 @@ function changeState(key, possible) {
 
 function changePolicy() {
   const { policy } = list.answer
-  const days = (seconds, hint) => ({ type: 'number', min: 0, step: 'any', required: true, defaultValue: seconds / day, hint })
+  const days = (seconds, hint) => ({ type: 'number', min: 0, step: 'any', required: true, value: seconds / day, hint })
   requestDialog({
     title: 'Change the lifecycle policy', path: '/v1/key-states/policy', answer: 'Save',
     content: [
       field('Deletion delay in days', 'delay', days(policy.deletionDelaySeconds, '0 removes destroyed keys immediately.')),
-      field('Deleted keys to retain', 'limit', { type: 'number', min: 1, max: 5_000, required: true, defaultValue: policy.deletedKeyLimit }),
+      field('Deleted keys to retain', 'limit', { type: 'number', min: 1, max: 5_000, required: true, value: policy.deletedKeyLimit }),
       field('Rotation period in days', 'rotation', days(policy.rotationPeriodSeconds, '0 disables the warning.')),
     ],
     body: ({ delay, limit, rotation }) => ({

@@ -83,7 +83,8 @@ enum SharedRules {
     ) throws(ConfigurationError) -> NodeConfiguration.TLSFiles {
         let example = "{ authority: ca.pem, certificate: node.pem, key: node.key }"
         let value = try root.required("tls", example: example)
-        var members = try MappingReader(value, file: root.file, key: "tls", expected: "'tls: \(example)'")
+        let path = root.key.isEmpty ? "tls" : "\(root.key).tls"
+        var members = try MappingReader(value, file: root.file, key: path, expected: "'tls: \(example)'")
         if !needsCertificate, members.optional("certificate") == nil, members.optional("key") == nil {
             let authority = paths.absolute(try members.text("authority", example: "ca.pem"))
             try members.finish()

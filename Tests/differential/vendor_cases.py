@@ -133,6 +133,7 @@ def imports_need_no_export(options):
         expect_in("import it again", warnings(cluster))
         expect(ceremony(cluster, second)["label"], label, "the repeated import")
         wait_for("the new replica", lambda: cluster.holders(label) == list(THREE))
+        cluster.run("endpoints", "remove", "hsm-c", "--yes")
 
 
 def oaep_uses_sha256(options):
@@ -224,6 +225,17 @@ def changed_pin_costs_one_attempt(options):
         expect([cluster.calls(name).count("C_Login") - before[name] for name in TWO], [1, 1], "attempts")
 
 
+def lost_login_on_only_hsm_fails_no_call(options):
+    with vendor_cluster(options, {"hsm-a": ""}, nodes=3) as cluster:
+        cms = cluster.application()
+        key = cms.create("CMS MK 00", value := os.urandom(32))
+        before = cluster.calls("hsm-a").count("C_Login")
+        cluster.order("hsm-a", "C_EncryptInit drop once")
+        for _ in range(50):
+            expect(cms.encrypt(key), software_encrypt(value, BLOCK), "a block")
+        expect(cluster.calls("hsm-a").count("C_Login") > before, True, "a new login")
+
+
 def pin_rotation_fails_no_call(options):
     """The procedure in docs/operate/nodes-and-hsms.md."""
     with vendor_cluster(options, TWO, nodes=3) as cluster, ThreadPoolExecutor() as pool:
@@ -302,6 +314,7 @@ CASES = [
     adoption_keeps_uses_and_originals,
     application_keys_are_adopted,
     changed_pin_costs_one_attempt,
+    lost_login_on_only_hsm_fails_no_call,
     pin_rotation_fails_no_call,
     label_search_and_loss_on_distant_hsm,
     slow_rsa_generation_is_no_hang,

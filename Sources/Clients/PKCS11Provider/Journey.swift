@@ -39,6 +39,9 @@ struct Journey {
     private var tried = EndpointSet()
     /// What an endpoint said that is well, and could not do it.
     private var unsuitable: Refusal?
+    /// The call derives a readable key, which the policy of only some HSMs may allow.
+    private var derivesReadableKey = false
+    private var isRefusedByPolicy = false
 
     init(
         library: Library, session: UInt64, view: DirectoryView, sources: [KeySource], eligible: EndpointSet,
@@ -185,6 +188,11 @@ struct Journey {
         _ operation: Operation, as step: Flight.Step, session: UInt64, to endpoint: Int
     ) throws(Refusal) {
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
+        switch operation {
+        case .derive(_, _, let template), .deriveValue(_, _, let template):
+            derivesReadableKey = SessionObject.maybeRead(template)
+        default: derivesReadableKey = false
+        }
         var request = try library.encode(
             operation, number: number, session: session,
             nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds)
@@ -271,7 +279,11 @@ struct Journey {
     private mutating func failed(
         _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin
     ) throws(Refusal) {
-        if origin.isUnsuitable(UInt64(refusal.code)) {
+        let isPolicy =
+            derivesReadableKey && origin == .module
+            && (refusal.code == CKR_ATTRIBUTE_VALUE_INVALID || refusal.code == CKR_TEMPLATE_INCONSISTENT)
+        if isPolicy || origin.isUnsuitable(UInt64(refusal.code)) {
+            isRefusedByPolicy = isPolicy
             unsuitable = refusal
             return ended(endpoint, .unsuitable)
         }
@@ -306,7 +318,8 @@ struct Journey {
 
     /// The error of a working HSM, where it says more than the last failure of a route, such as a missing first login.
     private func verdict(despite last: Classification?) -> Refusal? {
-        last?.failureClass == .staleSession || unsuitable == Refusal(CKR_MECHANISM_INVALID) ? unsuitable : nil
+        last?.failureClass == .staleSession || isRefusedByPolicy
+            || unsuitable == Refusal(CKR_MECHANISM_INVALID) ? unsuitable : nil
     }
 
     private func refusal(_ last: Classification) -> Refusal {

@@ -16,7 +16,13 @@ extension Catalog {
         keysInOrder.filter { key in
             guard key.state == .usable, key.replicas[name]?.isVerified == true else { return false }
             // A sealed key can always be copied from the vault, and needs replicas only for the store that is in use.
-            if key.sealed != nil { return key.verifiedEndpoints.count <= key.minimumReplicas }
+            // Nor is a source lost if the policy or a shared store allows none.
+            let isNeverSource =
+                key.sources.isEmpty && endpoints[name]?.profile?.restrictions != nil
+                && !key.verifiedEndpoints.contains { canBeSource(key, on: $0) }
+            if key.sealed != nil || isNeverSource {
+                return key.verifiedEndpoints.count <= key.minimumReplicas
+            }
             return key.verifiedEndpoints.count <= key.minimumReplicas
                 || !key.sources.contains { $0 != name }
         }

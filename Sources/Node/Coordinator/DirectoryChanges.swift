@@ -18,6 +18,7 @@ struct DirectoryChanges: Sendable {
 struct DirectoryTracker {
     private var cursor: KeyIndex.Cursor?
     private var endpoints: [String] = []
+    private var positions: [EndpointName: UInt32] = [:]
     private var partitions: PartitionRegistry?
     private var objects: [UInt64: ApplicationObject] = [:]
     /// The key that each entry belongs to. A failed key can have the number of another.
@@ -26,20 +27,24 @@ struct DirectoryTracker {
     /// The changes since the last call.
     /// - Parameter names: The directory's endpoints, to whose positions the entries refer.
     mutating func changes(in catalog: Catalog, endpoints names: [String]) -> DirectoryChanges {
+        // Replicas on a new endpoint are left out until it serves, so that filling it does not rewrite the files.
+        let all = Dictionary(uniqueKeysWithValues: names.enumerated().map { (EndpointName($1), UInt32($0)) })
+        let positions = all.filter { catalog.endpoints[$0.key]?.wasInService != false }
         let changed =
-            names == endpoints && partitions == catalog.partitions
+            names == endpoints && positions == self.positions && partitions == catalog.partitions
             ? catalog.keyIndex.changes(since: cursor) : nil
         if changed == nil { self = DirectoryTracker() }
         var changes = DirectoryChanges(isComplete: changed == nil)
         changes.keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
-        let positions = Dictionary(
-            uniqueKeysWithValues: names.enumerated().map { (EndpointName($1), UInt32($0)) })
+
         for key in changes.keys {
             for number in [key.handle, key.publicNumber] where owners[number] == key.operation {
                 owners[number] = nil
                 changes.entries[number] = .some(nil)
             }
-            for entry in DirectoryPublisher.entries(of: key, catalog.partitions, positions) {
+            // Providers hide a key that has no replica at all.
+            let isServed = key.verifiedEndpoints.contains { positions[$0] != nil }
+            for entry in DirectoryPublisher.entries(of: key, catalog.partitions, isServed ? positions : all) {
                 owners[entry.number] = key.operation
                 changes.entries[entry.number] = entry
             }
@@ -52,9 +57,10 @@ struct DirectoryTracker {
                 changes.entries[number] = DirectoryPublisher.object(object)
             }
         }
-        (cursor, endpoints, partitions, objects) = (
-            catalog.keyIndex.cursor, names, catalog.partitions, catalog.objects
+        (cursor, self.positions, partitions, objects) = (
+            catalog.keyIndex.cursor, positions, catalog.partitions, catalog.objects
         )
+        endpoints = names
         return changes
     }
 }

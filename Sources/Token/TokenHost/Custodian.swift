@@ -95,6 +95,13 @@ final class Custodian: Sendable {
         shared.change { $0.deferUntil = HostInstant.now.adding(milliseconds: Self.nodeSilenceMilliseconds) }
     }
 
+    /// Whether requests are still waiting for the node to restore a lost login.
+    var awaitsLogin: Bool {
+        let since = shared.look { $0.deferredSince }
+        return since.map { HostInstant.now < $0.adding(milliseconds: Self.deferredLoginMilliseconds) }
+            ?? false
+    }
+
     var longestCallMilliseconds: Int64? { backend.longestCallMilliseconds }
 
     /// Asks for a look at the token now, because a call to it failed.
@@ -433,6 +440,7 @@ final class Custodian: Sendable {
         shared.change {
             $0.isTokenThere = true
             $0.isLoggedIn = description.isLoggedIn
+            if description.isLoggedIn { $0.deferredSince = nil }
         }
         return description
     }

@@ -40,6 +40,7 @@ package final class TokenHostServer {
     private var pending: [UInt64: Pending] = [:]
     private var nextNumber: UInt64 = 1
     private var state = TokenHostState.starting
+    private var isAnnounced = true
     private var drainUntil: HostInstant?
     private var acceptAgainAt = HostInstant.now
     private var status: Int32 = 0
@@ -131,6 +132,7 @@ package final class TokenHostServer {
         let now = HostInstant.now
         expire(now)
         pool.replaceStuck(now: now)
+        announceState()
         dropFaulty()
     }
 
@@ -275,7 +277,8 @@ package final class TokenHostServer {
             answer(connection, entry.id, result)
         case .state(let news):
             state = news
-            dataPath.announce(news)
+            isAnnounced = false
+            announceState()
             for connection in connections.values where connection.isGreeted {
                 _ = connection.send(.state(news))
             }
@@ -286,6 +289,14 @@ package final class TokenHostServer {
         case .stop:
             beginDraining(status: 0)
         }
+    }
+
+    /// Applications keep sending requests while a lost login is being restored, because this may be their only HSM.
+    private func announceState() {
+        guard !isAnnounced else { return }
+        if case .serving(_, pin: .accepted) = state, custodian.awaitsLogin { return }
+        isAnnounced = true
+        dataPath.announce(state)
     }
 
     private func expire(_ now: HostInstant) {

@@ -189,8 +189,14 @@ extension TokenOperator {
         do {
             attributes = try session.attributes(of: handle, sized: ObjectLimits.inventoried)
         } catch {
-            guard error.returnValue == .objectHandleInvalid else { throw error }
-            return nil
+            if error.returnValue == .objectHandleInvalid { return nil }
+            if Self.transient.contains(error.returnValue) { throw error }
+            // Some modules reject the whole call if the object lacks one of the attributes.
+            let objectClass = try session.attribute(.objectClass, of: handle)
+            guard objectClass == .secretKey || objectClass == .privateKey else {
+                return Inventory.Entry(objectClass: objectClass)
+            }
+            attributes = try session.attributes(of: handle, ObjectLimits.inventoried.map(\.type))
         }
         var entry = Inventory.Entry(objectClass: attributes[.objectClass])
         let (label, identity) = (attributes[.label] ?? "", attributes[.id] ?? [])

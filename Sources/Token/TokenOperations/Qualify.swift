@@ -169,6 +169,24 @@ final class TrialRun {
         }
     }
 
+    /// Storing can also fail because of another process, so only an explicit refusal counts as a restriction.
+    @discardableResult
+    private func storageTrial(_ name: String, _ restriction: HSMRestriction, _ body: () throws -> Void) throws
+        -> Bool
+    {
+        var failure: PKCS11Error?
+        let works = try trial(name, restriction) {
+            do { try body() } catch {
+                failure = error as? PKCS11Error
+                throw error
+            }
+        }
+        guard let failure else { return works }
+        guard failure.returnValue.isVendorDefined || EndpointFailure(failure, during: name).isPolicyRefusal
+        else { throw failure }
+        return false
+    }
+
     private func tryTokenObjects() throws {
         let identity = try hsm.session.randomBytes(16)
         func store(isExtractable: Bool) throws -> ObjectHandle {
@@ -193,7 +211,8 @@ final class TrialRun {
             }, limit: ObjectLimits.duplicates
         ).filter { (try? hsm.session.attribute(.label, of: $0)).map(DecoratedLabel.plain) == Self.label }
         if !leftovers.isEmpty,
-            try !trial("destroy the key of an earlier trial", .noDestroy, { try leftovers.forEach(destroy) }),
+            try !storageTrial(
+                "destroy the key of an earlier trial", .noDestroy, { try leftovers.forEach(destroy) }),
             try result.profile.has(.noExport)
                 || leftovers.contains(where: { try hsm.session.attribute(.extractable, of: $0) == true })
         {
@@ -201,14 +220,18 @@ final class TrialRun {
         }
         var key: ObjectHandle?
         if !result.profile.has(.noExport) {
-            try trial("store an extractable key", .noExtractableTokenKeys) {
+            try storageTrial("store an extractable key", .noExtractableTokenKeys) {
                 key = try store(isExtractable: true)
             }
         }
         guard !result.profile.has(.noDestroy) else { return }
-        if key == nil { try trial("store a key", .noTokenKeys) { key = try store(isExtractable: false) } }
-        guard let key, try trial("destroy a stored key", .noDestroy, { try destroy(key) }) else { return }
-        try trial("reuse the CKA_ID of a destroyed key", .invalidation) {
+        if key == nil {
+            try storageTrial("store a key", .noTokenKeys) { key = try store(isExtractable: false) }
+        }
+        guard let key, try storageTrial("destroy a stored key", .noDestroy, { try destroy(key) }) else {
+            return
+        }
+        try storageTrial("reuse the CKA_ID of a destroyed key", .invalidation) {
             try destroy(store(isExtractable: false))
         }
     }

@@ -33,7 +33,9 @@ extension KeyCustody {
             )
             let hasChanged =
                 state.sawRefusal
-                || known.reachableToken(at: name)?.profile.map { $0.keyTypes != profile.keyTypes } == true
+                || known.reachableToken(at: name)?.profile.map {
+                    $0.keyTypes != profile.keyTypes.filter { $0 != ApplicationKey.Kind.edwards.keyType }
+                } == true
             let mayRepeat = state.repeatedAt.map { moment.now - $0 >= Self.requalificationPeriod } ?? true
             guard profile.restrictions == nil || hasChanged && mayRepeat,
                 state.retryAt.map({ moment.now >= $0 }) != false,

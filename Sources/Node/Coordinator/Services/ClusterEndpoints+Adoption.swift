@@ -60,7 +60,7 @@ extension ClusterEndpoints {
         switch result {
         case .success(.hsm(.publicObject(let attributes))):
             _ = try await ask(.objects(.create(attributes), requestID: requestID), requestID: requestID)
-        case .success(.hsm(.foreignKey(let key, let proof, let isExtractable))):
+        case .success(.hsm(.foreignKey(var key, let proof, let isExtractable))):
             let shape = KeyShape(key.kind ?? .aes, isMasterKey: false, isImported: false)
             let reach =
                 isExtractable
@@ -76,6 +76,7 @@ extension ClusterEndpoints {
                     whatToDo: "To use it without redundancy, repeat the command with --allow-single-replica.",
                     requestID: requestID)
             }
+            if !isExtractable, reach == 1 { key.isSingleReplica = true }
             // The operation equals the request, because the proof depends on it.
             let order = ObjectOrder(
                 requestID: requestID, operation: requestID, minimumReplicas: max(1, min(minimum, reach)),

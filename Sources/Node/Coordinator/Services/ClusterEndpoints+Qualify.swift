@@ -36,6 +36,7 @@ extension ClusterEndpoints {
                     whatToDo: "Send the command to an upgraded node that opens this HSM.")
             ])
         }
+        guard isDetailed || token.profile?.level != .keeps else { return report([]) }
         let recorded = node.catalog.profile(of: name)
         // A check runs on every node, so only the leader stores a key, and only where that leaves no trace.
         let stores =
@@ -45,7 +46,7 @@ extension ClusterEndpoints {
         var answer = await send(.hsm(.qualify(usesTokenObjects: stores)), to: name, isMember: isMember)
         var steps: [EndpointCheck.Step] = []
         if stores, case .failure(let failure) = answer, failure.kind != .deadlineExceeded {
-            steps.append(.init("store a key", .failed, detail: failure.detail))
+            steps.append(.init("store a key", isDetailed ? .failed : .skipped, detail: failure.detail))
             answer = await send(.hsm(.qualify(usesTokenObjects: false)), to: name, isMember: isMember)
         }
         guard case .success(.hsm(.qualified(let found))) = answer else {

@@ -55,7 +55,9 @@ extension StatusReport {
     }
 
     private func overdueWarning(_ endpoint: EndpointRecord, _ keys: [ManagedKey]) -> String? {
-        guard endpoint.isInService, let verification = endpoint.verification else { return nil }
+        guard endpoint.isInService, endpoint.verification != nil || endpoint.profile?.restrictions != nil
+        else { return nil }
+        let verification = endpoint.verification ?? ReplicaVerification()
         let now = Clock.wallClockSeconds
         let times = keys.compactMap { key -> Int64? in
             guard let replica = key.replicas[endpoint.name], replica.isVerified else { return nil }

@@ -42,7 +42,7 @@ final class ActivityRecorder: Sendable {
                 AuditEvent(
                     .failedLogin, actor: caller.user == nil ? AuditEvent.unknownActor : caller.actor,
                     action: "application.login",
-                    outcome: "refused: wrong-password", source: caller.source, count: count))
+                    outcome: "refused: invalid-credentials", source: caller.source, count: count))
         }
         loop.queue.async { [loop] in
             for (use, count) in activity.uses {

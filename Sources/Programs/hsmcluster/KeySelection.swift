@@ -31,18 +31,19 @@ struct KeySelection {
                     .keyUnknown, detail: "No key has the ID or label '\(name.quotable)'.",
                     whatToDo: "See 'hsmcluster keys list --all'.")
                 : ManagementError(
-                    .keyAmbiguous, detail: "Several keys are labelled '\(name.quotable)': \(choices).",
-                    whatToDo: "Use the ID or --partition.")
+                    .keyAmbiguous, detail: "'\(name.quotable)' matches \(choices).",
+                    whatToDo: "Specify one of these IDs.")
             throw CommandFailure(ManagementClientError(problem, requestID: nil))
         }
     }
 
-    /// The certificates and public keys that belong to a private key.
+    /// The keys and certificates that share an item's CKA_ID. Java labels only the certificate of a key store entry.
     func companions(of key: InventoryItem) -> [InventoryItem] {
-        guard key.kind == "private-key", key.ckaID != nil else { return [] }
+        let kinds = ["private-key", "public-key", "certificate"]
+        guard kinds.contains(key.kind), key.ckaID != nil else { return [] }
         return items.filter {
             $0.partition == key.partition && $0.ckaID == key.ckaID
-                && ["certificate", "public-key"].contains($0.kind)
+                && $0.kind != key.kind && kinds.contains($0.kind)
         }
     }
 }

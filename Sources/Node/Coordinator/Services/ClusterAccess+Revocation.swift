@@ -51,7 +51,9 @@ extension ClusterAccess {
             let ends = certificates.values + (registry.accounts[name]?.tokens ?? []).map(\.expiresAt)
             review.administrators[name] = ends.max().map { Timestamp.text(secondsSince1970: $0) }
         }
-        review.warnings = policy(registry.rules, accounts).shortages()
+        review.warnings = policy(registry.rules, accounts).shortages().map {
+            $0 + "; add an approver, if necessary with access.bootstrap in node.yaml"
+        }
         if unexported >= AuditSpool.nearlyFull {
             review.warnings.append(
                 "\(unexported) audit records are not exported, and the cluster keeps only \(CatalogLimits.auditRecords): "

@@ -43,6 +43,8 @@ actor Materials {
                     ? true : nil
             }
             try await cluster.script("down", [])
+            // Otherwise the copies would be read-only for every other cluster.
+            for endpoint in cluster.endpoints { try await cluster.token(endpoint, "disown") }
             return cluster
         } catch {
             _ = try? await cluster.script("down", ["--wipe"])

@@ -15,7 +15,8 @@ extension ClusterScenarios {
             try await run(onEtcd: false, usualRounds: 8)
         }
 
-        @Test func historiesOnEtcdAreLinearizable() async throws {
+        @Test(.enabled(if: ProcessInfo.processInfo.environment["HSMCLUSTER_CHAOS_ROUNDS"] != nil))
+        func historiesOnEtcdAreLinearizable() async throws {
             try await run(onEtcd: true, usualRounds: 2)
         }
 

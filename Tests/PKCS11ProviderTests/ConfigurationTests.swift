@@ -150,7 +150,8 @@ import Testing
             #expect(pwrite(file, page, page.count, 0) == page.count)
         }
         try publish(1)
-        let keeper = DirectoryKeeper(network: LocalNetwork(runDirectory: folder), settings: LibrarySettings())
+        let keeper = DirectoryKeeper(
+            network: LocalNetwork(runDirectory: folder), settings: LibrarySettings(), slot: 1)
         #expect(keeper.view()?.directory.epoch == 1)
         try publish(2)
         for _ in 0..<100 where keeper.view()?.directory.epoch != 2 {

@@ -105,16 +105,18 @@ import Testing
 
     @Test(arguments: [1, 2]) func aGroupGainsNothingByOpeningConnections(workers: Int) throws {
         let host = try EchoHost(workers: workers)
-        let (busy, quiet) = (try (0..<12).map { _ in try host.client() }, try host.client())
+        let (busy, quiet) = (try (0..<3).map { _ in try host.client() }, try host.client())
+        let isConnected = eventually { host.service.clients.withLock { $0.count } == 4 }
+        try #require(isConnected)
         host.service.clients.withLock { $0.last?.join(group: 1) }
-        let flood = try (busy + busy + busy).map {
-            try $0.begin([Command.sleep, 20], deadline: soon(60_000))
+        let flood = try (0..<60).map {
+            try busy[$0 % 3].begin([Command.sleep, 20], deadline: soon(60_000))
         }
-        for call in try (0..<3).map({ _ in try quiet.begin([0], deadline: soon(60_000)) }) {
+        for call in try (0..<16).map({ _ in try quiet.begin([0], deadline: soon(60_000)) }) {
             #expect(RingCall.wait(for: call, until: soon(60_000)))
         }
-        // Turns by connection would have served at least 24 of them first.
-        #expect(flood.count(where: \.isOver) < 20)
+        // Turns by connection would have served at least 45 of them first.
+        #expect(flood.count(where: \.isOver) < 40)
         for call in flood { call.abandon() }
     }
 

@@ -115,7 +115,9 @@ import Testing
         #expect(cluster.tokens[d]?.loginAttempts == 0)
         let leader = try #require(cluster.leader.flatMap { cluster.nodes[$0]?.node })
         let seen = leader.gossip.observations.filter { $0.endpoint == d }
-        #expect(!seen.isEmpty && seen.allSatisfy { $0.lastError?.contains("hsm-a already") == true })
+        #expect(
+            !seen.isEmpty
+                && seen.allSatisfy { $0.lastError?.contains("already belongs to endpoint hsm-a") == true })
     }
 
     @Test func ofTwoNewEndpointsWithOneTokenOneIsUsed() {

@@ -152,7 +152,7 @@ extension Bench {
             source.failure(
                 of: .packageObject(
                     ObjectPackaging(
-                        object: number, key: key, challenge: Bench.challenge,
+                        object: source.offers[number]?.number ?? 0, key: key, challenge: Bench.challenge,
                         destinations: [try destination.transportKey()])))?.kind
         }
         #expect(try failure(Self.key(0x1080, bytes: 16), 81) == .keyMismatch)

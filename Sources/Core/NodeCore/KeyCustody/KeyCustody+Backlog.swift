@@ -1,7 +1,7 @@
 import ClusterModel
 import KeyCatalog
 
-// Fills and repairs an endpoint in linear time: the missing keys are listed once, master keys first, and then taken from
+// Fills and repairs an endpoint in linear time: the missing keys are listed once, master keys first, then taken from
 // a queue. An endpoint on which every copy fails is paused as a whole, instead of being tried once for each key.
 
 /// The usable keys that one endpoint lacks.

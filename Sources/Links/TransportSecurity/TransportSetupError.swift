@@ -106,7 +106,7 @@ extension TransportSetupError: CustomStringConvertible {
                 + "check that the address is this machine's and the port is free"
         case .descriptorNotListening(let descriptor):
             "descriptor \(descriptor) is not a listening TCP socket: check ListenStream= in the socket unit"
-        case .alreadyStarted: "the transport has already been started"
+        case .alreadyStarted: "the transport has already been started: create a new one"
         }
     }
 }

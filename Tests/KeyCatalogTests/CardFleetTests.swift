@@ -81,7 +81,7 @@ import Testing
         cards.run(
             .change(
                 CredentialName(type: "staff", serial: "0A1B"), adding: .retired, removing: [], holder: nil))
-        let holders = ["lukasz", "o'ness", "NGUYEN", "ipek, lukasz", "zoë", "елка", "山田"]
+        let holders = ["lukasz", "o'ness", "oness", "NGUYEN", "ipek, lukasz", "zoë", "елка", "山田"]
         let serials = ["0x0a1b", "0A:1B", "0a 1b", "0A-1B", "=\"0A1B\""]
         for text in holders + serials {
             var query = CredentialListQuery()

@@ -16,6 +16,8 @@ struct CredentialMatcher {
         var digits = SearchFolding.folded(
             (written ?? "").filter { !$0.isWhitespace && !":-=\"".contains($0) })
         if digits.count > 2, digits.starts(with: "0x".utf8) { digits.removeFirst(2) }
+        // Separators alone match nothing.
+        if digits.isEmpty { digits = Array((written ?? "").utf8) }
         serial = digits
         number = Array(digits.drop { $0 == UInt8(ascii: "0") })
     }

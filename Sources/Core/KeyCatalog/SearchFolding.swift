@@ -4,7 +4,7 @@
 enum SearchFolding {
     /// Each base form with the lowercase letters that fold to it.
     private static let variants: [(base: String, letters: String)] = [
-        ("'", "‘’"), ("a", "àáâãäåāăąǎǟǡǻȁȃȧḁạảấầẩẫậắằẳẵặ"), ("ae", "ǣǽæ"), ("b", "ḃḅḇ"), ("c", "çćĉċčḉ"),
+        ("", "‘’"), ("a", "àáâãäåāăąǎǟǡǻȁȃȧḁạảấầẩẫậắằẳẵặ"), ("ae", "ǣǽæ"), ("b", "ḃḅḇ"), ("c", "çćĉċčḉ"),
         ("d", "ďḋḍḏḑḓđð"), ("e", "èéêëēĕėęěȅȇȩḕḗḙḛḝẹẻẽếềểễệ"), ("f", "ḟ"), ("g", "ĝğġģǧǵḡ"),
         ("h", "ĥȟḣḥḧḩḫẖħ"), ("i", "ìíîïĩīĭįǐȉȋḭḯỉịı"), ("j", "ĵǰ"), ("k", "ķǩḱḳḵ"), ("l", "ĺļľḷḹḻḽł"),
         ("m", "ḿṁṃ"), ("n", "ñńņňǹṅṇṉṋ"), ("o", "òóôõöōŏőơǒǫǭǿȍȏȫȭȯȱṍṏṑṓọỏốồổỗộớờởỡợø"), ("oe", "œ"),
@@ -60,7 +60,8 @@ enum SearchFolding {
                 }
             }
             output[written] = byte &- 0x41 < 26 ? byte | 0x20 : byte
-            written &+= 1
+            // Apostrophes are dropped.
+            if byte != 0x27 { written &+= 1 }
             read &+= 1
         }
         return written

@@ -10,7 +10,8 @@ enum CredentialTables {
         for card in credentials {
             table.add(
                 card.type, card.serial, card.holder.isEmpty ? "-" : card.holder,
-                card.masterKey ?? "factory key", words(card).joined(separator: ","))
+                card.masterKey ?? "factory key",
+                card.status.isEmpty ? "-" : words(card).joined(separator: ","))
         }
         return table.text(otherwise: "No matching cards.")
     }
@@ -38,7 +39,7 @@ enum CredentialTables {
             let place = update.keyHandedOut ? "the card may already have it" : "not yet released"
             lines.append("Next key: derived from \(update.masterKey); \(place)")
         }
-        if card.openAnswers > 0 { lines.append("Unconfirmed attempts: \(card.openAnswers)") }
+        if card.openAnswers > 0 { lines.append("Failed or unconfirmed attempts: \(card.openAnswers)") }
         if card.stuck {
             lines.append(
                 "Authentication is suspended to protect the card; see 'credentials try-again --help'")

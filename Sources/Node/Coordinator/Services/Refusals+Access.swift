@@ -81,7 +81,7 @@ extension ManagementError {
                     .credentialConflict,
                     "\(method.rawValue) is recorded for this type and master key, and cards rely on it.")
             case .upToDate(let name):
-                make(.credentialState, "The card \(name) is already up to date.")
+                make(.credentialState, "The card \(name) is already up to date.", "It needs no ticket.")
             case .noUpdate(let name):
                 make(
                     .credentialState, "The card \(name) has no update in progress.",
@@ -125,7 +125,7 @@ extension ManagementError {
         case .anotherTrial(let number):
             self.init(
                 .credentialState,
-                detail: "This attempt is outdated or was already reported. The latest is \(number).",
+                detail: "This attempt is unknown, outdated or already reported. The latest is \(number).",
                 whatToDo: "Start again with a new challenge.", requestID: requestID)
         }
     }

@@ -77,7 +77,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus: Codable {
     private enum Keys: String, CodingKey {
         case cluster, node, quorum, leader, term, commitIndex, appliedIndex, version, nodes, endpoints
-        case controlPlane
+        case controlPlane, recovery
         case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine, sites, publicDataObjects
     }
 
@@ -101,6 +101,7 @@ extension ClusterStatus: Codable {
         ageMilliseconds = try members.decodeIfPresent(UInt64.self, forKey: .ageMilliseconds)
         machine = try members.decodeIfPresent(MachineStatus.self, forKey: .machine)
         controlPlane = try members.decodeIfPresent(ControlPlaneStatus.self, forKey: .controlPlane)
+        recovery = try members.decodeIfPresent(RecoverySummary.self, forKey: .recovery)
         sites = try members.decodeIfPresent([SiteStatus].self, forKey: .sites)
         publicDataObjects = try members.decodeIfPresent([PublicDataObject].self, forKey: .publicDataObjects)
     }
@@ -125,6 +126,7 @@ extension ClusterStatus: Codable {
         try members.encodeIfPresent(ageMilliseconds, forKey: .ageMilliseconds)
         try members.encodeIfPresent(machine, forKey: .machine)
         try members.encodeIfPresent(controlPlane, forKey: .controlPlane)
+        try members.encodeIfPresent(recovery, forKey: .recovery)
         try members.encodeIfPresent(sites, forKey: .sites)
         try members.encodeIfPresent(publicDataObjects, forKey: .publicDataObjects)
     }

@@ -1,15 +1,15 @@
 // swift-tools-version: 6.1
 import PackageDescription
 
-// The floor plan: a target's folder is its floor, and a target imports its own floor and lower ones only.
+// A target's folder is its layer. A target imports only its own layer and lower ones.
 //
-//     Programs   what people start
-//     Node  Token  Clients   a cluster's node; the process around one HSM; what others' programs load or call
-//     Links      how processes talk to each other
+//     Programs   executables
+//     Node  Token  Clients   the cluster node; the token host; client libraries
+//     Links      communication between processes
 //     Core       pure: no clock, socket, file or randomness of its own
 //     C          module maps of C libraries
 //
-// The build enforces the lists below with --explicit-target-dependency-import-check error, Tests/TidyTests the folders.
+// The build enforces the lists below with --explicit-target-dependency-import-check error. TidyTests checks the layers.
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
@@ -284,7 +284,7 @@ let package = Package(
         .executableTarget(
             name: "hsmcluster-card-search", dependencies: ["ClusterModel", "KeyCatalog"],
             path: "benchmarks/Sources/hsmcluster-card-search"),
-        // What Tests/StorageTests kills at every write.
+        // What StorageTests kills at every write.
         .executableTarget(
             name: "storage-crash-driver", dependencies: ["ClusterModel", "KeyCatalog", "Raft", "Storage"],
             path: "Tests/Support/StorageCrashDriver"),
@@ -292,6 +292,7 @@ let package = Package(
             name: "CertificateFixture", dependencies: ["ChildProcess", "TransportSecurity"],
             path: "Tests/Support/CertificateFixture"),
         .target(name: "ChildProcess", dependencies: ["CProcess"], path: "Tests/Support/ChildProcess"),
+        .target(name: "Repository", path: "Tests/Support/Repository"),
         .target(name: "SoftHSMFixture", dependencies: ["PKCS11"], path: "Tests/Support/SoftHSMFixture"),
         .target(name: "FaultyModule", dependencies: ["CP11Kit"], path: "Tests/Support/FaultyModule"),
         .target(
@@ -303,61 +304,90 @@ let package = Package(
             ],
             path: "Tests/Support/ManagementFixture"),
 
-        // Tests, one target a module.
-        .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
-        .testTarget(name: "WireFormatTests", dependencies: ["ClusterModel", "WireFormat"]),
+        // Unit tests: one target per module, in the same layer under Tests/Unit.
         .testTarget(
-            name: "RaftTests", dependencies: ["ClusterModel", "Raft", "WireFormat"], exclude: ["Scenarios"]),
-        .testTarget(name: "GossipTests", dependencies: ["ClusterModel", "WireFormat", "Gossip"]),
-        .testTarget(name: "FailoverTests", dependencies: ["ClusterModel", "Failover", "OperationWire"]),
-        .testTarget(name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"]),
+            name: "ClusterModelTests", dependencies: ["ClusterModel"],
+            path: "Tests/Unit/Core/ClusterModelTests"),
+        .testTarget(
+            name: "WireFormatTests", dependencies: ["ClusterModel", "WireFormat"],
+            path: "Tests/Unit/Core/WireFormatTests"),
+        .testTarget(
+            name: "RaftTests", dependencies: ["ClusterModel", "Raft", "WireFormat"],
+            path: "Tests/Unit/Core/RaftTests", exclude: ["Scenarios"]),
+        .testTarget(
+            name: "GossipTests", dependencies: ["ClusterModel", "WireFormat", "Gossip"],
+            path: "Tests/Unit/Core/GossipTests"),
+        .testTarget(
+            name: "FailoverTests", dependencies: ["ClusterModel", "Failover", "OperationWire"],
+            path: "Tests/Unit/Core/FailoverTests"),
+        .testTarget(
+            name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"],
+            path: "Tests/Unit/Core/KeyCatalogTests"),
         .testTarget(
             name: "NodeCoreTests",
             dependencies: [
                 "EtcdLog", "LogModel", "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog",
                 "NodeCore",
-            ]),
-        .testTarget(name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"]),
-        .testTarget(name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"]),
-        .testTarget(name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"]),
+            ], path: "Tests/Unit/Core/NodeCoreTests"),
+        .testTarget(
+            name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"],
+            path: "Tests/Unit/Core/ManagementModelTests"),
+        .testTarget(
+            name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"],
+            path: "Tests/Unit/Core/OperationWireTests"),
+        .testTarget(
+            name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"],
+            path: "Tests/Unit/Core/DiversificationTests"),
         .testTarget(
             name: "SoftwareVaultTests",
-            dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"]),
-        .testTarget(name: "LinearizabilityTests", dependencies: ["ClusterModel", "Linearizability"]),
-        .testTarget(name: "PKCS11Tests", dependencies: ["PKCS11", "SoftHSMFixture"]),
+            dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"],
+            path: "Tests/Unit/Token/SoftwareVaultTests"),
+        .testTarget(
+            name: "LinearizabilityTests", dependencies: ["ClusterModel", "Linearizability"],
+            path: "Tests/Unit/Support/LinearizabilityTests"),
+        .testTarget(
+            name: "PKCS11Tests", dependencies: ["PKCS11", "SoftHSMFixture"],
+            path: "Tests/Unit/Token/PKCS11Tests"),
         .testTarget(
             name: "StorageTests",
             dependencies: [
                 "ChildProcess", "ClusterModel", "WireFormat", "Raft", "KeyCatalog", "Storage",
                 "storage-crash-driver",
-                .product(name: "GRDB", package: "GRDB.swift"),
-            ]),
+                .product(name: "GRDB", package: "GRDB.swift"), "Repository",
+            ], path: "Tests/Unit/Node/StorageTests"),
         .testTarget(
             name: "ClusterTransportTests",
-            dependencies: ["CertificateFixture", "ClusterModel", "ClusterTransport", "TransportSecurity"]),
+            dependencies: ["CertificateFixture", "ClusterModel", "ClusterTransport", "TransportSecurity"],
+            path: "Tests/Unit/Links/ClusterTransportTests"),
         .testTarget(
             name: "CertificateAuthorityTests",
-            dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"]),
+            dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"],
+            path: "Tests/Unit/Clients/CertificateAuthorityTests"),
         .testTarget(
             name: "CoordinatorTests",
-            dependencies: ["ClusterModel", "Coordinator", "TransportSecurity", logging]),
+            dependencies: ["ClusterModel", "Coordinator", "TransportSecurity", logging],
+            path: "Tests/Unit/Node/CoordinatorTests"),
         .testTarget(
             name: "ApplicationGatewayTests",
             dependencies: [
                 "ApplicationGateway", "ApplicationLink", "CertificateFixture", "ClusterModel",
                 "OperationWire", "RingLink", "TransportSecurity", logging,
-            ]),
+            ], path: "Tests/Unit/Node/ApplicationGatewayTests"),
         .testTarget(
-            name: "TokenHostLinkTests", dependencies: ["ClusterModel", "WireFormat", "TokenHostLink"]),
+            name: "TokenHostLinkTests", dependencies: ["ClusterModel", "WireFormat", "TokenHostLink"],
+            path: "Tests/Unit/Links/TokenHostLinkTests"),
         .testTarget(
-            name: "ClusterConfigurationTests", dependencies: ["ClusterModel", "ClusterConfiguration"]),
-        .testTarget(name: "SystemdNotifyTests", dependencies: ["SystemdNotify", logging]),
+            name: "ClusterConfigurationTests", dependencies: ["ClusterModel", "ClusterConfiguration"],
+            path: "Tests/Unit/Node/ClusterConfigurationTests"),
+        .testTarget(
+            name: "SystemdNotifyTests", dependencies: ["SystemdNotify", logging],
+            path: "Tests/Unit/Node/SystemdNotifyTests"),
         .testTarget(
             name: "TokenOperationsTests",
             dependencies: [
                 "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "TokenOperations",
                 "SoftHSMFixture",
-            ]),
+            ], path: "Tests/Unit/Token/TokenOperationsTests"),
         .testTarget(
             name: "TokenHostTests",
             dependencies: [
@@ -365,26 +395,30 @@ let package = Package(
                 "TokenHost",
                 "OperationWire", "PasswordHash",
                 "RingLink", "hsmtokend",
-            ]),
+            ], path: "Tests/Unit/Token/TokenHostTests"),
         .testTarget(
             name: "ManagementAPITests",
             dependencies: [
                 "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI", "ManagementClient",
-                "ManagementFixture", "TransportSecurity", logging, lifecycle,
-            ]),
+                "ManagementFixture", "TransportSecurity", logging, lifecycle, "Repository",
+            ], path: "Tests/Unit/Node/ManagementAPITests"),
         .testTarget(
             name: "PKCS11ProviderTests",
             dependencies: [
                 "CCryptoki", "ClusterModel", "Failover", "OperationWire", "PKCS11Provider", "RingLink",
-            ]),
+            ], path: "Tests/Unit/Clients/PKCS11ProviderTests"),
         .testTarget(
             name: "CommandLineTests",
             dependencies: [
                 "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementFixture", "PKCS11",
-                "PasswordHash", "TransportSecurity", "hsmcluster", "hsmtokend",
-            ]),
-        .testTarget(name: "RingLinkTests", dependencies: ["RingLink", "CSharedMemory"]),
-        .testTarget(name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore"]),
+                "PasswordHash", "TransportSecurity", "hsmcluster", "hsmtokend", "Repository",
+            ], path: "Tests/Unit/Programs/CommandLineTests"),
+        .testTarget(
+            name: "RingLinkTests", dependencies: ["RingLink", "CSharedMemory"],
+            path: "Tests/Unit/Links/RingLinkTests"),
+        .testTarget(
+            name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore"],
+            path: "Tests/Unit/Core/SimulationTests"),
         // What a release has stored and promised goes on.
         .testTarget(
             name: "ReleasedTests",
@@ -395,7 +429,8 @@ let package = Package(
             ], exclude: ["0fe2e40", "2e65126", "record", "README.md", "api.jq", "command-line.jq"]),
         .testTarget(
             name: "ReferenceTests",
-            dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider"]),
+            dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider", "Repository"],
+            path: "Tests/Unit/Repository/ReferenceTests"),
         // Tests/Fuzzing/run compiles the same files for libFuzzer.
         .testTarget(
             name: "FuzzingTests",
@@ -407,14 +442,18 @@ let package = Package(
             ],
             path: "Tests/Fuzzing",
             exclude: ["run", "corpus", "dictionaries", "Support/EntryPoint.swift"]),
-        .testTarget(name: "ChildProcessTests", dependencies: ["ChildProcess"]),
-        .testTarget(name: "TidyTests", dependencies: pinnedOnly),
+        .testTarget(
+            name: "ChildProcessTests", dependencies: ["ChildProcess"],
+            path: "Tests/Unit/Support/ChildProcessTests"),
+        .testTarget(
+            name: "TidyTests", dependencies: ["Repository"] + pinnedOnly,
+            path: "Tests/Unit/Repository/TidyTests"),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
                 "ChildProcess", "COpenSSL", "ClusterModel", "ManagementModel", "ManagementClient",
                 "OperationWire",
-                "Linearizability", "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench",
+                "Linearizability", "Repository", "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench",
             ]),
     ],
     swiftLanguageModes: [.v6]

@@ -1,13 +1,13 @@
 import Foundation
 import Glibc
+import Repository
 
 // A real cluster for one test: cluster/local/up in a folder and on ports of its own, with the programs of this
 // very build. Whatever happens in the test, the cluster is taken down afterwards.
 
 /// Where the tests find things.
 enum Place {
-    static let repository = URL(filePath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+    static let repository = Repository.root
 
     /// The programs lie beside the test bundle, which is this process's own executable.
     static let programs: URL = {

@@ -5,7 +5,7 @@ import Raft
 import Storage
 
 // A program that does to the real stores what a node does to them in its life, and says after each step that it is done
-// and what stands now. Tests/StorageTests/ProcessCrashTests.swift lets it be killed at every write and every sync.
+// and what stands now. ProcessCrashTests lets it be killed at every write and every sync.
 //
 //   storage-crash-driver run DIRECTORY    makes the stores, takes all steps, prints `ack STEP LOG CATALOG` after each
 //   storage-crash-driver show DIRECTORY   opens them as a node does, prints `found LOG CATALOG`, and goes on writing

@@ -1,10 +1,11 @@
 import Foundation
+import Repository
 import Testing
 
 // Reads the tables of the pages in docs/reference, which the tests of this target compare with the code.
 
 /// The root of the repository.
-let repository = URL(filePath: #filePath.split(separator: "/Tests/").dropLast().joined(separator: "/Tests/"))
+let repository = Repository.root
 
 /// One documented name: a table row whose first cell is code.
 struct Entry {

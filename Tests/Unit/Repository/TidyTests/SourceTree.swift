@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import Repository
 
 // The repository as the tidy tests see it: its text files, line by line, with paths relative to its root. Read
 // once; the tests only look. Style as a test is TigerBeetle's idea (its tidy.zig): a rule that nothing checks
@@ -57,8 +58,7 @@ extension String {
 /// The repository's files.
 enum SourceTree {
     /// Found from this file's own place, symbolic links resolved.
-    static let root = URL(filePath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+    static let root = Repository.root
 
     /// Every text file below the folders that hold our work, sorted by path.
     static let files: [TextFile] = {

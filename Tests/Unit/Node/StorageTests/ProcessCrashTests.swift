@@ -1,6 +1,7 @@
 import ChildProcess
 import Foundation
 import Glibc
+import Repository
 import Synchronization
 import Testing
 
@@ -64,8 +65,7 @@ struct ProcessCrashTests {
 /// Tests/Support/crash-at-write.c, compiled once for all tests.
 enum CrashLibrary {
     static let path: String? = {
-        let source = URL(filePath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
-            .deletingLastPathComponent().appending(path: "Support/crash-at-write.c").path
+        let source = Repository.root.appending(path: "Tests/Support/crash-at-write.c").path
         let library = FileManager.default.temporaryDirectory.appending(
             path: "crash-at-write-\(UUID().uuidString).so"
         ).path

@@ -5,11 +5,11 @@ import ClusterModel
 import Foundation
 import ManagementFixture
 import ManagementModel
+import Repository
 import Testing
 
 @Suite(.serialized) struct ConsoleTests {
-    private static let folder = URL(filePath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+    private static let folder = Repository.root
         .appending(path: "Sources/Node/ManagementAPI/Console/Files")
 
     @Test func everyFileIsServedAsItStandsInTheRepository() async throws {

@@ -2,11 +2,11 @@
 
 import Foundation
 import ManagementFixture
+import Repository
 import Testing
 
 @Suite struct CertificateCommandTests {
-    private static let page = URL(filePath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+    private static let page = Repository.root
         .appending(path: "docs/operate/certificates.md")
 
     /// The commands below a heading.

@@ -3,11 +3,11 @@
 import Foundation
 import ManagementFixture
 import ManagementModel
+import Repository
 import Testing
 
 @Suite(.serialized) struct MetricsTests {
-    private static let repository = URL(filePath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+    private static let repository = Repository.root
     private static let promtool = "/usr/bin/promtool"
 
     private func metrics() async throws -> String {

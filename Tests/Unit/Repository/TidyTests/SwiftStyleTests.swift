@@ -99,7 +99,7 @@ import Testing
 
     /// Everything but this target, whose rules name the banned words.
     private var productFiles: [TextFile] {
-        SourceTree.files.filter { !$0.path.hasPrefix("Tests/TidyTests/") }
+        SourceTree.files.filter { !$0.path.hasPrefix("Tests/Unit/Repository/TidyTests/") }
     }
 
     private var core: [TextFile] {

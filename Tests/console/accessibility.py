@@ -8,7 +8,7 @@ import tempfile
 
 from console import sign_in, view
 
-VIEWS = ["Overview", "Nodes", "Backups", "Key states", "Connections", "Operators", "Master keys", "Smart cards", "Approvals", "Accounts", "Audit", "Requests"]
+VIEWS = ["Overview", "Nodes", "Backups", "Key states", "Keys", "Key ceremonies", "Connections", "Operators", "Master keys", "Smart cards", "Approvals", "Accounts", "Audit", "Requests"]
 DIALOGS = {"Connections": "Add connection", "Operators": "Add service key store", "Master keys": "Generate new master key"}
 # A wheel that carries axe.min.js; nothing of it becomes part of the console.
 AXE = "axe-core-python==0.1.0"
@@ -43,7 +43,7 @@ def run(browser, cluster, token, picture):
                     page.click("Cancel")
                 if name == "Smart cards":
                     page.click("4F00AA01", "td a")
-                    page.sees("registered")
+                    page.until("the card's history", "return document.querySelector('main table')?.innerText.includes('Registered')")
                     check(page, f"a card, {scheme}, {width}", found)
                     page.click("← All smart cards")
             too_wide = page.run("return document.documentElement.scrollWidth > innerWidth")

@@ -53,5 +53,7 @@ def run(browser, cluster, token, picture):
     page.click("Change policy")
     page.fill("Rotation period in days", "730")
     page.click("Save")
+    page.sees("The policy has been changed.")
+    page.click("Close")
     page.sees("deletion delay 7 d, rotation period 730 d")
     assert page.complaints == []

@@ -35,7 +35,8 @@ import Testing
         expectNone(
             SourceTree.sources.filter { !isDeclaration($0) }.flatMap {
                 file in
-                file.lines.indices.filter { file.lines[$0].contains(#/\bPlanted\([^)]/#) }.map(file.place)
+                file.lines.indices.filter { file.lines[$0].mentions("Planted(") }
+                    .filter { file.lines[$0].contains(#/\bPlanted\([^)]/#) }.map(file.place)
             }, "bugs planted outside of the simulator")
     }
 

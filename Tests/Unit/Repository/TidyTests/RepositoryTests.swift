@@ -72,7 +72,7 @@ import Testing
     /// Swift 6.3.1 loses the other part when it optimises: see `Result.catching`.
     @Test func noTaskReturnsWhatItAwaitsBesideSomethingElse() {
         expectNone(
-            SourceTree.swiftFiles.flatMap { file in
+            SourceTree.swiftFiles.filter { $0.text.mentions("try await") }.flatMap { file in
                 file.text.matches(of: #/return \(\s*\w+,\s*\.(success|some)\(\s*try await/#).map { match in
                     "\(file.path): \(match.0)"
                 }

@@ -39,7 +39,7 @@ extension Catalog {
             credentials.campaigns.append(campaign)
         default:
             guard let number = UInt32(row.key) else {
-                throw CatalogRowError(table: row.table, key: row.key, detail: "no number of a leaf")
+                throw CatalogRowError(table: row.table, key: row.key, detail: "invalid leaf number")
             }
             try expect(row, "\(number)")
             do {
@@ -60,10 +60,10 @@ extension Catalog {
         guard types.map({ Int($0.number) }) == Array(types.indices),
             case let present = types.filter({ $0.isRemoved != true }),
             Set(present.map(\.name)).count == present.count
-        else { throw wrong(Table.credentialTypes, "a type is missing or there twice") }
+        else { throw wrong(Table.credentialTypes, "a card type is missing or duplicated") }
         guard bindings.map({ Int($0.number) }) == Array(bindings.indices),
             bindings.allSatisfy({ Int($0.type) < types.count && keys[$0.masterKey] != nil })
-        else { throw wrong(Table.keyBindings, "a binding is missing, or binds what is not there") }
+        else { throw wrong(Table.keyBindings, "a binding is missing or has an unknown type or key") }
         credentials.load(types: types, bindings: bindings)
         credentials.campaigns.sort(by: Campaign.isBefore)
         do {
@@ -73,13 +73,13 @@ extension Catalog {
         }
         let isWhole = credentials.directory.refersOnly(
             toTypesBelow: types.count, bindingsBelow: bindings.count)
-        guard isWhole else { throw wrong(Table.credentials, "a credential of an unknown type or binding") }
+        guard isWhole else { throw wrong(Table.credentials, "a card has an unknown type or binding") }
         guard credentials.campaigns.allSatisfy({ $0.type.map { Int($0) < types.count } ?? true }),
             credentials.campaigns.allSatisfy({ campaign in
                 let counts = [campaign.total, campaign.done, campaign.failed]
                 return counts.allSatisfy((0...CredentialLimits.credentials).contains)
             }), credentials.campaigns.count(where: { $0.state == .running }) <= 1
-        else { throw wrong(Table.campaigns, "a campaign that cannot be") }
+        else { throw wrong(Table.campaigns, "invalid campaign") }
     }
 }
 

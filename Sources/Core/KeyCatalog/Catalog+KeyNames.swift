@@ -28,7 +28,7 @@ extension Catalog {
             isPrintable(label), KeyLabel.read(label) == .other
         else {
             throw .outOfBounds(
-                "a supplier's key has a label of its own, of 1 to \(CatalogLimits.nameBytes) printable bytes")
+                "a supplier's key needs its own label of 1 to \(CatalogLimits.nameBytes) printable bytes")
         }
         let isTaken = masterKeysInOrder.contains { key in
             key.label == label && key.reservesLabel

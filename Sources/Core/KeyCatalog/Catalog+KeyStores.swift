@@ -28,7 +28,7 @@ extension Catalog {
             return usable.filter { $0.sealed == nil }.map {
                 MissingKey(
                     label: $0.label, endpoint: nil,
-                    reason: "it was made on the HSMs, which it does not leave")
+                    reason: "it was generated on an HSM and cannot leave the HSMs")
             }
         }
         let serving = endpointsInService
@@ -47,7 +47,7 @@ extension Catalog {
                         MissingKey(
                             label: key.label, endpoint: nil,
                             reason:
-                                "fewer endpoints can hold it than the \(store.minimumReplicas) that are needed"
+                                "fewer than the required \(store.minimumReplicas) endpoints can store it"
                         )
                     ]
                 }
@@ -94,7 +94,7 @@ extension Catalog {
             throw .outOfBounds("the name must have 1 to \(CatalogLimits.nameBytes) printable bytes")
         }
         guard (1...CatalogLimits.endpoints).contains(order.minimumReplicas), order.repairSources >= 1 else {
-            throw .outOfBounds("the minimum of replicas must be 1 to \(CatalogLimits.endpoints)")
+            throw .outOfBounds("the minimum number of replicas must be 1 to \(CatalogLimits.endpoints)")
         }
         guard order.software?.isWithinBounds ?? true else {
             throw .outOfBounds("the parameters of the software key store are invalid")
@@ -230,7 +230,7 @@ extension Catalog {
         } else {
             number = max(counters.nextCopiedNumber ?? 0, intent.highestLabelSeen)
             guard number < KeyLabel.firstBeyondCopied else {
-                throw .outOfBounds("the numbers of the software key store are used up")
+                throw .outOfBounds("the software key store has no label numbers left")
             }
             try demandNumbering(intent)
             counters.nextCopiedNumber = number + 1

@@ -51,7 +51,7 @@ extension Catalog {
                 guard keys.updateValue(key, forKey: key.operation) == nil,
                     keyRequests.updateValue(key.operation, forKey: key.requestID) == nil
                 else {
-                    throw CatalogRowError(table: row.table, key: row.key, detail: "a key is there twice")
+                    throw CatalogRowError(table: row.table, key: row.key, detail: "duplicate key")
                 }
                 keyIndex.replace(nil, with: key, row: value)
             case Table.endpoints:
@@ -116,7 +116,7 @@ extension Catalog {
         try completeAudit()
         // Counting on would end the process, and which of two active stores a key goes into would be chance.
         guard counters.viewEpoch <= UInt64(Int64.max) else {
-            throw CatalogRowError(table: Table.counters, key: "counters", detail: "nobody counts that far")
+            throw CatalogRowError(table: Table.counters, key: "counters", detail: "a counter is out of range")
         }
         let active = keyStores.values.filter(\.isActive).map(\.name).sorted()
         guard active.count <= 1 else {

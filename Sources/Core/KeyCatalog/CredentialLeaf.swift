@@ -52,7 +52,7 @@ struct CredentialLeaf: Hashable, Sendable {
 
     /// Reads a row. Verifies every record and their order.
     init(number: UInt32, row bytes: [UInt8]) throws(PackedCredentialError) {
-        guard bytes.first == Self.version else { throw PackedCredentialError(detail: "an unknown layout") }
+        guard bytes.first == Self.version else { throw PackedCredentialError(detail: "unknown layout") }
         self.number = number
         self.bytes = bytes
         zone = Zone()
@@ -69,7 +69,7 @@ struct CredentialLeaf: Hashable, Sendable {
             last = key
             zone.add(try CredentialSummary(record))
         }
-        guard zone.count > 0 else { throw PackedCredentialError(detail: "a leaf without credentials") }
+        guard zone.count > 0 else { throw PackedCredentialError(detail: "a leaf is empty") }
     }
 
     /// The key of a packed record.
@@ -165,7 +165,7 @@ struct CredentialSummary {
                 if byte < 0x80 { return value }
                 shift += 7
             }
-            throw PackedCredentialError(detail: "it ends too early")
+            throw PackedCredentialError(detail: "the data is truncated")
         }
         status = CredentialStatus(rawValue: UInt8(truncatingIfNeeded: try number()))
         binding = UInt32(truncatingIfNeeded: try number())

@@ -170,19 +170,19 @@ extension CredentialRecord {
         var reader = PackedReader(bytes: bytes, offset: offset, end: bytes.count)
         let keyLength = Int(try reader.byte())
         guard (3...2 + CredentialLimits.serialBytes).contains(keyLength) else {
-            throw PackedCredentialError(detail: "a serial number has another length")
+            throw PackedCredentialError(detail: "a serial number has an invalid length")
         }
         let key = try reader.slice(keyLength)
         type = UInt16(key[key.startIndex]) << 8 | UInt16(key[key.startIndex + 1])
         guard let serial = String(validating: key.dropFirst(2), as: UTF8.self) else {
-            throw PackedCredentialError(detail: "a serial number is no text")
+            throw PackedCredentialError(detail: "a serial number is not valid text")
         }
         self.serial = serial
         var bodyLength = Int(try reader.byte())
         if bodyLength == 0 { bodyLength = Int(try reader.byte()) << 8 | Int(try reader.byte()) }
         var body = try reader.part(bodyLength)
         guard let status = UInt8(exactly: try body.number()) else {
-            throw PackedCredentialError(detail: "a status is no status")
+            throw PackedCredentialError(detail: "invalid card status")
         }
         self.status = CredentialStatus(rawValue: status)
         binding = try body.bindingNumber()
@@ -196,11 +196,11 @@ extension CredentialRecord {
         let number = try body.number()
         guard flags <= 255, current <= 255, following <= 255, triesLeft <= 255, number <= UInt64(UInt32.max)
         else {
-            throw PackedCredentialError(detail: "what is known of a trial is out of bounds")
+            throw PackedCredentialError(detail: "invalid record of authentication attempts")
         }
         let holder = try body.text(CredentialLimits.holderBytes)
         guard let holder = String(validating: holder, as: UTF8.self) else {
-            throw PackedCredentialError(detail: "a holder's name is no text")
+            throw PackedCredentialError(detail: "a holder's name is not valid text")
         }
         self.holder = holder
         trial = CardTrial(
@@ -212,7 +212,7 @@ extension CredentialRecord {
         if body.offset < body.end {
             guard let note = String(validating: try body.text(CredentialLimits.noteBytes), as: UTF8.self)
             else {
-                throw PackedCredentialError(detail: "a note is no text")
+                throw PackedCredentialError(detail: "a note is not valid text")
             }
             self.note = note
         }
@@ -243,19 +243,19 @@ struct PackedReader {
     let end: Int
 
     mutating func byte() throws(PackedCredentialError) -> UInt8 {
-        guard offset < end else { throw PackedCredentialError(detail: "it ends too early") }
+        guard offset < end else { throw PackedCredentialError(detail: "the data is truncated") }
         defer { offset += 1 }
         return bytes[offset]
     }
 
     mutating func slice(_ count: Int) throws(PackedCredentialError) -> ArraySlice<UInt8> {
-        guard end - offset >= count else { throw PackedCredentialError(detail: "it ends too early") }
+        guard end - offset >= count else { throw PackedCredentialError(detail: "the data is truncated") }
         defer { offset += count }
         return bytes[offset..<offset + count]
     }
 
     mutating func part(_ count: Int) throws(PackedCredentialError) -> PackedReader {
-        guard end - offset >= count else { throw PackedCredentialError(detail: "it ends too early") }
+        guard end - offset >= count else { throw PackedCredentialError(detail: "the data is truncated") }
         defer { offset += count }
         return PackedReader(bytes: bytes, offset: offset, end: offset + count)
     }

@@ -76,7 +76,7 @@ package enum RecoveryProblem: Error, Hashable, Sendable, CustomStringConvertible
 
     /// What is wrong, and what to do.
     package var description: String {
-        let advice = "the log is damaged: restore this node from a peer by letting it join anew"
+        let advice = "the log is damaged: start this node with an empty state directory to resynchronize"
         return switch self {
         case .gap(let last, let next): "log entry \(next) follows \(last); \(advice)"
         case .termOutOfOrder(let index): "log entry \(index) has a term out of order; \(advice)"

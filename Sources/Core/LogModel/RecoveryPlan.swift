@@ -139,16 +139,16 @@ extension RecoveryPlan.Finding: CustomStringConvertible {
     package var description: String {
         switch self {
         case .coveredByState(let index):
-            "log entry \(index) is damaged; the catalog holds what it led to, so the log now begins after that"
+            "log entry \(index) is damaged; the catalog already includes it, so the log was compacted"
         case .cut(let index, let end):
             "the log is damaged from entry \(index) on and ended at entry \(end.index) of term \(end.term); "
-                + "this node does not stand for election until the leader has sent the rest again"
-        case .stateRebuilt: "the catalog is damaged; it is built again from the log"
+                + "this node cannot become leader until the leader has resent the missing entries"
+        case .stateRebuilt: "the catalog is damaged; rebuilding it from the log"
         case .stateLost(let end):
-            "the catalog is damaged and the log, which ended at entry \(end.index) of term \(end.term), does not "
-                + "reach back to its beginning; this node does not stand for election until a leader has sent both"
+            "the catalog is damaged and the log, which ended at entry \(end.index) of term \(end.term), cannot "
+                + "rebuild it; this node cannot become leader until a leader has sent both"
         case .votesLost:
-            "this node has lost what it voted for; it takes no part until the others have made it a learner"
+            "this node has lost its Raft term and vote; it is waiting to rejoin as a learner"
         }
     }
 }

@@ -120,7 +120,7 @@ struct MemberCustody: Sendable {
             // What a voter was demoted from has to be on record.
             let isNamed = node.catalog.membership != nil
             return propose(
-                isNamed ? "demote node \(peer)" : "name the members",
+                isNamed ? "demote node \(peer)" : "record the membership",
                 isNamed ? members.addingLearner(peer) : members, node, &effects)
         }
         let question = VotesLostQuestion(peer: peer, life: life)

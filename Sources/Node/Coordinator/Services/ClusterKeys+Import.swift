@@ -93,7 +93,7 @@ extension ClusterKeys {
         throw ManagementError(
             .componentRefused, detail: "\(objection).",
             whatToDo:
-                "Nothing was made. Use an existing key, or have the custodians look at their components.",
+                "Nothing was imported. Use an existing key, or ask the custodians to check their components.",
             requestID: requestID)
     }
 

@@ -129,7 +129,7 @@ struct Sessions: ParsableCommand {
     }
 
     private static func show(_ hosts: [Host]) {
-        var table = Table("ENDPOINT", "SERVICE", "TOKEN HOST", "CALLS NOW", "MEAN TIME", "LAST ERROR")
+        var table = Table("ENDPOINT", "SERVICE", "TOKEN HOST", "IN PROGRESS", "MEAN TIME", "LAST ERROR")
         for host in hosts {
             table.add(
                 host.endpoint, host.service, host.state, host.outstanding.map(String.init) ?? "-",

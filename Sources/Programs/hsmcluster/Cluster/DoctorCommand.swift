@@ -90,7 +90,7 @@ struct Doctor: AsyncParsableCommand {
             findings.append(
                 Finding(
                     "node \(answer.node.id)",
-                    "it stays behind: it has applied entry \(applied) of \(committed)",
+                    "it is lagging: it has applied entry \(applied) of \(committed)",
                     "Check its log, its disk and its link to the leader. If its disk was rolled back, bring the other voters online."
                 ))
         }

@@ -136,7 +136,7 @@ struct FailuresList: ParsableCommand {
         switch options.output {
         case .json: Output.json(rows)
         case .text:
-            var table = Table("VALUE", "NAME", "CLASS", "SAID BY")
+            var table = Table("VALUE", "NAME", "CLASS", "SOURCE")
             for row in rows { table.add(row.value, row.name ?? "-", row.failureClass, row.saidBy) }
             print(table.text(otherwise: "No value has this class."))
         }

@@ -185,7 +185,7 @@ struct GlobalOptions: ParsableArguments {
         if wait {
             client.onApprovalNeeded = { id in
                 Terminal.note(
-                    "Approval is required: hsmcluster approvals approve \(id). Waiting; Ctrl-C gives up waiting only."
+                    "Approval is required: hsmcluster approvals approve \(id). Waiting; Ctrl-C does not cancel the request."
                 )
             }
         }

@@ -11,7 +11,7 @@ export const requestsPage = {
   draw: () => [
     h('p', { class: 'lead' }, 'Requests sent from this page. A request continues after its dialog is closed '
       + 'and across node failures and elections, until you close this page.'),
-    panel('Requests of this page', null, table('Requests of this page', [
+    panel('Requests from this page', null, table('Requests from this page', [
       { title: 'Started', cell: (request) => time(new Date(request.since).toISOString()) },
       { title: 'Action', kind: 'wide', cell: (request) => h('strong', {}, request.title) },
       { title: 'Status', kind: 'wide', cell: (request) => course(request) },

@@ -8,32 +8,30 @@ import ManagementModel
 extension Endpoints {
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check an endpoint's module, token, login, mechanisms and master keys from every node.",
+            abstract: "Check modules, tokens, logins, mechanisms and master keys from every node.",
             discussion: """
                 The check itself attempts no login. If the PIN is new, it waits until one node has tested \
                 it. Exits with status 1 if a check fails on any node.
 
                 Examples:
-                  hsmcluster endpoints check hsm-a
+                  hsmcluster endpoints check
                   hsmcluster endpoints check hsm-a --output json | jq '.[] | select(.passed | not)'
                 """)
 
-        @Argument(help: "The endpoint's name.")
-        var name: String
+        @Argument(help: "The endpoint to check (default: all).")
+        var name: String?
 
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            let access = try options.resolved()
-            var answers: [CheckAnswer] = []
-            try await options.perform(access: access) { client throws(ManagementClientError) in
-                answers = try await Self.ask(EndpointName(name), client, access)
-            }
+            let reports = try await ConnectionReport.collect(name.map { [$0] } ?? [], options)
+            let answers = reports.flatMap(\.nodes)
             switch options.output {
             case .json: Output.json(answers)
+            case .text where name == nil: print(ConnectionReport.text(reports))
             case .text: print(answers.map(\.text).joined(separator: "\n"))
             }
-            guard answers.allSatisfy(\.passed) else { throw ExitCode(ExitStatus.failed) }
+            guard reports.allSatisfy(\.passed) else { throw ExitCode(ExitStatus.failed) }
         }
 
         /// What every node answers. When nobody knows the endpoint, its name is wrong: then this throws.
@@ -42,7 +40,9 @@ extension Endpoints {
         ) async throws(ManagementClientError) -> [CheckAnswer] {
             var answers: [CheckAnswer] = []
             for node in try await client.nodes().filter({ $0.membership != .removed }) {
-                answers.append(await CheckAnswer.ask(endpoint, of: node, access))
+                var answer = await CheckAnswer.ask(endpoint, of: node, access)
+                answer.endpoint = endpoint
+                answers.append(answer)
             }
             let refusals = answers.compactMap(\.refusal)
             if let first = refusals.first, refusals.count == answers.count { throw first }
@@ -58,10 +58,11 @@ struct CheckAnswer: Encodable {
     var steps: [EndpointCheck.Step]?
     var masterKeys: [EndpointCheck.Key]?
     var error: String?
+    var endpoint: EndpointName?
     /// Set when the node does not know the endpoint.
     var refusal: ManagementClientError?
 
-    private enum CodingKeys: String, CodingKey { case node, passed, steps, masterKeys, error }
+    private enum CodingKeys: String, CodingKey { case node, passed, steps, masterKeys, error, endpoint }
 
     /// Asks exactly this node.
     static func ask(

@@ -9,11 +9,11 @@ import ManagementModel
 /// `hsmcluster endpoints`.
 struct Endpoints: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List, add, check and remove HSM endpoints.",
+        abstract: "Detect, add, check and remove HSMs.",
         subcommands: [
-            List.self, Add.self, Drain.self, Enable.self, Remove.self, Check.self, RetryLogin.self,
-            TakeOverEndpoints.self, RefillEndpoints.self,
-            Share.self,
+            List.self, Templates.self, Scan.self, Qualify.self, Add.self, Check.self,
+            RetryLogin.self, Drain.self, Enable.self, Remove.self, Share.self, TakeOverEndpoints.self,
+            RefillEndpoints.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {

@@ -1,12 +1,11 @@
-// `hsmcluster connections qualify`: tests which of the cluster's operations an HSM allows, before or after it is added.
+// `hsmcluster endpoints qualify`: tests which of the cluster's operations an HSM allows, before or after it is added.
 
 import ArgumentParser
-import ClusterConfiguration
 import ClusterModel
 import ManagementClient
 import ManagementModel
 
-extension Connections {
+extension Endpoints {
     struct Qualify: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Test which operations an HSM allows, and show which policy to change.",
@@ -14,48 +13,33 @@ extension Connections {
                 Tries each operation that the cluster needs with temporary keys, measures the latency and destroys \
                 the keys. The report contains no PIN, key, token label or serial number. Without a name or a \
                 module, all endpoints are tested. To test an HSM before adding it, run the command on a node with \
-                the options of 'connections add'. The exit status is 1 if the HSM cannot be tested, or if its \
+                the options of 'endpoints add'. The exit status is 1 if the HSM cannot be tested, or if its \
                 policy prevents the generation of master keys.
 
                 Examples:
-                  hsmcluster connections qualify hsm-a
-                  hsmcluster connections qualify --template primus --label PARTITION \\
+                  hsmcluster endpoints qualify hsm-a
+                  hsmcluster endpoints qualify --template primus --label PARTITION \\
                     --pin-file /etc/hsmcluster/hsm-d.pin
                 """)
 
         @Argument(help: "The endpoint's name.")
         var name: String?
 
-        @Option(
-            help: "The vendor preset of an HSM that has not been added.",
-            completion: .list(VendorTemplate.all.map(\.name)))
-        var template: String?
-
-        @Option(help: ArgumentHelp("Its PKCS#11 module.", valueName: "path"), completion: .file())
-        var module: String?
-
-        @Option(help: ArgumentHelp("Its token, as a PKCS#11 URI.", valueName: "uri"))
-        var token: String?
-
-        @Option(help: "Its token's label.")
-        var label: String?
-
-        @Option(help: "Its token's serial number.")
-        var serialNumber: String?
-
         @Flag(help: "The PIN was rejected, has been corrected, and may be tried once more.")
         var pinCorrected = false
 
-        @OptionGroup var pin: PINOptions
-        @OptionGroup var placement: PlacementOptions
-        @OptionGroup var scanning: ScanOptions
+        @OptionGroup(title: "Options for an HSM that has not been added") var definition: DefinitionOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
-        private var isNew: Bool { template != nil || module != nil }
+        private var isNew: Bool { definition.template != nil || definition.module != nil }
 
         func validate() throws {
-            let given = [token, label, serialNumber, pin.pinFile, pin.pinEnvironment, pin.pinCredential]
+            let pin = definition.pin
+            let given = [
+                definition.token, definition.label, definition.serialNumber, pin.pinFile, pin.pinEnvironment,
+                pin.pinCredential,
+            ]
             guard isNew || given.allSatisfy({ $0 == nil }) && !pinCorrected else {
                 throw ValidationError("The token and PIN options need --template or --module.")
             }
@@ -88,31 +72,11 @@ extension Connections {
         }
 
         private func trial() throws -> TryEndpoint {
-            let preset = try template.map { try ScanOptions.preset($0, options.output) }
-            do throws(CommandFailure) {
-                guard let path = module ?? preset.flatMap({ ModuleFinder().module(of: $0) }) else {
-                    throw CommandFailure.usage(
-                        "The vendor's module is not on this machine.",
-                        whatToDo: "Give its path with --module.")
-                }
-                var uri = token ?? ""
-                if token == nil {
-                    let scan = scanning.scan(FoundModule(path: path, template: preset, source: ""))
-                    uri = try Add.chosenToken(scan, label: label, serialNumber: serialNumber).uri
-                }
-                let definition = EndpointDefinition(
-                    module: path, token: uri, pin: try pin.reference(),
-                    environment: (preset?.environment ?? [:]).merging(try scanning.variables()) { $1 },
-                    vendor: preset?.name, nodes: placement.nodes?.nodes, site: placement.site)
-                var trial = TryEndpoint(
-                    endpoint: AddEndpoint(name: EndpointName(name ?? "new-hsm"), definition: definition),
-                    pinCorrected: pinCorrected)
-                trial.qualify = true
-                return trial
-            } catch {
-                error.report(options.output)
-                throw ExitCode(error.exitStatus)
-            }
+            var trial = TryEndpoint(
+                endpoint: try definition.request(name ?? "new-hsm", share: nil, options.output),
+                pinCorrected: pinCorrected)
+            trial.qualify = true
+            return trial
         }
     }
 }

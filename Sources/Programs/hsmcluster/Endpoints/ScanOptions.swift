@@ -1,4 +1,4 @@
-// What `connections scan` and `connections add` have in common: loading a module in a child process and showing what it
+// What `endpoints scan` and `endpoints add` have in common: loading a module in a child process and showing what it
 // sees.
 
 import ArgumentParser
@@ -59,7 +59,7 @@ struct ScanOptions: ParsableArguments {
         guard let preset = VendorTemplate.named(name) else {
             CommandFailure.usage(
                 "There is no template '\(name.printable)'.",
-                whatToDo: "See 'hsmcluster connections templates'."
+                whatToDo: "See 'hsmcluster endpoints templates'."
             ).report(output)
             throw ExitCode(ExitStatus.usage)
         }

@@ -1,4 +1,4 @@
-// `hsmcluster connections`, with SoftHSM as the vendor and with programs that misbehave as modules do.
+// Detecting and checking HSMs, with SoftHSM as the vendor and with programs that misbehave as modules do.
 
 import ClusterModel
 import Foundation
@@ -57,7 +57,7 @@ import Testing
     @Test func slotsAreListedWithLabelSerialNumberAndFlags() async throws {
         try await withTokens(["first", "second one"]) { line, variable in
             let scan = try await line.run(
-                "connections", "scan", "--template", "softhsm", "--environment", variable, "--output", "json")
+                "endpoints", "scan", "--template", "softhsm", "--environment", variable, "--output", "json")
             #expect(scan.status == 0, "\(scan.standardError)")
             let answer = try #require(try scan.decoded([Scan].self).first)
             #expect(answer.module.hasSuffix("libsofthsm2.so") && answer.template == "softhsm")
@@ -69,7 +69,7 @@ import Testing
             }
             #expect(tokens.contains { $0.uri.hasPrefix("pkcs11:token=second%20one;serial=") })
             let table = try await line.run(
-                "connections", "scan", "--module", Self.module, "--environment", variable)
+                "endpoints", "scan", "--module", Self.module, "--environment", variable)
             #expect(table.standardOutput.contains("second one") && !table.standardOutput.contains("123456"))
         }
     }
@@ -81,23 +81,23 @@ import Testing
                 ("echo rubbish", "terminated the process"), ("yes", "slot list is too large"),
             ] {
                 let scan = try await line.run(
-                    "connections", "scan", "--module", Self.module, "--module-timeout", "1s",
+                    "endpoints", "scan", "--module", Self.module, "--module-timeout", "1s",
                     "--token-host-program", try misbehaving(line, script), "--output", "json")
                 #expect(scan.status == 1)
                 let answer = try #require(try scan.decoded([Scan].self).first)
                 #expect(answer.error?.contains(words) == true, "\(script): \(answer.error ?? "-")")
             }
             let missing = try await line.run(
-                "connections", "scan", "--module", "/nowhere.so", "--output", "json")
+                "endpoints", "scan", "--module", "/nowhere.so", "--output", "json")
             #expect(try missing.decoded([Scan].self).first?.error?.contains("can't be read") == true)
-            let text = try await line.run("connections", "scan", "--module", "/etc/passwd")
+            let text = try await line.run("endpoints", "scan", "--module", "/etc/passwd")
             #expect(text.status == 1 && text.standardOutput.contains("not a usable PKCS#11 module"))
         }
     }
 
     @Test func aConnectionIsAddedFromATemplateOnceItsTokenWasSeen() async throws {
         try await withTokens(["first", "second"]) { line, variable in
-            let common = ["connections", "add", "hsm-d", "--template", "softhsm", "--pin-file", "/etc/d.pin"]
+            let common = ["endpoints", "add", "hsm-d", "--template", "softhsm", "--pin-file", "/etc/d.pin"]
             func add(_ rest: String...) async throws -> CommandResult {
                 try await Command.run(
                     CommandLine.program, common + ["--environment", variable] + rest,
@@ -106,7 +106,7 @@ import Testing
             let ambiguous = try await add()
             #expect(ambiguous.status == 64 && ambiguous.standardError.contains("--label"))
             let unknown = try await add("--label", "third")
-            #expect(unknown.status == 64 && unknown.standardError.contains("connections scan"))
+            #expect(unknown.status == 64 && unknown.standardError.contains("endpoints scan"))
             let wrong = try await add("--label", "second", "--check-only")
             #expect(wrong.status == 1 && wrong.standardOutput.contains("login: failed"))
             let corrected = try await add("--label", "second", "--check-only", "--pin-corrected")
@@ -116,9 +116,17 @@ import Testing
             #expect(added.status == 0, "\(added.standardError)")
             #expect(try added.decoded(EndpointStatus.self).name == EndpointName("hsm-d"))
             #expect(added.standardError.contains("for tests only"))
+            #expect(try await add("--label", "second", "--token", "pkcs11:token=first").status == 64)
+            let noModule = try await line.run("endpoints", "add", "hsm-e", "--pin-file", "/p")
+            #expect(noModule.status == 64 && noModule.standardError.contains("--template or --module"))
+            let noTemplate = try await line.run(
+                "connections", "add", "hsm-f", "--module", Self.module, "--label", "first", "--pin-file",
+                "/p",
+                "--environment", variable)
+            #expect(noTemplate.status == 0, "\(noTemplate.standardError)")
             let odd = try await line.run(
-                "connections", "add", "hsm-e", "--template", "abacus", "--pin-file", "/p")
-            #expect(odd.status == 64 && odd.standardError.contains("connections templates"))
+                "endpoints", "add", "hsm-e", "--template", "abacus", "--pin-file", "/p")
+            #expect(odd.status == 64 && odd.standardError.contains("endpoints templates"))
         }
     }
 
@@ -143,12 +151,28 @@ import Testing
             #expect(all.status == 1 && all.standardOutput.contains("hsm-b: not every node has a connection"))
             #expect(all.standardOutput.contains("Enable it."))
             #expect(try await line.run("connections", "check", "hsm-x").status == 2)
+            let same = try await line.run("endpoints", "check")
+            #expect(same.status == 1 && same.standardOutput == all.standardOutput)
+            struct Answer: Decodable {
+                var endpoint: String
+                var passed: Bool
+            }
+            for command in ["endpoints", "connections"] {
+                let answers = try await line.run(command, "check", "--output", "json").decoded([Answer].self)
+                #expect(answers.first { $0.endpoint == "hsm-a" }?.passed == true)
+                #expect(answers.first { $0.endpoint == "hsm-b" }?.passed == false)
+            }
         }
+    }
+
+    @Test func theMainHelpListsOneCommandForHSMs() async throws {
+        let help = try await Command.run(CommandLine.program, ["--help"], environment: [:]).standardOutput
+        #expect(help.contains("\n  endpoints ") && !help.contains("\n  connections "))
     }
 
     @Test func theTemplatesAreListed() async throws {
         try await withTokens([]) { line, _ in
-            let table = try await line.run("connections", "templates")
+            let table = try await line.run("endpoints", "templates")
             #expect(table.status == 0 && table.standardOutput.contains("SECUROSYS_PKCS11_CONF"))
             struct Answer: Decodable {
                 var name: String

@@ -41,6 +41,17 @@ struct Doctor: AsyncParsableCommand {
             } else if let count = view.recovery?.keysNotInBackups, count > 0 {
                 notes.append("note: backups lack \(count) of the keys; see 'hsmcluster backup status'")
             }
+            if (view.recovery?.keysNotInBackups ?? 0) > 0, let keys = try? await client.keyStates() {
+                let single = keys.filter { (key: KeyLifecycleInfo) -> Bool in
+                    guard key.replicas.count == 1, key.recoveryKeys.isEmpty else { return false }
+                    return key.kind != "internal" && key.state != "destroyed"
+                }
+                if !single.isEmpty {
+                    let names = single.prefix(8).map(\.label).joined(separator: ", ")
+                    notes.append(
+                        "note: keys on only one HSM and in no backup: \(single.count) (\(names))".printable)
+                }
+            }
             for object in view.publicDataObjects ?? [] {
                 let subject = "data object '\(object.label)'"
                 let text = "it is readable without login and stored unencrypted on nodes and in backups"

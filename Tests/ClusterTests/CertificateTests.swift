@@ -100,7 +100,8 @@ extension ClusterScenarios {
                 let old = try await served(by: 2)
                 #expect(old.hasPrefix("serial="))
                 try await desk.run(
-                    "\(try commands(under: "Renew them").joined())\nhsmcluster certificates renew admin.pem")
+                    "\(try commands(under: "Renew certificates").joined())\nhsmcluster certificates renew admin.pem"
+                )
                 try await desk.bringCertificates()
                 let new = try await served(by: 2)
                 #expect(new.hasPrefix("serial=") && new != old)
@@ -129,7 +130,7 @@ extension ClusterScenarios {
                         report.path,
                     ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))
 
-                let steps = try commands(under: "Change the authority")
+                let steps = try commands(under: "Rotate the CA")
                 #expect(steps.count == 2)
                 try await desk.run(steps[0])
                 try await desk.following { try desk.bring("both.pem", to: desk.authority) }

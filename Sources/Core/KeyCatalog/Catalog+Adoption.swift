@@ -10,7 +10,7 @@ extension Catalog {
     func demandNumbering(_ intent: KeyIntent) throws(CatalogRefusal) {
         if let label = intent.ambiguousLabel { throw .labelAmbiguous(cut(label)) }
         guard intent.numbering == counters.numbering else {
-            throw .labelAmbiguous("the numbering was decided at this very moment; ask again")
+            throw .labelAmbiguous("the numbering changed during the request; retry")
         }
     }
 

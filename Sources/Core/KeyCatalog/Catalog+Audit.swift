@@ -11,7 +11,7 @@ extension Catalog {
     ) -> CatalogOutcome {
         var outcome: CatalogOutcome
         do throws(CatalogRefusal) {
-            guard command.isPlain else { throw .outOfBounds("a command within a command within a command") }
+            guard command.isPlain else { throw .outOfBounds("commands are nested too deeply") }
             if let known = try answer(again: command, note) {
                 outcome = known
             } else {
@@ -122,7 +122,7 @@ extension Catalog {
             access.rules = try CBORDecoder.decode(AccessRules.self, from: value)
         default:
             guard let number = UInt64(row.key) else {
-                throw CatalogRowError(table: row.table, key: row.key, detail: "no number of a record")
+                throw CatalogRowError(table: row.table, key: row.key, detail: "invalid record number")
             }
             try expect(row, "\(number)")
             try audit.load(value, number)

@@ -59,7 +59,7 @@ extension Catalog {
 
     mutating func nextNumber(_ intent: KeyIntent) throws(CatalogRefusal) -> UInt64 {
         let last = max(counters.lastLabelNumber, intent.highestLabelSeen)
-        guard last < UInt64(Int64.max) else { throw .outOfBounds("the label numbers are used up") }
+        guard last < UInt64(Int64.max) else { throw .outOfBounds("no label numbers are left") }
         counters.lastLabelNumber = last + 1
         return last + 1
     }

@@ -81,7 +81,7 @@ extension Catalog {
         guard best < minimum else { return nil }
         return
             "the policies of the available HSMs allow \(best) of the \(minimum) required replicas of \(shape.isImported ? "an imported" : "a generated") "
-            + "key. " + causes.joined() + "After a policy change, run 'hsmcluster connections check'"
+            + "key. " + causes.joined() + "After a policy change, run 'hsmcluster endpoints check'"
     }
 
     /// The master key with this value, if an endpoint lacks it and no HSM can export it. Importing it again repairs it.

@@ -293,7 +293,7 @@ package struct CredentialDirectory: Hashable, Sendable {
             var last: ArraySlice<UInt8> = []
             for record in leaf.records { last = CredentialLeaf.key(of: record) }
             guard last.lexicographicallyPrecedes(following.firstKey) else {
-                throw PackedCredentialError(detail: "credentials stand in two leaves")
+                throw PackedCredentialError(detail: "two leaves overlap")
             }
         }
         guard Set(leaves.map(\.number)) == Set((0..<leaves.count).map { UInt32($0) }) else {

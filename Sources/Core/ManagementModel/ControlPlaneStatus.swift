@@ -43,7 +43,7 @@ package struct MigrateControlPlane: Hashable, Sendable, Codable {
         try AnyKey.refuseUnknown(in: decoder, known: ["to"])
         let name = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .to)
         guard let engine = ControlPlaneStatus.Engine(rawValue: name) else {
-            throw ManagementError.invalid("to names no engine", "Use etcd or builtin.")
+            throw ManagementError.invalid("'to' is not a known engine", "Use etcd or builtin.")
         }
         to = engine
     }

@@ -52,7 +52,7 @@ extension ManagementError.Code {
         case .hsmPolicy:
             Facts(
                 httpStatus: 409, retryable: false, title: "An HSM's policy does not allow this",
-                whatToDo: "Run 'hsmcluster connections qualify' to see what each HSM allows.")
+                whatToDo: "Run 'hsmcluster endpoints qualify' to see what each HSM allows.")
         case .keyStoreUnfit:
             Facts(
                 httpStatus: 409, retryable: false, title: "The key cannot be created in this key store",

@@ -76,7 +76,7 @@ package struct InitialConfiguration: Hashable, Sendable {
             nodes:
             \(nodes)
 
-            # Add HSMs to the running cluster with 'hsmcluster connections add', or list them here on every node:
+            # Add HSMs to the running cluster with 'hsmcluster endpoints add', or list them here on every node:
             #   - name: hsm-a
             #     module: /usr/local/primus/lib/libprimusP11.so
             #     token: "pkcs11:token=PARTITION"  # RFC 7512, without a PIN

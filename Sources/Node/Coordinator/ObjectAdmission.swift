@@ -82,7 +82,7 @@ extension ObjectRequest {
             .refused(
                 returnValue: ObjectProblem.inconsistent.returnValue,
                 reason:
-                    "vendor attribute 0x\(String($0, radix: 16)) cannot be enforced; if it is no restriction, "
+                    "vendor attribute 0x\(String($0, radix: 16)) cannot be enforced; if it is not a restriction, "
                     + "add it to keyProtection.ignoreAttributes in node.yaml")
         }
     }

@@ -106,7 +106,7 @@ package final class SoftwareVault: Sendable {
             throw EndpointFailure(
                 .pinUnavailable,
                 detail: "the passphrase of the software key store has \(newest.count) bytes; at least "
-                    + "\(VaultLimits.passphraseBytes) are needed, better 32 random ones (openssl rand -base64 32)"
+                    + "\(VaultLimits.passphraseBytes) are required, and 32 random bytes are recommended (openssl rand -base64 32)"
             )
         }
         if let former {

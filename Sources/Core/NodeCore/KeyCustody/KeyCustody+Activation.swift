@@ -10,7 +10,7 @@ extension KeyCustody {
             + settings.primeSearch(for: key.application)
         guard isLate || isHopeless(key, work) else { return false }
         let verified = key.verifiedEndpoints
-        var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas stand"]
+        var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas exist"]
         parts += missingSites(of: key).map { "no verified replica in site \($0)" }
         if catalog.awaitsEscrow(key) { parts.append("not wrapped for the recovery key") }
         if let missing = missingImport(key) { parts.append(missing) }
@@ -20,7 +20,7 @@ extension KeyCustody {
                 parts.append("\(name): \(failure.detail)")
             } else if isBlocked(key, on: name, work) {
                 parts.append(
-                    "\(name): the key is not extractable or cannot be imported; see 'hsmcluster connections qualify'"
+                    "\(name): the key is not extractable or cannot be imported; see 'hsmcluster endpoints qualify'"
                 )
             } else if !known.isUsable(name) {
                 parts.append("\(name): not usable by node \(settings.id)")

@@ -100,7 +100,7 @@ extension KeyCustody {
             // The check value of an imported key was computed before it was wrapped.
             proof.keyCheckValue = catalog.keys[operation]?.importedCheckValue ?? ""
             let detail =
-                "the HSM cannot tell the check value of a key that only derives; add the use 'encrypt'"
+                "the HSM cannot compute the check value of a derive-only key; add the use 'encrypt'"
             result =
                 proof.keyCheckValue.isEmpty
                 ? .failure(EndpointFailure(.mechanismMissing, detail: detail)) : .success(.proof(proof))

@@ -175,7 +175,7 @@ extension KeyCustody {
         case (_, .success):
             fail(
                 &copy, copyKey,
-                EndpointFailure(.invalidRequest, detail: "the token host gave an unexpected answer"))
+                EndpointFailure(.invalidRequest, detail: "the token host returned an unexpected response"))
         }
         copies[copyKey] = copy
     }

@@ -117,7 +117,7 @@ extension KeyCustody {
         guard key.importedCheckValue != nil, key.adopted == nil, key.generated == nil,
             imports[key.requestID] == nil
         else { return nil }
-        return "the leader that had the key is gone, and nobody has given the components again"
+        return "the leader changed, and the components were not submitted again"
     }
 }
 

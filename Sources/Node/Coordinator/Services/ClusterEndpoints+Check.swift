@@ -237,7 +237,7 @@ struct EndpointCheckReport {
                 .init("module", .passed, detail: "loaded"),
                 .init(
                     "token", .failed, detail: failure.detail,
-                    whatToDo: "Compare the token's URI with 'hsmcluster connections scan' on node \(own)."),
+                    whatToDo: "Compare the token's URI with 'hsmcluster endpoints scan' on node \(own)."),
             ] + skipped("login")
         case .pinUnavailable, .credentialRejected:
             return [

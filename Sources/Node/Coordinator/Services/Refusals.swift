@@ -40,7 +40,8 @@ extension ManagementError {
         case .labelSearchIncomplete(let names):
             self.init(
                 .notEnoughEndpoints,
-                detail: "No label was allocated, because the search for it got no answer from "
+                detail:
+                    "No label was allocated, because these endpoints did not respond to the label search: "
                     + "\(names.map(\.rawValue).joined(separator: ", ")).",
                 whatToDo: "Try again, or take the endpoint out of service with 'hsmcluster endpoints drain'.",
                 requestID: requestID)

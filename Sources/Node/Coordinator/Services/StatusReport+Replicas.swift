@@ -33,7 +33,7 @@ extension StatusReport {
             guard canArrive || !key.isInternal || key.minimumReplicas > 1 else { return nil }
             return "\(key.label) lacks a replica on \(missing.map(\.rawValue).joined(separator: ", ")); "
                 + (canArrive
-                    ? "it is made once they are in service"
+                    ? "it will be copied when they are in service"
                     : "no HSM can export it"
                         + (key.shape.isImported && key.application == nil
                             ? ", so import it again with 'hsmcluster masterkey import'" : ""))
@@ -67,7 +67,7 @@ extension StatusReport {
         }
         return times.min().map {
             "verification of \(times.count) replicas on \(endpoint.name) is overdue (last verified "
-                + "\(Timestamp.text(secondsSince1970: $0))); run 'hsmcluster connections check \(endpoint.name)'"
+                + "\(Timestamp.text(secondsSince1970: $0))); run 'hsmcluster endpoints check \(endpoint.name)'"
         }
     }
 }

@@ -65,7 +65,7 @@ struct Partitions: AsyncParsableCommand {
         @Option(help: "The token label; defaults to the name.")
         var label: String?
 
-        @Option(help: "The most secret keys and key pairs.")
+        @Option(help: "The maximum number of secret keys and key pairs.")
         var quota = PartitionLimits.defaultQuota
 
         @Flag(help: "Let users wrap keys that are created with CKA_EXTRACTABLE.")
@@ -98,7 +98,7 @@ struct Partitions: AsyncParsableCommand {
         @Argument(help: "The name of the partition.")
         var name: String
 
-        @Option(help: "The most secret keys and key pairs.")
+        @Option(help: "The maximum number of secret keys and key pairs.")
         var quota: Int?
 
         @Option(help: "Let users wrap keys that are created with CKA_EXTRACTABLE: true or false.")

@@ -46,7 +46,7 @@ import Testing
 
     @Test func thePageMakesCertificatesAndTheirKeysAreTheOwners() async throws {
         try await with { folder in
-            let made = try await run(try commands(under: "Make them"), in: folder)
+            let made = try await run(try commands(under: "Issue certificates"), in: folder)
             #expect(made.standardOutput.contains("node-1.pem, node-1.key: node 1, until "))
             try await run(verify, in: folder)
             let names = try await run("openssl x509 -noout -ext subjectAltName -in node-1.pem", in: folder)
@@ -71,7 +71,7 @@ import Testing
 
     @Test func certificatesOfOpenSSLAreRenewedAndTheAuthorityIsChanged() async throws {
         try await with { folder in
-            try await run(try commands(under: "With an authority of your own"), in: folder)
+            try await run(try commands(under: "Use your own CA"), in: folder)
             try await run(verify, in: folder)
             let print = """
                 openssl x509 -noout -pubkey -ext subjectAltName -in node-1.pem
@@ -79,12 +79,12 @@ import Testing
                 """
             let before = try await run(print, in: folder).standardOutput
             try await run("chmod 640 node-1.pem", in: folder)
-            try await run(try commands(under: "Renew them"), in: folder)
+            try await run(try commands(under: "Renew certificates"), in: folder)
             try await run(verify, in: folder)
             #expect(try await run(print, in: folder).standardOutput == before)
             #expect(try mode(folder + "/node-1.pem") == 0o640)
 
-            try await run(try commands(under: "Change the authority"), in: folder)
+            try await run(try commands(under: "Rotate the CA"), in: folder)
             try await run(verify, in: folder, expecting: 2)
             for authority in ["both.pem", "new/ca.pem"] {
                 try await run(verify.replacing("ca.pem", with: authority), in: folder)

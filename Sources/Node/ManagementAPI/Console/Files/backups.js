@@ -75,7 +75,7 @@ function remedy({ endpoint, condition }) {
   if (condition === 'read-only') {
     return button('Take over', 'take-over', 'The HSM becomes read-only for the cluster that manages it now. Do not do this in a drill.')
   }
-  return ['zeroized', 'swapped'].includes(condition) && button('Refill', 'refill', 'All keys will be copied to the token that now answers.')
+  return ['zeroized', 'swapped'].includes(condition) && button('Refill', 'refill', 'All keys will be copied to the token now found at this endpoint.')
 }
 
 function remove(key) {

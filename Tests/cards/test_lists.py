@@ -1,5 +1,6 @@
 """Bulk commands against a real cluster. openpyxl writes and reads the workbooks."""
 
+import time
 import zipfile
 
 import openpyxl
@@ -20,6 +21,7 @@ class ListTests(CardTest):
         self.load(file, self.kind)
         self.call("credentials", "change", self.kind, "aa03", "--add", "Issued", "--holder", "Example")
         self.assertIn("1 card to remove: AA02\n", self.load(file, self.kind, "--take-back", "--check"))
+        self.assertIn("import 'abc'", self.load(file, self.kind, "--take-back", "--import-id", "abc", status=2))
         self.assertEqual(len(self.cards(self.kind)), 3)
         self.load(file, self.kind, "--take-back")
         self.assertEqual(list(self.cards(self.kind)), ["AA01", "AA03"])
@@ -55,6 +57,20 @@ class ListTests(CardTest):
         self.assertEqual(self.json("credentials", "changes", file)["changed"], 1)
         self.assertEqual(self.cards(self.kind)["12E4"]["note"], "edited")
         self.call("credentials", "export", self.folder / "out.xls", status=64)
+
+    def test_an_old_export_does_not_revert_later_changes(self):
+        self.load(self.file("serial,holder\nAA01,Ann\nAA02,Bob\n"), self.kind)
+        file = self.folder / "out.csv"
+        self.call("credentials", "export", file, "--type", self.kind)
+        file.write_text(file.read_text().replace("Bob", "Robert"))
+        # Timestamps have whole seconds.
+        time.sleep(1)
+        self.call("credentials", "change", self.kind, "AA01", "--holder", "Anna")
+        self.assertIn("out.csv:2: the card was changed after", self.text("credentials", "changes", file, status=2))
+        self.assertEqual([card["holder"] for card in self.cards(self.kind).values()], ["Anna", "Bob"])
+        self.call("credentials", "changes", file, "--ignore-column", "changedAt")
+        self.assertEqual([card["holder"] for card in self.cards(self.kind).values()], ["Ann", "Robert"])
+        self.assertEqual(self.json("credentials", "changes", file)["unchanged"], 2)
 
     def test_nothing_is_applied_unless_all_rows_are_valid(self):
         self.load(self.file("serial\nAA01\n"), self.kind)

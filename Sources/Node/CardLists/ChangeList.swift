@@ -11,7 +11,13 @@ package struct ChangeList: Sendable {
         package var change: ChangeCredential
     }
 
-    package static let fields = ["type", "serial", "holder", "note", "states"]
+    private struct Values: Equatable {
+        var change: ChangeCredential
+        /// When the card was last changed, as of the export that the row comes from.
+        var changedAt: String?
+    }
+
+    package static let fields = ["type", "serial", "holder", "note", "states", "changedAt"]
 
     package private(set) var items: [Item] = []
     package private(set) var unchanged = 0
@@ -34,10 +40,10 @@ package struct ChangeList: Sendable {
                     CredentialStatus.known.subtracting([.initiated, .retired, change.adding]))
             }
             do throws(ManagementError) { try change.validate() } catch { throw ListError(error) }
-            return change
+            return Values(change: change, changedAt: row["changedAt"])
         }
         for (entry, card) in try await rows.records(in: directory) {
-            var change = entry.value
+            var change = entry.value.change
             change.adding.subtract(card.states)
             change.removing.formIntersection(card.states)
             if change.holder == card.holder { change.holder = nil }
@@ -46,6 +52,12 @@ package struct ChangeList: Sendable {
                 unchanged += 1
             } else if card.states.contains(.retired) {
                 rows.problems.add(entry.line, "the card is retired and cannot be changed", isConflict: true)
+            } else if let exported = entry.value.changedAt, exported != card.changedAt {
+                // Even a row that nobody has edited would revert the later change.
+                rows.problems.add(
+                    entry.line,
+                    "the card was changed after this row was exported. Delete the row or export again; to overwrite "
+                        + "the change, use --ignore-column changedAt", isConflict: true)
             } else {
                 items.append(Item(name: entry.name, change: change))
             }

@@ -113,12 +113,16 @@ package struct ImportList: Sendable {
     /// card's group and the length of its serial number, so one card stands for each combination.
     package func validate(with directory: some CardDirectory) async throws {
         var problems = RowProblems(name)
-        for (_, cards) in Self.grouped(cards) {
+        for (group, cards) in Self.grouped(cards) {
             for similar in Dictionary(grouping: cards, by: \.item.serial.utf8.count).values {
                 var request = requests(for: [similar[0]])[0]
                 request.isCheck = true
                 guard let problem = try await directory.problem(with: request) else { continue }
-                let reason = "\(problem.detail) \(problem.whatToDo)".replacing(
+                let remedy =
+                    group.key == nil && problem.code == .credentialState
+                    ? "Specify the cards' current key; for new cards, use --card-key factory."
+                    : problem.whatToDo
+                let reason = "\(problem.detail) \(remedy)".replacing(
                     "for \(similar[0].item.serial) ", with: "for this card ")
                 for card in similar { problems.add(card.line, reason, isConflict: true) }
             }

@@ -16,8 +16,10 @@ struct WrittenSerial {
             ListError("the serial number \(written.quotedCell) \(reason)")
         }
         guard !Self.isNumber(written) else {
-            throw invalid(
-                "has lost digits in a spreadsheet. Format the column as text and enter the values again")
+            let damage =
+                written.uppercased().contains("E+")
+                ? "has lost digits in a spreadsheet" : "was saved as a floating-point number"
+            throw invalid("\(damage). Format the column as text and enter the values again")
         }
         let form = SerialForm(rawValue: type.serials) ?? .text
         var text = written.filter { !$0.isWhitespace && $0 != ":" && (form == .text || $0 != "-") }

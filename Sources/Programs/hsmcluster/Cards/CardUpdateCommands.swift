@@ -245,10 +245,12 @@ enum CardAnswers {
         _ card: Credentials.Card, _ challenge: String, _ triesLeft: Int?, _ ticket: String?,
         _ request: RequestOptions, _ options: GlobalOptions, isManual: Bool = false
     ) async throws {
-        guard let bytes = Hex.decode(challenge.filter { !$0.isWhitespace && $0 != "-" && $0 != ":" }),
-            !bytes.isEmpty
-        else {
-            return try options.fail(.usage("The challenge is not hexadecimal."))
+        let digits = challenge.filter { !$0.isWhitespace && $0 != "-" && $0 != ":" }
+        guard let bytes = Hex.decode(digits), !bytes.isEmpty else {
+            let problem =
+                digits.allSatisfy(\.isHexDigit)
+                ? "has \(digits.count) digits, but needs a multiple of 16" : "is not hexadecimal"
+            return try options.fail(.usage("The challenge \(problem)."))
         }
         try await options.perform { client throws(ManagementClientError) in
             var body = CardChallenge(challenge: bytes, triesLeft: triesLeft)

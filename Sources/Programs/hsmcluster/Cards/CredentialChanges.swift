@@ -14,7 +14,7 @@ extension Credentials {
                 The file has the same format as for 'import' and 'export'. The columns holder, note and \
                 states give the new values. Options apply to all cards where the file has no value. Empty \
                 fields are ignored unless --clear is given. All lines are validated before any card is \
-                changed.
+                changed. An exported row is rejected if it would overwrite a change made since the export.
 
                 Examples:
                   hsmcluster credentials changes cards.csv

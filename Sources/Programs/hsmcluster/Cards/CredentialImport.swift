@@ -97,6 +97,13 @@ extension Credentials {
                     if unspecified > 0 { CredentialStates.warn(of: unspecified) }
                 }
                 let effects = check || revision != nil ? try await list.preview(revision, in: directory) : [:]
+                if let importID, effects[.remove] == nil, effects[.confirmed] == nil {
+                    var error = ListError(
+                        "No registered card in the list belongs to the import '\(importID.quotable)'.",
+                        remedy: "'hsmcluster credentials show' prints the import ID of a card.")
+                    error.isConflict = true
+                    throw error
+                }
                 if check { return showCheck(list, effects) }
                 try await apply(list, effects, directory.client)
             }
@@ -142,7 +149,7 @@ extension Credentials {
                     return "\(cardCount(cards.count)) \(effect.summary): \(names.joined(separator: ", "))"
                 }
             }
-            if effects[.notImported] != nil, effects[.remove] == nil {
+            if importID == nil, effects[.notImported] != nil, effects[.remove] == nil {
                 lines.append(
                     "If the list has changed since its import, pass the ID from 'credentials show' as --import-id."
                 )

@@ -142,7 +142,7 @@ import Testing
             let reasons = [
                 ":3: the serial number '1234567' has 7 digits", ":4: the serial number '123456' is shorter",
                 ":5: ", ":6: the key must be", ":7: the card '0A1B2C30' is also on line 2",
-                ":8: the serial number '12345678.0' has lost digits",
+                ":8: the serial number '12345678.0' was saved as a floating-point number",
                 ":9: unknown card type 'Guests'",
             ]
             let lines = refused.standardError.split(separator: "\n").filter { $0.contains("cards.csv:") }

@@ -156,7 +156,7 @@ struct Rejection: Error {
 
     private static let remedies: KeyValuePairs = [
         "database space exceeded": "Compact and defragment etcd, then run 'etcdctl alarm disarm'",
-        "permission denied": "Grant the etcd user readwrite permission on the prefix",
+        "permission denied": "Set controlPlane.etcd.user to a user with readwrite permission on the prefix",
         "authentication failed": "Correct controlPlane.etcd.user",
         "user name is empty": "Set controlPlane.etcd.user",
         "authentication is not enabled": "Enable authentication in etcd, or remove controlPlane.etcd.user",

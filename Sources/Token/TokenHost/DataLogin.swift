@@ -75,6 +75,18 @@ final class DataLogin: Sendable {
         var queue: [Attempt] = []
         var counts: [Sender: Count] = [:]
         var isAtWork = false
+
+        /// Whether another attempt can wait. In a full queue, it displaces one of an account that has more.
+        mutating func makeRoom(for account: String) -> Bool {
+            guard queue.count >= DataLogin.waiting else { return true }
+            let shares = Dictionary(queue.map { ($0.sender.account, 1) }, uniquingKeysWith: +)
+            guard let largest = shares.max(by: { $0.value < $1.value }),
+                largest.value > shares[account, default: 0] + 1,
+                let newest = queue.lastIndex(where: { $0.sender.account == largest.key })
+            else { return false }
+            queue.remove(at: newest)
+            return true
+        }
     }
 
     let users: UserDirectory
@@ -107,7 +119,7 @@ final class DataLogin: Sendable {
         let attempt = Attempt(sender, users.candidates(for: claim), secret, deadline, answer)
         let (isWrong, mustStart) = shared.change { state in
             let isKnown = state.counts[sender]?.wrong.contains(attempt.fingerprint) == true
-            guard !isKnown, state.queue.count < Self.waiting else { return (isKnown, false) }
+            guard !isKnown, state.makeRoom(for: account) else { return (isKnown, false) }
             state.queue.append(attempt)
             defer { state.isAtWork = true }
             return (false, !state.isAtWork)

@@ -112,8 +112,13 @@ extension Catalog {
         case .recordVerification(let name, _): ("endpoint.verify", "\(name)")
         case .restoreUses(let operation, let uses):
             ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")
-        case .adoptObject(_, _, let source, _):
-            ("object.adopt", "'\(source.object.label)' on \(source.endpoint)")
+        // Labels need not be unique, and an approval is bound to this text.
+        case .adoptObject(let key, let order, let source, _):
+            (
+                "object.adopt",
+                "\(key.summary), on \(source.endpoint)"
+                    + (order.minimumReplicas == 1 ? ", even with a single replica" : "")
+            )
         }
     }
 

@@ -67,6 +67,29 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
                 == 11)
     }
 
+    @Test func theApprovalOfAnAdoptionCoversOnlyThatKey() {
+        var desk = Desk()
+        _ = desk.access(.createAccount(name: "otto", roles: [.custodian]))
+        _ = desk.access(.setPolicy([.import]))
+        let id = RequestID(high: 9, low: 1)
+        func adoption(of identity: UInt8, replicas: Int) -> CatalogCommand {
+            let key = ApplicationKey(
+                mechanism: 0x1080, template: [ObjectAttribute(ObjectNumbers.id, [identity])],
+                publicTemplate: nil)
+            let order = ObjectOrder(
+                requestID: id, operation: id, minimumReplicas: replicas, repairSources: 2, createdAt: 0)
+            let source = ManagedKey.AdoptedFrom(
+                endpoint: EndpointName("hsm-a"), object: ForeignKey(label: "", identity: [identity]))
+            return .hsm(.adoptObject(key, order, source, keyCheckValue: "000000"))
+        }
+        let first = desk.ask(adoption(of: 1, replicas: 2), by: "anna", request: 1)
+        #expect(first == .refused(.access(.approvalNeeded(id, .import))))
+        #expect(desk.access(.approve(id), by: "otto") == .done)
+        for other in [adoption(of: 2, replicas: 2), adoption(of: 1, replicas: 1)] {
+            #expect(desk.ask(other, by: "anna", request: 1) == .refused(.requestConflict(id)))
+        }
+    }
+
     @Test func aRepeatedBatchOfEventsIsRecordedOnce() throws {
         var desk = Desk()
         let events = [

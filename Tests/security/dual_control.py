@@ -52,6 +52,41 @@ def test_one_administrator_cannot_send_keys_elsewhere(c):
     assert "Re-enrol" in c.request("endpoints", "enable", "own", by="anna")["subject"]
 
 
+def test_a_scan_with_variables_needs_approval(c):
+    module = next(each["found"] for each in c.call("/v1/connections/templates")[1] if each["name"] == "softhsm")
+    assert c.call("/v1/connections/scan", {"module": module}, by="anna")[0] == 200
+    scan = {"module": module, "environment": {"OPENSSL_CONF": str(c.folder / "own.cnf")}}
+    request = c.call("/v1/connections/scan", scan, by="anna")[1]["approval"]
+    assert "OPENSSL_CONF" in c.approval(request)["subject"]
+
+
+def test_one_person_cannot_grant_access_to_keys_or_destroy_them(c):
+    key = c.call("/v1/keys", {"label": "payroll", "type": "aes256"}, by="bert")[1]["id"]
+    assert c.call("/v1/partitions", {"name": "other"}, by="anna")[0] == 201
+    password = {"passwordHash": c.run("openssl", "passwd", "-6", "-stdin", stdin="her-own").stdout.strip()}
+    user = password | {"name": "mine", "partition": "default"}
+    for by, path, body, shown in [
+        ("anna", "/v1/users/import", {}, "app (user)"),
+        ("anna", "/v1/users/app/password", password, "password of application user app"),
+        ("anna", "/v1/users/app/change", {"partition": "other"}, "partition other"),
+        ("anna", "/v1/users/app/enable", {}, "Enable application user app"),
+        ("anna", "/v1/keys/move", {"ids": [key], "to": "other"}, "'payroll'"),
+        ("anna", "/v1/partitions/default/change", {"allowExport": True}, "export on"),
+        ("bert", "/v1/recovery/keys", {"name": "his-own", "modulus": "c1" * 256}, "his-own, fingerprint"),
+        ("bert", f"/v1/keys/{key}/destroy", {}, "'payroll'"),
+        ("bert", "/v1/key-states", {"key": "payroll", "action": "destroy"}, "'payroll'"),
+        ("anna", "/v1/users", user, "mine: role user, partition default"),
+    ]:
+        problem = c.call(path, body, by=by)[1]
+        assert problem.get("code") == "approval-needed", (path, problem)
+        request = next(each for each in c.call("/v1/approvals")[1] if each["id"] == problem["approval"])
+        assert shown in request["subject"] and password["passwordHash"] not in str(request), request
+    c.pkcs11("-O", ok=False, PIN="mine:her-own")
+    c.cli("approvals", "approve", request["id"], by="otto")
+    assert c.call("/v1/users", user, by="anna", headers={"Idempotency-Key": request["id"]})[0] == 201
+    assert "payroll" in c.pkcs11("-O", PIN="mine:her-own").text
+
+
 def test_approvers_see_the_whole_request(c):
     for by, command, parts in [
         ("anna", "policy require", ["turn dual control off", "removes the rules accounts"]),
@@ -76,6 +111,13 @@ def test_an_application_repeats_its_approved_request(c):
     c.pkcs11(*generate, "AES:16", ok=False)
     c.pkcs11(*generate, "AES:32")
     assert c.approval(request["id"])["state"] == "used"
+    for name in ("first", "other"):
+        (c.folder / f"{name}.bin").write_bytes(os.urandom(32))
+    write = ("--type", "secrkey", "--key-type", "AES:32", "--label", "CMS MK 4101", "--write-object")
+    c.pkcs11(*write, "first.bin", ok=False)
+    c.cli("approvals", "approve", waiting(c, "CMS MK 4101")[0]["id"], by="bert")
+    c.pkcs11(*write, "other.bin", ok=False)
+    c.pkcs11(*write, "first.bin")
 
 
 def test_destruction_through_pkcs11_needs_approval_once_the_policy_names_it(c):

@@ -20,8 +20,10 @@ extension ClusterEndpoints {
 
     /// What a module of this machine shows.
     package func scanModule(_ request: ScanModule) async throws(ManagementError) -> ModuleScan {
-        // Any other library could be a proxy that loads the requester's own code.
-        if await !connectionTemplates().contains(where: { $0.found == request.module }) {
+        // Any other library could be a proxy that loads the requester's own code. So could a preset's module, through a
+        // variable such as OPENSSL_CONF or through a configuration file that names plug-ins.
+        let isPreset = await connectionTemplates().contains { $0.found == request.module }
+        if !isPreset || request.environment.values.contains(where: { !$0.isEmpty }) {
             let variables = request.environment.sorted { $0.key < $1.key }.map {
                 ", \($0.key)=\($0.value.quoted)"
             }

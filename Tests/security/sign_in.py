@@ -1,14 +1,17 @@
 """Lifetimes, single use, revocation, and callers without credentials."""
 
+import fcntl
 import http.client
 import importlib
 import os
 import re
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import datetime
+from pathlib import Path
 
 from harness import NODES, REPOSITORY, SOFTHSM, wait_for
 
@@ -17,6 +20,8 @@ YEAR = {"seconds": 366 * 86400}
 
 def prepare(c):
     c.configure("allowTLS12: true", nodes=[2])
+    c.configure("keyProtection: { restrictMasterKeys: true }", nodes=[1, 3])
+    c.configure("keyProtection: { restrictMasterKeys: true, ignoreAttributes: [0x80000001] }", nodes=[2])
     c.cli("certificates", "renew", "--authority", "ca", "--days", 5, "client/admin.pem")
     c.printed = c.script("up", "--yes")
 
@@ -25,10 +30,11 @@ def test_doctor_compares_settings_and_watches_administrators(c):
     def subjects():
         return [each["subject"] for each in c.json("doctor", ok=False) if each["subject"].startswith(("set", "admin"))]
 
-    assert subjects() == ["setting allowTLS12", "administrators"]
+    settings = ["setting allowTLS12", "setting keyProtection.ignoreAttributes"]
+    assert subjects() == [*settings, "administrators"]
     c.person("anna", "administrator")
     c.cli("access", "me", by="anna")
-    assert subjects() == ["setting allowTLS12"]
+    assert subjects() == settings
 
 
 def test_a_link_starts_one_short_session(c):
@@ -67,6 +73,42 @@ def test_keys_need_a_login_and_a_role(c):
     assert c.call("/v1/status", by="application")[0] == 403
     assert c.call("/v1/master-keys", {"algorithm": "aes256"}, by="anna")[0] == 403
     c.assert_not_stored(c.environment["PIN"].partition(":")[2].encode())
+
+
+def test_only_named_callers_compute_card_keys(c):
+    c.pkcs11("--keygen", "--key-type", "AES:32", "--label", "CMS MK 4100", "--id", "41")
+    c.person("desk", "front-end")
+    derive = {"master": "CMS MK 4100", "method": "ecb-encrypt-data", "input": "78" * 16, "bits": 128}
+    assert "key" not in c.call("/v1/diversifications", derive, by="desk")[1]
+    for path, body in {
+        "/v1/diversifications": derive | {"reveal": True},
+        "/v1/keys/sign": {"key": "CMS MK 4100", "mechanism": "AES_CMAC", "data": "01"},
+    }.items():
+        assert c.call(path, body, by="desk")[1]["code"] == "reveal-not-allowed", path
+    encrypt = ("--encrypt", "--mechanism", "AES-ECB", "--id", "41", "--output-file", "card.key")
+    assert "CKR_KEY_FUNCTION_NOT_PERMITTED" in c.pkcs11(*encrypt, stdin="x" * 16, ok=False).text
+    c.cli("users", "add", "admin", stdin="listed-user\n")
+    c.pkcs11(*encrypt, stdin="x" * 16, PIN="admin:listed-user")
+    revealed = c.call("/v1/diversifications", derive | {"reveal": True})[1]["key"]
+    assert (c.folder / "card.key").read_bytes() == bytes.fromhex(revealed)
+
+
+def test_token_hosts_are_not_dumpable(c):
+    """The kernel then gives the files in /proc to root:root (proc(5)), so the process runs in another group."""
+    group = ["setpriv", "--regid=65534", "--clear-groups"] if os.geteuid() == 0 else []
+    # A full pipe keeps the process from reporting the missing file and exiting.
+    reader, writer = os.pipe()
+    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+    with subprocess.Popen([*group, c.bin / "hsmtokend", "--configuration", "/nonexistent"], stderr=writer) as host:
+        process = Path(f"/proc/{host.pid}")
+        try:
+            wait_for(lambda: (process / "comm").read_text() == "hsmtokend\n")
+            wait_for(lambda: (status := (process / "environ").stat()).st_uid == status.st_gid == 0)
+            assert host.poll() is None
+        finally:
+            host.kill()
+            os.close(reader)
+            os.close(writer)
 
 
 def test_other_local_users_reach_neither_state_nor_keys(c):

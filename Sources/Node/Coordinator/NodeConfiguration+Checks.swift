@@ -43,6 +43,7 @@ extension NodeConfiguration {
         func list(_ names: [String]?) -> String {
             names.map { "[\($0.sorted().joined(separator: ", "))]" } ?? "not set"
         }
+        func hex(_ number: UInt64) -> String { "0x" + String(number, radix: 16) }
         var settings = [
             "access.bootstrap": list(bootstrap), "revealDerivedKeys": list(revealers),
             "importMasterKeys": list(importers), "allowTLS12": "\(allowsTLS12)",
@@ -59,8 +60,11 @@ extension NodeConfiguration {
             })
         settings["softwareStore"] = softwareStore == nil ? "not set" : "set"
         settings["keyProtection.sessionKeyFailover"] = "\(keyProtection.sessionKeyFailover)"
-        settings["keyProtection.allowDerivations"] = list(
-            keyProtection.allowedDerivations.map { "0x" + String($0, radix: 16) })
+        settings["keyProtection.restrictMasterKeys"] = "\(keyProtection.restrictsMasterKeys)"
+        settings["keyProtection.allowDerivations"] = list(keyProtection.allowedDerivations.map(hex))
+        settings["keyProtection.ignoreAttributes"] = list(keyProtection.ignoredAttributes.map(hex))
+        settings["routing.deadline"] = "\(routing.deadline)"
+        settings["routing.hedge"] = "\(routing.hedge)"
         return settings
     }
 }

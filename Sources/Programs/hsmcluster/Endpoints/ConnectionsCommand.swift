@@ -7,7 +7,8 @@ struct Connections: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Use 'hsmcluster endpoints' instead.", shouldDisplay: false,
         subcommands: [
-            Endpoints.Templates.self, Endpoints.Scan.self, Endpoints.Qualify.self, Endpoints.Add.self, Check.self,
+            Endpoints.Templates.self, Endpoints.Scan.self, Endpoints.Qualify.self, Endpoints.Add.self,
+            Check.self,
         ], defaultSubcommand: Check.self)
 
     /// Unlike `endpoints check`, it accepts several names and groups its JSON output by endpoint.

@@ -70,7 +70,7 @@ function tiles() {
 function members() {
   const { nodes, node: answering } = state.status
   return panel('Nodes', h('a', { href: '#/nodes' }, 'Nodes'), table('Nodes', [
-    { title: 'Node', cell: (node) => [h('strong', {}, node.id), node.id === answering && h('span', { class: 'quiet' }, ' answers')] },
+    { title: 'Node', cell: (node) => [h('strong', {}, node.id), node.id === answering && h('span', { class: 'quiet' }, ' this node')] },
     { title: 'State', cell: nodeState },
     { title: 'Role', cell: (node) => node.role === 'leader' ? h('strong', {}, 'leader') : node.role },
     { title: 'Membership', cell: (node) => node.membership ?? '–' },
@@ -95,7 +95,7 @@ function seen(endpoint, node) {
   const observation = endpoint.observedBy?.find((each) => each.node === node.id)
   if (!observation || node.state !== 'alive') return h('span', { class: 'quiet' }, 'unknown')
   return observation.state === 'in service'
-    ? mark(observation.latencyMicroseconds === undefined ? 'reached' : latency(observation.latencyMicroseconds), 'good')
+    ? mark(observation.latencyMicroseconds === undefined ? 'reachable' : latency(observation.latencyMicroseconds), 'good')
     : h('span', { title: observation.error }, (observation.state === endpoint.state ? shortMark : mark)(observation.state))
 }
 

@@ -46,7 +46,9 @@ struct EndpointCare: Sendable {
 struct Scan: Sendable {
     /// When it was asked for: what came later may be missing.
     var askedAt: Instant
-    var objects: [KeyObject]
+    private(set) var objects: [KeyObject] = []
+    /// The objects that do not have an application key's label. Label allocation reads only these.
+    private(set) var labelled: [KeyObject] = []
     /// Nil for a full listing.
     var query: InventoryQuery?
     var revision: UInt64?
@@ -55,4 +57,17 @@ struct Scan: Sendable {
     var isComplete: Bool { unread == 0 }
     /// True when something was missing: the next one is asked for as soon as `EndpointCare.scanRetryAt` allows.
     var isRepeatedSoon = false
+
+    /// Starts with the objects of the previous scan.
+    init(askedAt: Instant, query: InventoryQuery?, after previous: Scan?) {
+        (self.askedAt, self.query) = (askedAt, query)
+        if let previous { (objects, labelled) = (previous.objects, previous.labelled) }
+    }
+
+    mutating func apply(_ update: InventoryUpdate) {
+        var update = update
+        update.apply(to: &objects)
+        update.added.removeAll { $0.label.hasPrefix(ObjectLabel.prefix) }
+        update.apply(to: &labelled)
+    }
 }

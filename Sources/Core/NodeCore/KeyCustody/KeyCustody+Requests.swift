@@ -143,8 +143,8 @@ extension KeyCustody {
     /// an application's key from before the cluster looked at their labels.
     private func isLabelSeen(_ label: String) -> Bool {
         let isForeign = endpoints.values.contains { endpoint in
-            (endpoint.scan?.objects ?? []).contains { object in
-                !object.label.hasPrefix(ObjectLabel.prefix) && DecoratedLabel.plain(object.label) == label
+            (endpoint.scan?.labelled ?? []).contains { object in
+                DecoratedLabel.plain(object.label) == label
                     && KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
             }
         }
@@ -162,7 +162,7 @@ extension KeyCustody {
         }
         var ambiguous: String?
         for (name, endpoint) in endpoints.sorted(by: { $0.key < $1.key }) {
-            for object in endpoint.scan?.objects ?? [] where !object.label.hasPrefix(ObjectLabel.prefix) {
+            for object in endpoint.scan?.labelled ?? [] {
                 switch KeyLabel.read(object.label, catalog.counters.numbering) {
                 case .generated(let number): highest = max(highest, number)
                 case .ambiguous: ambiguous = ambiguous ?? "\(object.label) on \(name)"

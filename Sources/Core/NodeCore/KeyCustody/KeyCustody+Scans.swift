@@ -45,13 +45,14 @@ extension KeyCustody {
     ) {
         guard var care = endpoints[name] else { return }
         care.isBeingScanned = false
-        var scan = Scan(askedAt: askedAt, objects: care.scan?.objects ?? [], query: query)
+        var scan = Scan(askedAt: askedAt, query: query, after: care.scan)
         var vanished: [KeyObject] = []
         switch result {
-        case .success(.objects(let objects)): scan.objects = objects
+        case .success(.objects(let objects)):
+            scan.apply(InventoryUpdate(revision: 0, removed: nil, added: objects, unread: 0))
         case .success(.hsm(.inventory(let update)))
         where update.removed == nil || care.scan?.revision == query?.revision:
-            update.apply(to: &scan.objects)
+            scan.apply(update)
             (scan.revision, scan.unread) = (update.revision, update.unread)
             // A module that renumbers its handles makes every object vanish and as many unread ones appear.
             if let removed = update.removed, !scan.isComplete,

@@ -6,7 +6,8 @@ import KeyCatalog
 
 extension KeyCustody {
     private static let recordingSeconds: Int64 = 60
-    /// How many master keys, newest first, are searched for while a large token has not been read completely.
+    /// How many master keys, newest first, are searched for at once while a large token has not been read completely.
+    /// Each regular scan searches for one of the others.
     private static let searchedMasterKeys = 64
 
     /// - Parameter unseen: The keys whose replica the latest scan has not shown.
@@ -28,6 +29,10 @@ extension KeyCustody {
             .sorted().suffix(Self.searchedMasterKeys)
         for key in masters where newest.contains(key.order) {
             if let identity = key.generated?.identity { search(for: identity, on: name, isUrgent: true) }
+        }
+        let older = masters.filter { !newest.contains($0.order) }.max { $0.order < $1.order }
+        if let identity = older?.generated?.identity, endpoints[name]?.searches[identity] == nil {
+            endpoints[name]?.searches[identity] = 0
         }
     }
 

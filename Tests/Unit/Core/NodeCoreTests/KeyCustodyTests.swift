@@ -47,20 +47,23 @@ private struct Leader {
     var tokens: [EndpointName: [[UInt8]: UInt64]] = [:]
     /// The name of the requests that an endpoint refuses.
     var failing: [EndpointName: String] = [:]
+    /// The keys that the token host of a large token has read. It reads only what it is asked to search for.
+    var searched: [EndpointName: Set<[UInt8]>] = [:]
 
     static let names = ["hsm-a", "hsm-b", "hsm-c"].map { EndpointName($0) }
     /// One that gets the first key as a copy: its number has it made on the second.
     static let copying = names[2]
 
     /// Three endpoints are enrolled and in service.
-    init() throws {
+    init(hasLargeTokens: Bool = false) throws {
         let settings = NodeSettings(id: NodeID(1), voters: [NodeID(1)], endpoints: Self.names)
         custody = KeyCustody(term: log.term, settings: settings, at: Moment(now: now, wallClock: 0))
         known.endpointNames = Self.names
         for name in Self.names {
-            let token = TokenDescription(
+            var token = TokenDescription(
                 label: name.rawValue, serialNumber: "serial-\(name)", manufacturer: "model", model: "model",
                 mechanisms: [], isLoggedIn: true)
+            token.servesHSMRequests = hasLargeTokens
             known.localEndpoints[name] = LocalEndpoint(life: 1, definition: nil)
             known.localEndpoints[name]?.state = .serving(token, pin: .accepted)
             tokens[name] = [:]
@@ -140,6 +143,19 @@ private struct Leader {
             return .success(.transportKey(TransportPublicKey(modulus: [1], publicExponent: [3])))
         case .scan:
             return .success(.objects([]))
+        case .hsm(.qualify):
+            var qualification = Qualification(profile: .full, usedTokenObjects: true)
+            qualification.hashes = [.sha1]
+            return .success(.hsm(.qualified(qualification)))
+        case .hsm(.inventory(let query)):
+            searched[name, default: []].formUnion(query.identities)
+            let objects = searched[name, default: []].filter { tokens[name]?[$0] != nil }.map {
+                KeyObject(
+                    label: "CMS MK 4099", identity: $0, algorithm: .aes256, isSensitive: true,
+                    isExtractable: true)
+            }
+            return .success(
+                .hsm(.inventory(InventoryUpdate(revision: 0, removed: nil, added: objects, unread: 10_000))))
         case .generate(.master(let key)):
             tokens[name]?[key.identity] = 42
             return .success(.made(adopted: false))
@@ -201,6 +217,23 @@ private struct Leader {
         leader.failing = [:]
         try leader.run(.seconds(2))
         #expect(leader.known.catalog.keys[made.operation]?.verifiedEndpoints == Leader.names)
+    }
+
+    @Test func theOldestOfManyMasterKeysIsRepairedBeforeALargeTokenHasBeenRead() throws {
+        var leader = try Leader(hasLargeTokens: true)
+        for number: UInt64 in 1...68 {
+            let request = ClientRequest.GenerateKey(
+                requestID: RequestID(high: 2, low: number), keyStore: nil, algorithm: .aes256, comment: "")
+            _ = try leader.ask(.generateKey(request), number)
+            try leader.run(.seconds(1))
+        }
+        let keys = leader.known.catalog.masterKeysInOrder
+        #expect(keys.count { $0.verifiedEndpoints == Leader.names } == 68)
+        let oldest = try #require(keys.first?.generated?.identity.bytes)
+        leader.tokens[Leader.copying]?[oldest] = nil
+        leader.searched = [:]
+        try leader.run(.seconds(90))
+        #expect(leader.tokens[Leader.copying]?[oldest] != nil)
     }
 
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {

@@ -49,13 +49,18 @@ extension ClusterKeys {
         let node = await onLoop { $0.snapshot }
         let end = ContinuousClock.now + DiscoveryLimits.whole
         let numbering = node.catalog.counters.numbering
-        let (tokens, unseen) = await scanTokens(of: node)
+        // A token that takes long to read must leave time to examine the keys on the others.
+        let (tokens, unseen) = await scanTokens(of: node, within: DiscoveryLimits.whole / 2)
         var discovery = Discovery(keys: [], numbering: numbering?.rawValue, unseen: unseen)
         for (name, objects) in tokens {
             for object in objects.filter({ Self.isForeign($0, node.catalog) })
                 .sorted(by: { ($0.label, Hex.encode($0.identity)) < ($1.label, Hex.encode($1.identity)) })
             {
-                guard discovery.keys.count < DiscoveryLimits.keys, ContinuousClock.now < end else { break }
+                guard discovery.keys.count < DiscoveryLimits.keys, ContinuousClock.now < end else {
+                    discovery.unseen.append(
+                        .init(endpoint: name, reason: "too many keys; the list ends before \(object.label)"))
+                    break
+                }
                 discovery.keys.append(await discovered(object, on: name, node.catalog, numbering))
             }
         }
@@ -200,16 +205,23 @@ extension ClusterKeys {
         let catalog = node.catalog
         let ofApplications = catalog.mislabelledKeys.filter { $0.applicationLabel == request.label }
             .compactMap(Self.standing).filter { $0.0 == request.endpoint }.map(\.1)
-        let scan = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
-        guard
-            case .success(.objects(let objects)) = await list(request.endpoint, scan)
-        else {
-            throw ManagementError(
-                .notEnoughEndpoints,
-                detail: "Node \(configuration.node) cannot scan \(request.endpoint) at the moment.",
-                requestID: requestID)
+        func isWanted(_ object: KeyObject) -> Bool {
+            Self.isForeign(object, catalog) && object.label == request.label
         }
-        let foreign = objects.filter { Self.isForeign($0, catalog) && $0.label == request.label }
+        var foreign = await search(request.endpoint, for: request.label, node).filter(isWanted)
+        if foreign.isEmpty {
+            // A module may list a label with a suffix by which it cannot be found.
+            let result = await list(request.endpoint, .scan(labelPrefix: KeyLabel.prefix))
+            guard case .success(.objects(let objects)) = result else {
+                let reason =
+                    if case .failure(let failure) = result { failure.detail } else { "unexpected response" }
+                throw ManagementError(
+                    .notEnoughEndpoints,
+                    detail: "Node \(configuration.node) cannot scan \(request.endpoint): \(reason).",
+                    requestID: requestID)
+            }
+            foreign = objects.filter(isWanted)
+        }
         let found = (foreign + ofApplications).filter { object in
             (request.id.map { $0.lowercased() == Hex.encode(object.identity) } ?? true)
         }
@@ -226,6 +238,19 @@ extension ClusterKeys {
                 whatToDo: "Also specify the CKA_ID (--id).", requestID: requestID)
         }
         return object
+    }
+
+    /// The known objects after a search for a label, which does not wait until a large token has been read.
+    private func search(_ name: EndpointName, for label: String, _ node: Node) async -> [KeyObject] {
+        guard node.members(olderThan: HSMCommand.version).isEmpty,
+            case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
+            token.servesHSMRequests == true
+        else { return [] }
+        var query = InventoryQuery(revision: nil)
+        query.labels = [label]
+        let result = await call(name, .hsm(.inventory(query)), within: DiscoveryLimits.call)
+        guard case .success(.hsm(.inventory(let update))) = result else { return [] }
+        return update.added
     }
 
     /// Decides how labels are to be read.

@@ -173,13 +173,15 @@ extension ClusterRecovery {
 extension ServicePart {
     /// What every token holds of master keys and of keys of the cluster, and the endpoints that could not be looked at.
     func scanTokens(
-        of node: Node
+        of node: Node, within patience: Duration = DiscoveryLimits.whole
     ) async -> (tokens: [(name: EndpointName, objects: [KeyObject])], unseen: [Discovery.UnseenEndpoint]) {
         var tokens: [(name: EndpointName, objects: [KeyObject])] = []
         var unseen: [Discovery.UnseenEndpoint] = []
-        for name in node.allEndpointNames {
-            let request = EndpointRequest.scan(labelPrefix: KeyLabel.prefix)
-            switch await list(name, request) {
+        let scans = node.allEndpointNames.map { name in
+            (name, Task { await list(name, .scan(labelPrefix: KeyLabel.prefix), within: patience) })
+        }
+        for (name, scan) in scans {
+            switch await scan.value {
             case .success(.objects(let objects)): tokens.append((name, objects))
             case .success: unseen.append(.init(endpoint: name, reason: "unexpected response"))
             case .failure(let failure): unseen.append(.init(endpoint: name, reason: failure.detail))

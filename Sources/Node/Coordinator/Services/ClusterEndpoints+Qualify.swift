@@ -109,10 +109,13 @@ extension ClusterEndpoints {
         ]
         for trial in found.trials {
             let restriction = trial.restriction.flatMap(HSMRestriction.init)
+            let isOptional = trial.name.hasSuffix("SHA-256") && found.hashes.contains(.sha1)
+            let effect =
+                restriction?.effect ?? (isOptional ? "no action is needed, because SHA-1 is used" : nil)
             steps.append(
                 .init(
                     trial.name, trial.error == nil ? .passed : .restricted,
-                    detail: trial.error.map { $0 + (restriction.map { "; \($0.effect)" } ?? "") }
+                    detail: trial.error.map { $0 + (effect.map { "; \($0)" } ?? "") }
                         ?? milliseconds(trial.microseconds),
                     whatToDo: restriction?.remedy))
         }

@@ -63,9 +63,10 @@ struct MasterKeyMaking {
             key.sealed == true && verified.isEmpty
             ? "in the software key store"
             : "verified replicas on \(verified.isEmpty ? "no endpoint" : verified)"
+        let state = key.state == .active && !key.active ? "older than the current key" : "state \(key.state)"
         var text =
             "\(done) \(key.label)\(key.active ? " *" : ""): \(key.algorithm), KCV \(key.kcv ?? "-"), "
-            + "\(key.factoryKey == true ? "factory key" : "state \(key.state)"), \(place)."
+            + "\(key.factoryKey == true ? "factory key" : state), \(place)."
         if !missing.isEmpty { text += " Not yet on \(missing.joined(separator: ", "))." }
         for note in key.notes ?? [] { text += " \(note)" }
         return text.printable

@@ -83,6 +83,27 @@ extension ClusterEndpoints {
         return check
     }
 
+    /// Rejects paths that are shown to lead to different stores, because no key would be copied between them.
+    func checkPaths(_ names: [EndpointName], to store: String, _ requestID: RequestID)
+        async throws(ManagementError)
+    {
+        let catalog = await onLoop { $0.catalog }
+        let declared = catalog.presentEndpoints.filter { catalog.endpoints[$0]?.sharedStore == store }
+        let paths = (declared + names).compactMap { catalog.endpoints[$0] }
+            .filter { $0.transportKey != nil && $0.profile?.restrictions != nil }
+        guard let first = paths.first, let modulus = first.transportKey?.modulus else { return }
+        for path in paths where path.transportKey?.modulus != modulus {
+            let answer = await send(.hsm(.qualify(usesTokenObjects: false)), to: path.name, isMember: true)
+            guard case .success(.hsm(.qualified(let found))) = answer, !found.transportKeys.contains(modulus)
+            else { continue }
+            throw ManagementError(
+                .invalidRequest,
+                detail: "\(path.name) does not see the keys of \(first.name), so they are not one key store.",
+                whatToDo: "Independent HSMs need no declaration. Otherwise, check the vendor's replication.",
+                requestID: requestID)
+        }
+    }
+
     /// An endpoint that is only tried out has no routes.
     private func send(_ request: EndpointRequest, to name: EndpointName, isMember: Bool) async -> Result<
         EndpointReply, EndpointFailure

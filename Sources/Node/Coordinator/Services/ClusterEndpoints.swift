@@ -64,7 +64,10 @@ final class ClusterEndpoints: EndpointService, ServicePart {
     package func changeEndpoint(
         _ name: EndpointName, _ change: EndpointChange, requestID: RequestID
     ) async throws(ManagementError) -> EndpointStatus {
-        switch change {
+        if case .share(let share) = change, let store = share.store {
+            try await checkPaths([name] + share.with, to: store, requestID)
+        }
+        return switch change {
         case .drain: try await done(.drainEndpoint(name), to: name, requestID)
         case .share(let share):
             try await done(

@@ -10,8 +10,10 @@ extension ClusterKeys {
     func repairAdoption(of key: MasterKey, _ request: AdoptMasterKey, _ requestID: RequestID)
         async throws(ManagementError) -> MasterKeyStatus
     {
-        // `use` always includes derivation, which cannot be added later.
-        var uses = request.use.map { key.usage.contains(.derive) ? $0 : $0.subtracting(.derive) }
+        // `use` always includes derivation, which cannot be added later. The catalog rejects a request for it alone.
+        var uses = request.use.map {
+            key.usage.contains(.derive) || $0 == .derive ? $0 : $0.subtracting(.derive)
+        }
         if uses == nil, let original = key.adopted?.object,
             case .success(.examined(let report)) = await call(
                 request.endpoint, .examine(original), within: DiscoveryLimits.call),

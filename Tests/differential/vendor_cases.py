@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from cryptoki import Mechanism, Words
 from front_end import software_encrypt
 from vendor_cluster import BLOCK, STORED, expect, expect_in, vendor_cluster
-from vendor_workflow import card_key, ceremony, check_value
+from vendor_workflow import PRESETS, card_key, ceremony, check_value
 
 from cluster import REPOSITORY, execute, send, wait_for
 
@@ -117,6 +117,14 @@ def shared_store_is_detected_and_awaited(options):
         expect(cluster.holders(first), ["hsm-a"], "replicas without the declaration")
 
 
+def independent_hsms_cannot_be_shared(options):
+    with vendor_cluster(options, TWO) as cluster:
+        status, output = cluster.attempt("endpoints", "share", *TWO, "--store", "group")
+        expect(status != 0, True, output)
+        expect_in("not one key store", output)
+        expect(cluster.holders(cluster.generate()["label"]), list(TWO), "replicas")
+
+
 def imports_need_no_export(options):
     with vendor_cluster(options, dict.fromkeys(THREE, "no-export"), change=without_last_endpoint) as cluster:
         wrapping, first, second = (os.urandom(32) for _ in range(3))
@@ -182,6 +190,11 @@ def adoption_keeps_uses_and_originals(options):
                 with cluster.direct(other) as token:
                     expect([token.encrypt(key) for key in token.find(label)], [software_encrypt(value, BLOCK)], other)
             expect(cms.encrypt(cms.key(label, ENCRYPT=True)), software_encrypt(value, BLOCK), label)
+        with cluster.direct("hsm-a") as token:
+            token.create("CMS MK 4153", value := os.urandom(32), ENCRYPT=True, DERIVE=False, EXTRACTABLE=True)
+        adopt = ["masterkey", "adopt", "CMS MK 4153", "--endpoint", "hsm-a", "--check-value", check_value(value)]
+        expect("derive" in cluster.run(*adopt, "--yes")["use"], False, "derivation")
+        expect_in("derivation cannot be added", cluster.attempt(*adopt, "--yes", "--use", "derive")[1])
 
 
 def application_keys_are_adopted(options):
@@ -236,11 +249,12 @@ def lost_login_on_only_hsm_fails_no_call(options):
         expect(cluster.calls("hsm-a").count("C_Login") > before, True, "a new login")
 
 
-def pin_rotation_fails_no_call(options):
-    """The procedure in docs/operate/nodes-and-hsms.md."""
-    with vendor_cluster(options, TWO, nodes=3) as cluster, ThreadPoolExecutor() as pool:
+def rotate_pin(options, rules, name):
+    """The procedure in docs/operate/nodes-and-hsms.md, while an application works over TLS."""
+    with vendor_cluster(options, rules, nodes=3) as cluster, ThreadPoolExecutor() as pool:
         cms, done = cluster.application(), threading.Event()
         key = cms.create("CMS MK 00", value := os.urandom(32))
+        has_other = len(rules) > 1
 
         def work():
             while not done.wait(0.02):
@@ -248,15 +262,17 @@ def pin_rotation_fails_no_call(options):
 
         load = pool.submit(work)
         try:
-            cluster.run("endpoints", "drain", "hsm-b")
-            change_pin(cluster, "hsm-b")
-            cluster.pin_file("hsm-b").write_text("another-pin")
+            if has_other:
+                cluster.run("endpoints", "drain", name)
+            change_pin(cluster, name)
+            cluster.pin_file(name).write_text("another-pin")
             for node in (1, 2, 3):
-                before = cluster.calls("hsm-b").count("C_Login")
+                before = cluster.calls(name).count("C_Login")
                 send(signal.SIGTERM, cluster.processes(node)[1:])
-                wait_for("the login", lambda before=before: cluster.calls("hsm-b").count("C_Login") > before)
+                wait_for("the login", lambda before=before: cluster.calls(name).count("C_Login") > before)
                 wait_for("the check", lambda: cluster.attempt("connections", "check")[0] == 0)
-            cluster.run("endpoints", "enable", "hsm-b")
+            if has_other:
+                cluster.run("endpoints", "enable", name)
             cluster.await_service()
         finally:
             done.set()
@@ -266,6 +282,65 @@ def pin_rotation_fails_no_call(options):
             [],
             "rejections",
         )
+        expect(cluster.holders(cluster.generate()["label"]), list(rules), "replicas of a new key")
+
+
+def pin_rotation_fails_no_call(options):
+    rotate_pin(options, TWO, "hsm-b")
+
+
+def pin_rotation_on_only_hsm_fails_no_call(options):
+    rotate_pin(options, {"hsm-a": ""}, "hsm-a")
+
+
+def single_hsm_generates_under_every_preset(options):
+    with vendor_cluster(options, {"hsm-a": ""}) as cluster:
+        cms = cluster.application()
+        for number, preset in enumerate(PRESETS):
+            cluster.order("hsm-a", f"vendor {preset}")
+            cluster.run("connections", "qualify", "hsm-a")
+            key = cms.create(f"CMS MK 0{number}", value := os.urandom(32))
+            expect(cms.encrypt(key), software_encrypt(value, BLOCK), f"the imported key on {preset}")
+            expect(len(card_key(cluster, cluster.generate()["label"])), len(BLOCK), f"a card key on {preset}")
+            public, private = cms.generate_pair(preset)
+            cms.verify(public, cms.sign(private))
+
+
+def adoption_does_not_wait_for_large_token(options):
+    with vendor_cluster(options, TWO) as cluster:
+        # The token host must not see the objects before the distance applies.
+        cluster.order("hsm-b", "C_FindObjectsInit 0x31")
+        values = {"hsm-a": ("CMS MK 4150", os.urandom(32)), "hsm-b": ("CMS MK 4151", os.urandom(32))}
+        for name, (label, value) in values.items():
+            with cluster.direct(name) as token:
+                for number in range(600 if name == "hsm-b" else 0):
+                    token.generate(f"other {number}")
+                token.create(label, value, EXTRACTABLE=True)
+        cluster.order("hsm-b", "distance 100")
+        found = cluster.run("masterkey", "discover")
+        expect([key["label"] for key in found["keys"]], ["CMS MK 4150"], "keys on the small token")
+        expect([one["endpoint"] for one in found["unseen"]], ["hsm-b"], "tokens that are still being read")
+        label, value = values["hsm-b"]
+        cluster.run("masterkey", "adopt", label, "--endpoint", "hsm-b", "--check-value", check_value(value), "--yes")
+        expect(card_key(cluster, label), software_encrypt(value, BLOCK), "a card key")
+
+
+def overdue_verification_is_reported(options):
+    def verified_at():
+        return {one["endpoint"]: one["verifiedAt"] for one in cluster.run("masterkey", "list")[0]["replicas"]}
+
+    with vendor_cluster(options, TWO) as cluster:
+        cluster.generate()
+        cluster.order("hsm-b", "C_FindObjectsInit 0x31")
+        time.sleep(150)
+        expect("overdue" in warnings(cluster), False, "an early warning")
+        wait_for("the warning", lambda: "replicas on hsm-b is overdue" in warnings(cluster))
+        expect("hsm-a is overdue" in warnings(cluster), False, "a warning about the working HSM")
+        times = verified_at()
+        expect(times["hsm-a"] > times["hsm-b"], True, f"a later verification on hsm-a in {times}")
+        cluster.order("hsm-b")
+        wait_for("the end of the warning", lambda: "overdue" not in warnings(cluster))
+        expect(verified_at()["hsm-b"] > times["hsm-b"], True, "a new verification")
 
 
 def label_search_and_loss_on_distant_hsm(options):
@@ -309,6 +384,7 @@ CASES = [
     refusal_moves_to_next_hsm,
     uses_are_not_widened_silently,
     shared_store_is_detected_and_awaited,
+    independent_hsms_cannot_be_shared,
     imports_need_no_export,
     oaep_uses_sha256,
     adoption_keeps_uses_and_originals,
@@ -316,6 +392,10 @@ CASES = [
     changed_pin_costs_one_attempt,
     lost_login_on_only_hsm_fails_no_call,
     pin_rotation_fails_no_call,
+    pin_rotation_on_only_hsm_fails_no_call,
+    single_hsm_generates_under_every_preset,
+    adoption_does_not_wait_for_large_token,
+    overdue_verification_is_reported,
     label_search_and_loss_on_distant_hsm,
     slow_rsa_generation_is_no_hang,
 ]

@@ -13,7 +13,9 @@ extension Catalog {
         guard command.isPlain, !command.writesItself, origin != nil || isNotable(command) else {
             return command
         }
-        let (action, subject) = description(of: command)
+        let (action, described) = description(of: command)
+        // The state may have changed since, so the record must not read like another change.
+        let subject = (isRepetition(command, origin) ? "repeated request, nothing changed: " : "") + described
         let subjects = AuditRecord.subjects(subject, source: origin?.source)
         let demand = demand(for: command, origin)
         let isGuarded = demand?.action.isRequired(by: access.rules.approvals) == true
@@ -46,6 +48,18 @@ extension Catalog {
             }
         }
         return .audited(inner, note)
+    }
+
+    /// Whether the request has been applied before and will not be applied again.
+    private func isRepetition(_ command: CatalogCommand, _ origin: RequestOrigin?) -> Bool {
+        switch command {
+        case .partitions(_, let id): return partitions.requests.contains { $0.id == id }
+        case .access(let order):
+            if case .enrol = order.command { return false }
+            guard command.needsName, origin?.digest != nil, let id = origin?.requestID else { return false }
+            return requests.note(of: id, isOfCards: false) != nil
+        default: return false
+        }
     }
 
     private func demand(for command: CatalogCommand, _ origin: RequestOrigin?) -> AuditNote.Demand? {

@@ -15,7 +15,7 @@ extension Catalog {
     mutating func apply(_ command: PartitionCommand, _ id: RequestID, _ changes: inout [RowChange])
         throws(CatalogRefusal) -> CatalogOutcome
     {
-        let digest = FNV1a.hash((command.entry.action + command.entry.subject).utf8)
+        let digest = FNV1a.hash((command.entry.action + command.entry.subject + command.passwordHash).utf8)
         if let known = partitions.requests.first(where: { $0.id == id }) {
             guard known.digest == digest else { throw .requestConflict(id) }
             return .done

@@ -106,6 +106,15 @@ extension PartitionCommand {
         }
     }
 
+    /// Empty unless the command sets a password. A repetition with another password must not appear to succeed.
+    var passwordHash: String {
+        switch self {
+        case .addUser(let user, _): user.passwordHash
+        case .setPassword(_, let hash, _, _): hash
+        default: ""
+        }
+    }
+
     private static func summary(_ role: ApplicationUser.Role?, _ partition: String?, _ certificate: String?)
         -> String
     {

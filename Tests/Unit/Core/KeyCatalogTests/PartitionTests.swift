@@ -67,6 +67,21 @@ import Testing
         }
     }
 
+    @Test func aRepeatedRequestIsRecordedAsOneAndCannotSetAnotherPassword() {
+        var ledger = prepared()
+        let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: identifier(50))
+        let outcomes = ["$6$a", "$6$a", "$6$b"].map { hash in
+            let user = ApplicationUser(name: "web", role: .user, passwordHash: hash)
+            let command = CatalogCommand.partitions(.addUser(user, partition: "default"), identifier(50))
+            let entry = ledger.catalog.entry(for: command, origin: origin, at: 1)
+            return ledger.apply(entry)
+        }
+        #expect(outcomes == [.done, .done, .refused(.requestConflict(identifier(50)))])
+        let audit = ledger.catalog.audit
+        let subjects = (audit.next - 3..<audit.next - 1).compactMap { audit.line($0)?.record.subject }
+        #expect(subjects.map { $0.hasPrefix("repeated request") } == [false, true])
+    }
+
     @Test func everyFieldOfAKeyHasAStoredName() throws {
         var ledger = prepared()
         ledger.apply(intent(1))

@@ -209,8 +209,9 @@ extension Catalog {
         case .noteTransfer: ("leadership.transfer", "")
         case .registerNode(let record): ("node.register", "\(record.id)")
         case .forgetNode(let node): ("node.forget", "\(node)")
-        case .keepObject(let key, _, let check): ("object.import", "\(key.summary), KCV \(check)")
-        case .object(let request, _): description(of: request)
+        case .keepObject(let key, let order, let check):
+            ("object.import", "\(key.summary), KCV \(check)" + placement(key, order))
+        case .object(let request, let order): description(of: request, order)
         case .credentials(let order): auditEntry(of: order.command)
         case .access(let order): description(of: order.command)
         case .audited(let command, _), .controlled(let command, _), .named(let command, _):

@@ -110,12 +110,28 @@ extension Catalog {
         return isPublicHalf ? "public key \((application.publicTemplate ?? []).name)" : application.summary
     }
 
-    func description(of request: ObjectRequest) -> (action: String, subject: String) {
+    /// The partition of an object, and whether a new key will be exportable there.
+    func placement(_ key: ApplicationKey?, _ order: ObjectOrder) -> String {
+        guard let slot = order.owner?.partition else { return "" }
+        let isExportable =
+            partitions[slot]?.allowsExport == true && key?.template.flag(ObjectNumbers.extractable) == true
+        return (isExportable ? ", exportable" : "") + ", partition \(partitions.name(of: slot))"
+    }
+
+    /// The attributes 0x103 to 0x10C.
+    private static let permissionNames = [
+        "SENSITIVE", "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP", "SIGN", "SIGN_RECOVER", "VERIFY",
+        "VERIFY_RECOVER", "DERIVE",
+    ]
+
+    func description(of request: ObjectRequest, _ order: ObjectOrder) -> (action: String, subject: String) {
         switch request {
-        case .generate(let key): return ("object.generate", key.summary)
-        case .keep(let key, _): return ("object.import", key.summary)
-        case .create(let attributes): return ("object.create", "\(attributes.className) \(attributes.name)")
-        case .destroy(let number): return ("object.destroy", "\(number), \(objectName(number))")
+        case .generate(let key): return ("object.generate", key.summary + placement(key, order))
+        case .keep(let key, _): return ("object.import", key.summary + placement(key, order))
+        case .create(let attributes):
+            return ("object.create", "\(attributes.className) \(attributes.name)" + placement(nil, order))
+        case .destroy(let number):
+            return ("object.destroy", "\(number), \(objectName(number))" + placement(nil, order))
         case .change(let number, let attributes):
             let changes = attributes.map { attribute in
                 switch attribute.type {
@@ -124,7 +140,8 @@ extension Catalog {
                 case 0x102: "CKA_ID to \(Hex.encode(attribute.value))"
                 // The uses. Other values may be confidential.
                 case 0x103...ObjectNumbers.derive:
-                    "attribute 0x\(String(attribute.type, radix: 16)) to \(Hex.encode(attribute.value))"
+                    "CKA_\(Self.permissionNames[Int(attribute.type - 0x103)]) to \(attribute.value != [0])"
+                case ObjectNumbers.extractable: "CKA_EXTRACTABLE to \(attribute.value != [0])"
                 default: "attribute 0x\(String(attribute.type, radix: 16))"
                 }
             }

@@ -190,6 +190,7 @@ final class GatewayLoop {
     private func rejection(of accepted: AcceptedConnection) -> String? {
         let (limits, node) = (state.settings.limits, state.settings.node)
         if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
+            state.cluster.noteRevoked(certificate, from: "\(accepted.address)")
             return "the certificate (\(certificate)) is revoked"
         }
         if mailbox.connectionCount.load(ordering: .relaxed) >= limits.connections {

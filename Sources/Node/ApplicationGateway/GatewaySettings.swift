@@ -70,4 +70,6 @@ package protocol GatewayCluster: Sendable {
     /// Publishes every change that has been acknowledged so far. `completion` is called once, within a few seconds,
     /// with false if no quorum confirmed that.
     func synchronize(completion: @escaping @Sendable (Bool) -> Void)
+    /// Records that a client has connected with a revoked certificate. Does not block.
+    func noteRevoked(_ certificate: CertificateID, from address: String)
 }

@@ -48,8 +48,10 @@ final class ActivityRecorder: Sendable {
             for (use, count) in activity.uses {
                 // The API records its own callers.
                 guard let caller = use.caller, let key = loop.catalog.keys[use.key] else { continue }
+                let partition = loop.catalog.partitions.name(of: key.partition)
                 let name =
-                    key.application == nil ? key.label : "\(key.number), \(key.applicationLabel.quoted)"
+                    key.application == nil
+                    ? key.label : "\(key.number), \(key.applicationLabel.quoted), partition \(partition)"
                 loop.audit.record(
                     AuditEvent(
                         .keyUse, actor: caller.actor, action: "key.use", subject: name, source: caller.source,

@@ -35,6 +35,16 @@ struct GatewayBridge: GatewayCluster {
         }
     }
 
+    func noteRevoked(_ certificate: CertificateID, from address: String) {
+        // Without the port, so that repeated attempts are aggregated.
+        let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
+        loop.audit.record(
+            AuditEvent(
+                .failedLogin, actor: AuditEvent.unknownActor, action: "application.login",
+                subject: "revoked certificate (\(certificate))", outcome: "refused: unauthorized",
+                source: "\(certificate.holder) at \(host)"))
+    }
+
     private func publish(
         _ index: LogIndex, by deadline: DispatchTime, _ completion: @escaping @Sendable (Bool) -> Void
     ) {

@@ -115,6 +115,11 @@ extension ClusterAccess {
             }
         }
         guard var failure else { return }
+        // A key that is rejected before its import starts leaves no other record.
+        await record(
+            AuditEvent(
+                .action, actor: Ceremony.actor, action: "ceremony.complete", subject: "\(ceremony.id)",
+                outcome: "refused: \(failure.code.rawValue)", source: origin.source))
         failure.requestID = nil
         if failure.code == .componentRefused {
             failure.whatToDo =

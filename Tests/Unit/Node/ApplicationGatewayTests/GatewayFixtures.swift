@@ -69,6 +69,8 @@ final class TestPeers: Sendable {
             return true
         }
 
+        func noteRevoked(_ certificate: CertificateID, from address: String) {}
+
         func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
             completion(peers.onRead.withLock { $0 }(node))
         }

@@ -94,6 +94,15 @@ class ListTests(CardTest):
         for text in *texts, f"AA01,{KEY}\n", f"serial\nAA01/{KEY}\n", f"serial,holder\nAA01,{KEY * 9}\n":
             self.assertNotIn(KEY[:8], self.load(self.file(text), self.kind, status=64))
 
+    def test_a_key_column_is_not_taken_for_serial_numbers_silently(self):
+        file = self.file(f"serial\n{KEY}{KEY[:16]}\n")
+        report = self.load(file, self.kind, "--check")
+        self.assertIn("as long as keys", report)
+        self.assertNotIn(KEY[:8], report)
+        file, yubikeys = self.file("serial\n4294967295\n4294967296\n"), self.define("--preset", "yubikey")
+        self.assertIn(":3: the serial number '4294967296' is too large", self.load(file, yubikeys, status=64))
+        self.load(file, yubikeys, "--mixed-lengths")
+
     def test_columns_are_mapped_by_position_without_a_header(self):
         file = self.file("1;AA01;Example, A\n2;AA02;Example, B\n")
         self.load(file, self.kind, "--no-header", "--column", "serial=2", "--column", "holder=C")

@@ -93,6 +93,17 @@ package struct ImportList: Sendable {
                 )
             }
         }
+        // A PIV card reports its number in 32 bits, so a larger one would never match a card in a reader.
+        let numbered = Set(
+            types.filter { $0.family == CardFamily.piv.rawValue && $0.serials == SerialForm.decimal.rawValue }
+                .map(\.name))
+        for entry in rows.entries
+        where !allowsMixedLengths && numbered.contains(entry.name.type) && UInt32(entry.name.serial) == nil {
+            rows.problems.add(
+                entry.line,
+                "the serial number \(entry.name.serial.quotedCell) is too large for a YubiKey. If it is correct, "
+                    + "allow different lengths (--mixed-lengths).")
+        }
         try rows.problems.check()
         var digest: UInt64 = 0
         cards = rows.entries.map { entry in

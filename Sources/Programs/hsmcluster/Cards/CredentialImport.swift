@@ -87,6 +87,11 @@ extension Credentials {
                     allowsMixedLengths: mixedLengths || revision != nil, types: try await directory.types(),
                     masterKeys: try await directory.masterKeyLabels())
                 list.id = importID?.lowercased() ?? list.id
+                if list.cards.contains(where: { Self.mayBeKey($0.item.serial) }) {
+                    Terminal.note(
+                        "warning: some serial numbers are as long as keys. Check that the right column is read."
+                    )
+                }
                 if !takeBack {
                     let unspecified = list.cards.count { $0.group.key == nil }
                     guard unspecified == 0 || !correct else {
@@ -116,6 +121,11 @@ extension Credentials {
         private static let individualCorrections = 1_000
         private static let namedCards = 20
 
+        /// Whether a serial number is longer than a GUID, which suggests that a column of keys was read by mistake.
+        private static func mayBeKey(_ serial: String) -> Bool {
+            serial.utf8.count > 32 && serial.allSatisfy(\.isHexDigit)
+        }
+
         private func apply(_ list: ImportList, _ effects: Effects, _ client: ManagementClient) async throws {
             let cards = revision == nil ? list.cards : effects[takeBack ? .remove : .correct] ?? []
             for line in summary(effects) { Terminal.note(line) }
@@ -144,7 +154,9 @@ extension Credentials {
             var lines = ImportEffect.allCases.compactMap { effect in
                 effects[effect].map { cards in
                     let names =
-                        cards.prefix(Self.namedCards).map(\.item.serial)
+                        cards.prefix(Self.namedCards).map(\.item.serial).map {
+                            Self.mayBeKey($0) ? $0.quotedCell : $0
+                        }
                         + (cards.count > Self.namedCards ? ["…"] : [])
                     return "\(cardCount(cards.count)) \(effect.summary): \(names.joined(separator: ", "))"
                 }

@@ -134,7 +134,9 @@ struct Credentials: AsyncParsableCommand {
                 case .json: Output.json(page)
                 case .text:
                     print(CredentialTables.credentials(page.credentials))
-                    Terminal.note("\(page.inUse) cards in use, \(page.updateNeeded) need an update.")
+                    Terminal.note(
+                        "\(page.inUse) cards in use, \(page.updateNeeded) need an update. To list retired cards, use --state Retired."
+                    )
                     if let next = page.next { Terminal.note("more: --after \(next)") }
                 }
             }

@@ -28,9 +28,10 @@ def test_records_name_actor_source_object_and_change(c):
     wait_for(lambda: {each["actor"] for each in c.records("key.use")} == {"admin", "application app"})
     assert any("invoices" in each["subject"] for each in c.records("key.use"))
     c.pkcs11("--delete-object", "--type", "privkey", "--id", "01")
+    pattern = "invoices.*partition default.*client application"
     for action in ("object.generate", "object.destroy"):
         record = c.records(action)[-1]
-        assert record["actor"] == "application app" and re.search("invoices.*client application", record["subject"])
+        assert record["actor"] == "application app" and re.search(pattern, record["subject"]), record
 
 
 def test_failed_logins_are_recorded_without_the_password(c):
@@ -38,6 +39,14 @@ def test_failed_logins_are_recorded_without_the_password(c):
     record = wait_for(lambda: c.records("application.login"))[0]
     assert record["actor"] == "application app" and "client application" in record["subject"], record
     c.assert_not_stored(b"mistyped-password")
+
+
+def test_a_revoked_application_is_recorded(c):
+    c.cli("certificates", "client", "stolen", "--authority", "ca", "--to", "client/stolen")
+    c.cli("certificates", "revoke", "client/stolen.pem")
+    c.write("stolen.conf", c.read("client/provider-remote.conf").replace("client/application.", "client/stolen."))
+    c.pkcs11("-O", ok=False, HSMCLUSTER_PROVIDER_CONF=str(c.folder / "stolen.conf"))
+    wait_for(lambda: any(re.search("revoked.*client stolen", one["subject"]) for one in c.records("application.login")))
 
 
 def test_strangers_cannot_fill_the_log(c):

@@ -159,6 +159,7 @@ def test_each_custodian_enters_their_own_component(c):
     assert "completed" in enter("dora", parts["dora"])
     assert next(each for each in c.json("masterkey", "list") if each["active"])["kcv"].lower() == check_value(key)
     assert {each["actor"] for each in c.records("ceremony.component") if each["outcome"] == "done"} == set(parts)
+    wait_for(lambda: any(each["outcome"].startswith("refused") for each in c.records("ceremony.complete")))
     for secret in (key, *parts.values()):
         c.assert_not_stored(secret)
 

@@ -290,7 +290,8 @@ extension ManagementError.Code {
         case .endpointNeeded:
             Facts(
                 httpStatus: 409, retryable: false, title: "Master keys depend on the endpoint",
-                whatToDo: "Add another endpoint and wait until it has the keys, then remove this one.")
+                whatToDo:
+                    "Bring back or remove any failed HSM, or add another and wait until it has the keys.")
         case .endpointWithdrawn:
             Facts(
                 httpStatus: 409, retryable: false, title: "The endpoint was drained or removed",

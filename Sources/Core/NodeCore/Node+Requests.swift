@@ -173,6 +173,9 @@ extension Node {
         case .drainEndpoint(let name): propose(.drainEndpoint(name), for: .client(ticket))
         case .enableEndpoint(let name): propose(.enableEndpoint(name), for: .client(ticket))
         case .removeEndpoint(let name, let isForced):
+            if !isForced, let refusal = known.objection(toRemoving: name) {
+                return answer(ticket, .refused(.catalog(refusal)))
+            }
             propose(.removeEndpoint(name, isForced: isForced), for: .client(ticket))
         case .addEndpoint(let name, let definition, let requestID):
             propose(.addEndpoint(name, definition, requestID: requestID), for: .client(ticket))

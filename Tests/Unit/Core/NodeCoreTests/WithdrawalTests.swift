@@ -58,6 +58,19 @@ import Testing
         #expect(wasMissed && isBack)
     }
 
+    @Test func theOnlyAvailableSourceIsRemovedOnlyByForce() throws {
+        let cluster = TestCluster.ready()
+        let key = try makeKey(1, cluster)
+        let (failed, healthy) = (key.sources[0], key.sources[1])
+        cluster.take(failed, away: true)
+        let isNoticed = cluster.run(until: { catalog(cluster)?.endpointsInService.contains(failed) == false })
+        #expect(isNoticed)
+        #expect(
+            ask(cluster, .removeEndpoint(healthy, isForced: false))
+                == .refused(.catalog(.keysNeedEndpoint(healthy, labels: [key.label], count: 1))))
+        #expect(ask(cluster, .removeEndpoint(healthy, isForced: true)) == .done)
+    }
+
     @Test(arguments: [0, 3, 10, 40])
     func anEndpointIsRemovedAndComesBackWithEveryKeyThoughTheLeaderDies(moment: Int64) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 7)

@@ -42,7 +42,7 @@ def rotate_to_offline_token(site):
 
     site.ask("access", "add", "approver", "--role", "custodian", "--role", "administrator")
     site.ask("access", "token", "approver", "--to", "approver.token")
-    site.ask("policy", "require", "recovery-keys")
+    site.ask("policy", "require", "generate")
     with_approval(site, "recovery-keys", "add", "offline", "offline.der", "--yes")
     wait_for("wrapped keys", lambda: not site.warns("not yet wrapped"))
     assert [key["name"] for key in with_approval(site, "recovery-keys", "remove", "old")] == ["offline"]
@@ -108,7 +108,9 @@ def master_key_states(site, application):
     site.ask("keys", "policy", "--rotation-period", "1s")
     assert site.warns("due for rotation")
     site.refused("key-state", "masterkey", "destroy", MASTER, "--yes")
-    site.rotate()
+    successor = with_approval(site, "masterkey", "generate", "--algorithm", "aes256", "--yes")["label"]
+    requested = json.loads(site.ask("keys", "history", successor)["report"])["events"][0]
+    assert (requested["event"], requested["actor"], requested["approvedBy"]) == ("requested", "admin", ["approver"])
     for action in ("suspend", "deactivate", "compromise"):
         site.ask("keys", action, MASTER, "--yes", "--reason", f"test of {action}")
         await_result(DENIED, lambda: error_of(application.derive, MASTER))

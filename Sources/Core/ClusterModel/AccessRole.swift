@@ -76,9 +76,10 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
         }
     }
 
-    /// Whether a policy names this rule or the one that includes it.
+    /// Whether a policy names this rule or the one that includes it. Every rule includes `recoveryKeys`, because
+    /// whoever enrols a recovery key can read all keys from the next backup.
     package func isRequired(by policy: [ApprovalAction]) -> Bool {
-        policy.contains { $0 == self || $0 == parent }
+        policy.contains { $0 == self || $0 == parent || self == .recoveryKeys }
     }
 
     /// In the order of their names.

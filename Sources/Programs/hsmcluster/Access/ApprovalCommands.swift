@@ -166,7 +166,7 @@ struct Policy: ParsableCommand {
                   generate             generating master keys
                   import               importing master keys; key ceremonies
                   key-stores           changing key stores; includes:
-                    recovery-keys      enrolling and removing recovery keys
+                    recovery-keys      enrolling and removing recovery keys; every action includes it
                     destruction        destroying keys; if listed, also through PKCS#11
                   endpoint-removal     removing HSMs, declaring a site down; includes:
                     endpoint-addition  adding, trying or re-enrolling HSMs; adding nodes

@@ -29,7 +29,7 @@ const parents = {
   'application-users': 'accounts', 'key-access': 'accounts',
 }
 
-const isRequired = (action) => [action, parents[action]].some((rule) => known.policy.approvals.includes(rule))
+const isRequired = (action) => known.policy.approvals.some((rule) => [action, parents[action]].includes(rule) || action === 'recovery-keys')
 const tally = (approval) => `${approval.approvedBy.length} of ${approval.requiredApprovals ?? 1}`
 
 /** Warns if taking these roles from one person leaves too few approvers. */

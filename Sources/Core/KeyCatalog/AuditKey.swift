@@ -9,6 +9,12 @@ extension RequestID {
     /// True for requests that generate the cluster's own keys: the audit key and the storage key.
     package var isReserved: Bool { (Self.reserved(0)...Self.reserved(.max)).contains(self) }
 
+    /// The operation of the key that this request creates. It is part of CKA_ID, which thus marks the cluster's own
+    /// keys even without the catalog.
+    package func operation(from fresh: Identifier128) -> OperationID {
+        isReserved ? OperationID(bytes: Array(bytes.prefix(8) + fresh.bytes.suffix(8))) ?? fresh : fresh
+    }
+
     /// The reserved request with this number. Attempts at the audit key count from zero.
     static func reserved(_ number: UInt64) -> RequestID { RequestID(high: reservedPrefix, low: number) }
 }

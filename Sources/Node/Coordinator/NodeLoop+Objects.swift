@@ -68,7 +68,7 @@ extension NodeLoop {
 
     /// Where no HSM can export a generated key, a token host creates the storage key and wraps it for all of them.
     private func importStorageKey(_ id: RequestID, _ done: @escaping @Sendable (ObjectOutcome) -> Void) {
-        let (targets, operation) = (catalog.importTargets, Identifier128.fresh())
+        let (targets, operation) = (catalog.importTargets, id.operation(from: Identifier128.fresh()))
         guard let endpoint = targets.map(\.name).first(where: snapshot.isReachable) else {
             return done(
                 .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "no HSM is reachable"))

@@ -229,10 +229,7 @@ final class NodeLoop: @unchecked Sendable {
         }
         waiting[id] = Waiting(reply: reply, trace: trace)
         var fresh = fresh
-        if case .objects(.generate, let requestID) = request, requestID.isReserved {
-            // The operation is part of CKA_ID, which then marks the cluster's own keys even without the catalog.
-            fresh = Identifier128(bytes: Array(requestID.bytes.prefix(8) + fresh.bytes.suffix(8))) ?? fresh
-        }
+        if case .objects(.generate, let requestID) = request { fresh = requestID.operation(from: fresh) }
         take(.request(request, id: id, freshIdentifier: fresh, origin: origin))
         return id
     }

@@ -22,7 +22,7 @@ struct TakeOverEndpoints: AsyncParsableCommand {
     func run() async throws {
         try await selection.run(
             RecoveryChange.takeOver, conditions: ["read-only", "unknown"],
-            "These HSMs will become read-only for the cluster that manages them now", "Recover them?")
+            "These HSMs will become read-only for the cluster that manages them now", "Take them over?")
     }
 }
 

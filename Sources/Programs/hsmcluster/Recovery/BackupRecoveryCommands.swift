@@ -157,10 +157,13 @@ struct BackupCommands: AsyncParsableCommand {
                         whatToDo: "Use a key number from 'hsmcluster backup verify'."))
             }
             var result = Result()
+            var isUnknown = false
             try await options.perform { client throws(ManagementClientError) in
                 let status = try await client.recoveryStatus()
                 let states = try await client.keyStates()
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
+                isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
+                guard !isUnknown else { return }
                 let present = Set(states.filter { !$0.replicas.isEmpty || $0.state == "active" }.map(\.id))
                 for key in keys {
                     if only != nil || needed.contains(key.id) {
@@ -180,6 +183,14 @@ struct BackupCommands: AsyncParsableCommand {
                 guard only == nil else { return }
                 result.missing = states.filter { needed.contains($0.id) && !saved.contains($0.id) }.map(
                     \.label)
+            }
+            guard !isUnknown else {
+                return try options.fail(
+                    .recovery(
+                        "This cluster knows none of the keys in the backup, so none was restored.",
+                        whatToDo:
+                            "Restore the catalog with 'hsmclusterd restore' first, or select keys with --only."
+                    ))
             }
             if options.output == .json {
                 Output.json(result)

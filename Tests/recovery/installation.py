@@ -116,7 +116,7 @@ class Installation(ExitStack):
         self.ask("recovery-keys", "create", name, "--shares", 3, "--threshold", 2)
         self.ask("recovery-keys", "add", name, f"{name}.pem", "--yes")
         wait_for("wrapped keys", lambda: not self.warns("not yet wrapped"))
-        return ["--share", f"{name}.share-3", "--share", f"{name}.share-1"]
+        return ["--share", self.folder / f"{name}.share-3", "--share", self.folder / f"{name}.share-1"]
 
     def create_token(self, name):
         script = 'source "$0/lib.sh"; source "$0/materials.sh"; make_token "$1"'

@@ -11,6 +11,7 @@ from cluster import wait_for
 def run(site):
     site.start(1)
     site.ask("keys", "policy", "--deletion-delay", "off")
+    shares = site.enrol_recovery_key("vault")
     site.ask("access", "add", "leaver", "--role", "auditor")
     cards = [Card(site, serial) for serial in ("0A0A0A0A", "0B0B0B0B", "0C0C0C0C")]
     for card in cards:
@@ -40,6 +41,7 @@ def run(site):
     with site.application() as application:
         assert error_of(application.destroy, newer) == "CKR_TOKEN_WRITE_PROTECTED"
         assert (application.sign("web"), application.sign(newer)) == signatures
+    assert "not been confirmed" in site.refused("key-state", "masterkey", "destroy", lost[0], "--yes")["detail"]
     find_card_keys(site, *cards)
     assert [site.replicas(name) for name in HSMS] == before
 
@@ -48,7 +50,7 @@ def run(site):
     with site.application() as application:
         application.destroy(newer)
     wait_for("the destruction", lambda: all(newer not in dict(site.replicas(name)) for name in HSMS))
-    share_hsms_with_another_cluster(site)
+    share_hsms_with_another_cluster(site, shares)
 
 
 def find_card_keys(site, unchanged, middle, newest):
@@ -62,7 +64,7 @@ def find_card_keys(site, unchanged, middle, newest):
     assert middle.authenticate()
 
 
-def share_hsms_with_another_cluster(site):
+def share_hsms_with_another_cluster(site, shares):
     with Installation(site.bin, site.port + 5) as other:
         other.start(1, "--no-start")
         for name in HSMS:
@@ -70,6 +72,7 @@ def share_hsms_with_another_cluster(site):
                 shutil.copy(site.folder / file, other.folder / file)
         other.script("up", "--yes", "--no-key")
         other.await_ownership("read-only")
+        other.refused("recovery-failed", "backup", "restore", site.folder / "old.backup", *shares)
         other.ask("keystore", "add", "HSM Keystore")
         other.ask("endpoints", "take-over", "--all", "--yes")
         result = other.ask("masterkey", "recover", "--yes")

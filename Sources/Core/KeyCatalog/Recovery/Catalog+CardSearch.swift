@@ -56,12 +56,7 @@ extension Catalog {
         var search = recovery.cardSearches[rowKey] ?? CardSearch(original: record.binding)
         let rejected = [record.binding, flags.contains(.handedOut) ? record.next : nil]
         search.tried = Set(search.tried + rejected.compactMap { masterKey(boundBy: $0)?.operation }).sorted()
-        let oldest = masterKey(boundBy: search.original)?.order
-        let candidates = masterKeysInOrder.filter { key in
-            key.state == .usable && !key.isDeleted && key.isFactoryKey != true
-                && !search.tried.contains(key.operation)
-                && oldest.map { key.order > $0 } ?? true
-        }
+        let candidates = masterKeysInOrder.filter { isCandidate($0, in: search) }
         guard flags.contains(.currentRefused) || !candidates.isEmpty else { return }
         save(search)
         guard let next = candidates.max(by: { $0.order < $1.order }),
@@ -113,6 +108,29 @@ extension Catalog {
             forEachCard(unissued) { _ in count += 1 }
         }
         return count
+    }
+
+    /// The cards in use that may have been updated to this master key in history that a rollback has lost, and have
+    /// neither confirmed another key nor rejected this one since.
+    func unconfirmedCards(thatMayHave key: ManagedKey) -> Int {
+        // A key that was found on the HSMs has no attempts, and bears the time of its recovery.
+        guard let rollback = recovery.settings?.rollback, key.isFactoryKey != true,
+            key.order >= rollback.firstCurrentKey ?? 0,
+            key.createdAt <= rollback.at || key.attempts.isEmpty && key.sealed == nil
+        else { return 0 }
+        var count = 0
+        forEachCard(CredentialDirectory.Filter()) { card in
+            guard card.registeredAt <= rollback.at, !card.trial.flags.contains(.proven) else { return }
+            let search = recovery.cardSearches[Hex.encode(card.key)] ?? CardSearch(original: card.binding)
+            if isCandidate(key, in: search) { count += 1 }
+        }
+        return count
+    }
+
+    private func isCandidate(_ key: ManagedKey, in search: CardSearch) -> Bool {
+        key.state == .usable && !key.isDeleted && key.isFactoryKey != true
+            && !search.tried.contains(key.operation)
+            && masterKey(boundBy: search.original).map { key.order > $0.order } ?? true
     }
 
     private func masterKey(boundBy number: UInt32?) -> ManagedKey? {

@@ -64,7 +64,7 @@ extension Catalog {
         case .compromise: try enter(.compromised, from: [.active, .suspended, .deactivated])
         case .purge: throw refusal("has not been destroyed", "Destroy it first.")
         case .destroy:
-            try demandUnused(key)
+            try demandUnused(key, isForced: isForced)
             return try destroy(key, at: time, &changes)
         case .undelete:
             guard key.isDeleted else { return }
@@ -74,7 +74,7 @@ extension Catalog {
         store(key, &changes)
     }
 
-    private func demandUnused(_ key: ManagedKey) throws(CatalogRefusal) {
+    private func demandUnused(_ key: ManagedKey, isForced: Bool) throws(CatalogRefusal) {
         let template = key.application?.template ?? key.template ?? []
         guard template.value(ObjectNumbers.destroyable) != [0] else {
             throw .rule(
@@ -90,6 +90,14 @@ extension Catalog {
             throw .rule(
                 .keyState, "\(key.label) is needed by \(cards) registered card\(cards == 1 ? "" : "s").",
                 "Update the cards to the current master key, or retire them.")
+        }
+        let unconfirmed = isForced ? 0 : unconfirmedCards(thatMayHave: key)
+        guard unconfirmed == 0 else {
+            throw .rule(
+                .keyState,
+                "\(key.label) may be needed by \(unconfirmed) registered card\(unconfirmed == 1 ? "" : "s") "
+                    + "whose key has not been confirmed since the cluster was rolled back.",
+                "Update or retire the cards. If you know that none of them has this key, use --force.")
         }
     }
 
@@ -117,7 +125,13 @@ extension Catalog {
         let oldest = retained.sorted {
             ($0.lifecycle?.destroyedAt ?? 0, $0.number) < ($1.lifecycle?.destroyedAt ?? 0, $1.number)
         }
-        for old in oldest.dropLast(max(0, policy.deletedKeyLimit - 1)) { purge(old, at: time, &changes) }
+        // The partition that retains the most keys gives way, so that one application cannot purge another's keys.
+        let byAge = oldest + [key]
+        var queues = Dictionary(grouping: byAge.indices) { byAge[$0].partition }.values.map { $0[...] }
+        for _ in policy.deletedKeyLimit..<byAge.count {
+            queues.sort { ($1.count, $0.first ?? 0) < ($0.count, $1.first ?? 0) }
+            if let position = queues[0].popFirst() { purge(byAge[position], at: time, &changes) }
+        }
     }
 
     mutating func purge(_ key: ManagedKey, at time: Int64, _ changes: inout [RowChange]) {

@@ -58,8 +58,9 @@ extension Catalog {
     private mutating func rollBack(
         at time: Int64, backupAt: Int64?, firstTerm: Term, _ changes: inout [RowChange]
     ) {
-        let rollback = Rollback(
+        var rollback = Rollback(
             at: time, backupAt: backupAt, firstTerm: firstTerm, findings: rollbackFindings)
+        rollback.firstCurrentKey = recovery.settings?.rollback?.firstCurrentKey ?? activeMasterKey?.order ?? 0
         let lineage = membership?.lineage
         updateSettings(&changes) { ($0.rollback, $0.lineage) = (rollback, lineage) }
         for var key in keysInOrder where key.state == .pending || key.lifecycle != nil {

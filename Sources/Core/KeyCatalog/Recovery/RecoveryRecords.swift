@@ -43,6 +43,8 @@ package struct Rollback: Hashable, Sendable, Codable {
     package var findings: [String]
     /// Whether every HSM has since been searched for newer keys.
     package var isReconciled = false
+    /// The order of the oldest master key that was current while history was lost.
+    var firstCurrentKey: UInt64?
 }
 
 /// The public half of a key for which all exportable keys are wrapped.

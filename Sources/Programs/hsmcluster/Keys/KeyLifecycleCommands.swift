@@ -106,7 +106,12 @@ enum KeyLifecycleCommands {
 
         @OptionGroup var change: KeyStateOptions
 
-        func run() async throws { try await change.run(.destroy, confirming: "will be destroyed") }
+        @Flag(help: "After a restore, do not wait until the cards have confirmed that they have other keys.")
+        var force = false
+
+        func run() async throws {
+            try await change.run(.destroy, confirming: "will be destroyed", isForced: force)
+        }
     }
 
     struct Undelete: AsyncParsableCommand {

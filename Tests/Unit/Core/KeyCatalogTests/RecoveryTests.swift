@@ -16,10 +16,13 @@ import Testing
 
     /// A key with sources on hsm-a and hsm-b, and a restricted replica on hsm-c.
     @discardableResult
-    private func addKey(_ number: UInt64, isMaster: Bool = false, to ledger: inout Ledger) -> KeyIdentity {
+    private func addKey(
+        _ number: UInt64, isMaster: Bool = false, in slot: SlotNumber? = nil, to ledger: inout Ledger
+    ) -> KeyIdentity {
         let id = identifier(number)
-        let order = ObjectOrder(
+        var order = ObjectOrder(
             requestID: id, operation: id, minimumReplicas: 2, repairSources: 2, createdAt: 0)
+        order.owner = slot.map { ObjectOwner(partition: $0) }
         ledger.apply(isMaster ? intent(number) : .object(.generate(.storageKey), order))
         ledger.apply(.beginAttempt(id, endpoint: a))
         let identity = KeyIdentity(operation: id, term: ledger.term, attempt: 1)
@@ -62,6 +65,53 @@ import Testing
         for number: UInt64 in 1...5 { ledger.change(number, .destroy) }
         #expect(ledger.catalog.recovery.deleted.sorted() == [1, 4, 5].map(identifier))
         #expect(ledger.catalog.activeMasterKey?.keyState == .active)
+    }
+
+    @Test func onePartitionDoesNotPurgeTheDeletedKeysOfAnother() {
+        var ledger = cluster()
+        ledger.accepts(.setPolicy(deletionDelay: nil, deletedKeyLimit: 3, rotationPeriod: nil))
+        ledger.apply(
+            .partitions(.create(name: "web", tokenLabel: "web", PartitionSettings(quota: 9)), identifier(50)))
+        for number: UInt64 in 1...6 {
+            addKey(number, in: number == 1 ? 1 : 2, to: &ledger)
+            ledger.change(number, .destroy)
+        }
+        #expect(ledger.catalog.recovery.deleted.sorted() == [1, 5, 6].map(identifier))
+    }
+
+    @Test func onlyTheClustersOwnKeysAreMarkedOnTheTokens() {
+        let own = Catalog().storageKeyRequest
+        let operations = [1, 2].map { own.operation(from: identifier($0)) }
+        #expect(operations[0].isReserved && operations[0] != operations[1])
+        #expect(identifier(9).operation(from: identifier(1)) == identifier(1))
+    }
+
+    @Test func everyDualControlRuleCoversRecoveryKeys() {
+        #expect(ApprovalAction.allCases.allSatisfy { ApprovalAction.recoveryKeys.isRequired(by: [$0]) })
+        #expect(!ApprovalAction.recoveryKeys.isRequired(by: []))
+    }
+
+    @Test(arguments: [true, false])
+    func aKeyThatACardMayHaveReceivedAfterTheBackupIsNotDestroyed(isForced: Bool) throws {
+        var cards = try CardLedger(keys: 2)
+        cards.time = 0
+        cards.register(["0A"], key: .factory)
+        cards.ledger = try restored(cards.ledger)
+        cards.ledger.accepts(
+            .recordOwnership(
+                a, serialNumber: "1", TokenOwnership(marker: nil, isOwned: true, isZeroized: false)))
+        try cards.addMasterKey(3)
+        // The first key had been superseded before the backup.
+        let results = [1, 2].map { cards.ledger.change($0, .destroy) }
+        #expect(results == [true, false])
+
+        if !isForced {
+            let name = CredentialName(type: "staff", serial: "0A")
+            cards.run(.beginTrial(name, challenge: [], triesLeft: 3))
+            cards.run(.reportTrial(name, number: 1, isAccepted: true))
+        }
+        cards.ledger.accepts(.transition(identifier(2), .destroy, reason: "", isForced: isForced))
+        #expect(cards.ledger.catalog.keys[identifier(2)]?.keyState == .destroyed)
     }
 
     @Test func transitionsFollowTheStandard() {

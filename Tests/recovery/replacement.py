@@ -11,6 +11,7 @@ from cluster import wait_for
 
 def run(site):
     site.start(3)
+    fail_one_source(site)
     present = list(HSMS)
     stop = threading.Event()
     with site.application() as application, ThreadPoolExecutor() as pool:
@@ -80,6 +81,16 @@ def replace(site, present, new, drains):
         await_sources(site, present)
     site.ask("endpoints", "remove", old, "--yes")
     await_sources(site, present)
+
+
+def fail_one_source(site):
+    failed, healthy = site.key_states()[MASTER]["sources"]
+    site.script("kill", "endpoint", failed)
+    wait_for("the warning", lambda: site.warns("one more HSM failure"))
+    assert "one more HSM failure" in site.attempt("doctor").stdout
+    site.refused("endpoint-needed", "endpoints", "remove", healthy, "--yes")
+    site.script("start", "endpoint", failed)
+    site.await_endpoints("in service", [failed])
 
 
 def zeroize(site, present):

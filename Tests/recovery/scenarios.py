@@ -10,11 +10,12 @@ import disaster
 import lifecycle
 import replacement
 import rollback
+import strict
 from installation import Installation
 
 from cluster import REPOSITORY
 
-SCENARIOS = {"disaster": disaster, "replacement": replacement, "rollback": rollback, "lifecycle": lifecycle}
+SCENARIOS = {each.__name__: each for each in (disaster, replacement, rollback, lifecycle, strict)}
 
 parser = argparse.ArgumentParser(prog="Tests/recovery/run", description=__doc__)
 parser.add_argument("names", nargs="*", metavar="SCENARIO", help=f"{', '.join(SCENARIOS)}; default: all")

@@ -77,6 +77,10 @@ def delayed_deletion(site, application, token):
     site.ask("backup", "cluster.backup")
     application.destroy("web")
     assert application.find("web") == []
+    application.generate_aes("web")
+    site.refused("key-state", "keys", "undelete", "web")
+    (successor,) = application.find("web")
+    application.call("C_SetAttributeValue", successor, {"LABEL": b"renamed"})
     site.ask("keys", "undelete", "web")
     assert len(application.find("web")) == 2 and application.sign("web") == signature
 

@@ -136,13 +136,17 @@ struct RecoveryReport {
         warnings.append(
             about(stranded) {
                 "no HSM can export \($0), so missing replicas cannot be created: run 'hsmcluster backup restore' "
-                    + "or use the vendor's replication"
+                    + "or use the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
             })
         warnings.append(
             about(keys.filter(catalog.awaitsEscrow)) { "not yet wrapped for every recovery key: \($0)" })
         if let key = catalog.activeMasterKey {
             let remedy = "run 'hsmcluster masterkey generate' and update the cards"
-            if key.keyState != .active {
+            if key.keyState == .suspended {
+                warnings.append(
+                    "the current master key \(key.label) is suspended: resume it with 'hsmcluster keys activate', or "
+                        + remedy)
+            } else if key.keyState != .active {
                 warnings.append("the current master key \(key.label) is \(key.keyState.rawValue): \(remedy)")
             } else if let due = catalog.rotationDue, due <= time {
                 warnings.append(

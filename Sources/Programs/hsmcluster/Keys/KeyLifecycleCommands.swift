@@ -126,7 +126,10 @@ enum KeyLifecycleCommands {
 
         @OptionGroup var change: KeyStateOptions
 
-        func run() async throws { try await change.run(.undelete) }
+        @Flag(help: "Undelete it even if another key has the same label and CKA_ID.")
+        var force = false
+
+        func run() async throws { try await change.run(.undelete, isForced: force) }
     }
 
     struct Purge: AsyncParsableCommand {

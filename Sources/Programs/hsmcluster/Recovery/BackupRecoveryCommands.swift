@@ -159,7 +159,7 @@ struct BackupCommands: AsyncParsableCommand {
             var result = Result()
             var isUnknown = false
             try await options.perform { client throws(ManagementClientError) in
-                let status = try await client.recoveryStatus()
+                let status = try await Self.statusOnceEnrolled(client)
                 let states = try await client.keyStates()
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
                 isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
@@ -168,6 +168,10 @@ struct BackupCommands: AsyncParsableCommand {
                 for key in keys {
                     if only != nil || needed.contains(key.id) {
                         result.keys.append(try await restore(key, decryptor, status, client))
+                    } else if key.kcv != nil, !states.contains(where: { $0.id == key.id }) {
+                        // A master key stays in the catalog when it is purged.
+                        let advice = "newer than the catalog; use --only before its label is allocated again"
+                        result.keys.append(Outcome(key, advice, failed: true))
                     } else {
                         let isPresent = present.contains(key.id)
                         result.keys.append(
@@ -201,6 +205,22 @@ struct BackupCommands: AsyncParsableCommand {
             guard result.missing.isEmpty, !result.keys.contains(where: \.failed) else {
                 throw ExitCode(ExitStatus.failed)
             }
+        }
+
+        /// An HSM that has just been added or refilled may take minutes to generate its transport key.
+        private static func statusOnceEnrolled(_ client: ManagementClient) async throws(ManagementClientError)
+            -> RecoveryStatus
+        {
+            var status = try await client.recoveryStatus()
+            for round in 0..<120 {
+                guard status.tokens.allSatisfy({ $0.transportKey == nil }),
+                    status.tokens.contains(where: { $0.condition == "owned" || $0.condition == "unknown" })
+                else { break }
+                if round == 0 { Terminal.note("Waiting up to two minutes for an HSM that accepts keys.") }
+                try? await Task.sleep(for: .seconds(1))
+                status = try await client.recoveryStatus()
+            }
+            return status
         }
 
         private func restore(

@@ -16,7 +16,7 @@ struct Approvals: ParsableCommand {
 
     static func show(_ approvals: [ApprovalInfo], _ options: GlobalOptions) {
         if options.output == .json { return Output.json(approvals) }
-        var table = Table("ID", "ACTION", "WHAT", "ASKED BY", "STATE", "ENDS")
+        var table = Table("ID", "ACTION", "REQUEST", "REQUESTED BY", "STATE", "EXPIRES")
         for approval in approvals {
             table.add(
                 "\(approval.id)", approval.action.rawValue, approval.subject, approval.requestedBy,

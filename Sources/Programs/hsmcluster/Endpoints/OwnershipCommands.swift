@@ -41,7 +41,7 @@ struct RefillEndpoints: AsyncParsableCommand {
     func run() async throws {
         try await selection.run(
             RecoveryChange.refill, conditions: ["zeroized", "swapped"],
-            "All keys will be copied to the tokens that now answer at these endpoints", "Refill them?")
+            "All keys will be copied to the tokens now found at these endpoints", "Refill them?")
     }
 }
 

@@ -145,7 +145,7 @@ function answers(approval) {
   if (approval.state !== 'waiting') return null
   if (!may('administrator', 'custodian')) return null
   if (approval.requestedBy === state.me.name) return h('span', { class: 'quiet' }, 'awaiting another approver')
-  if (approval.approvedBy.includes(state.me.name)) return h('span', { class: 'quiet' }, 'waits for more approvals')
+  if (approval.approvedBy.includes(state.me.name)) return h('span', { class: 'quiet' }, 'awaiting more approvals')
   const answer = (verb, text, kind) => rowButton(text, `${title(approval)} ${approval.subject ?? ''}`, () => requestDialog({
     title: `${text} this?`, path: `/v1/approvals/${approval.id}/${verb}`, answer: text, kind,
     content: [

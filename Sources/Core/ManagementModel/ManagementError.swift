@@ -256,7 +256,7 @@ extension ManagementError.Code {
                 httpStatus: 409, retryable: false, title: "Another attempt could block the card",
                 whatToDo:
                     "Check the card and its record, then allow another attempt with 'hsmcluster "
-                    + "credentials try-again TYPE SERIAL'.")
+                    + "credentials try-again TYPE SERIAL --tries-left N'.")
         case .ticketRefused:
             Facts(
                 httpStatus: 403, retryable: false, title: "The update ticket is not valid",

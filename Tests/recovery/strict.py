@@ -1,12 +1,13 @@
 """HSMs that export nothing: backups name the keys that they lack, and recovery leaves the cluster's own keys hidden."""
 
 import yaml
-from cryptoki import HEADER, SOFTHSM, Words
+from cryptoki import HEADER, SOFTHSM, Buffer, Mechanism, Words
 from installation import MASTER
 
 from cluster import REPOSITORY, execute
 
 NAMES = ["hsm-a", "hsm-b"]
+TRIPLE_DES = bytes.fromhex("0123456789abcdef23456789abcdef01456789abcdef0123")
 
 
 def start_with_rules(site, rules):
@@ -27,16 +28,23 @@ def start_with_rules(site, rules):
     site.ask("keystore", "add", "HSM")
 
 
+def encrypt(application):
+    (key,) = application.find(MASTER)
+    application.call("C_EncryptInit", Mechanism("DES3_ECB"), key)
+    return application.call("C_Encrypt", bytes(8), Buffer(8))
+
+
 def run(site):
     start_with_rules(site, dict.fromkeys(NAMES, "primus-import-only"))
     site.enrol_recovery_key("vault")
     site.ask("backup", "old.backup")
     with site.application() as application:
-        master = {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_AES", "LABEL": MASTER.encode(), "VALUE": bytes(range(32))}
         stored = {"TOKEN": True, "PRIVATE": True}
+        # SoftHSM reports no length for an unwrapped AES key, which recovery needs where it cannot wrap the key.
+        master = {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_DES3", "LABEL": MASTER.encode(), "VALUE": TRIPLE_DES}
         application.call("C_CreateObject", master | stored | {"ENCRYPT": True}, Words())
         application.call("C_CreateObject", {"CLASS": "CKO_DATA", "VALUE": b"secret"} | stored, Words())
-        ciphertext = application.cipher(MASTER)
+        ciphertext = encrypt(application)
     assert {MASTER, "storage key"} <= {key["label"] for key in site.ask("backup", "new.backup")["excluded"]}
 
     site.restore(site.folder / "old.backup")
@@ -45,4 +53,4 @@ def run(site):
     result = site.ask("masterkey", "recover", "--yes")
     assert (result["recovered"], result["left"]) == ([MASTER], []), result
     with site.application() as application:
-        assert application.cipher(MASTER) == ciphertext
+        assert encrypt(application) == ciphertext

@@ -84,6 +84,8 @@ def enrolment(cluster, anna, bert):
     anna.until("the module", "return document.querySelector('input[name=module]').value.endsWith('libsofthsm2.so')")
     anna.fill("Variable value", str(configuration))
     anna.click("List the slots")
+    anna.sees("Waiting for approval")
+    approve(bert, "Load and run")
     anna.click("Use hsm-new")
     anna.fill("Source path or name", str(pin))
     anna.click("Check connection")

@@ -370,7 +370,8 @@ def slow_rsa_generation_is_no_hang(options):
     with vendor_cluster(options, TWO) as cluster:
         application, processes = cluster.application(), cluster.processes(1)
         for name in TWO:
-            cluster.order(name, "C_GenerateKeyPair delay=32000")
+            # The leader's scans wait in the module meanwhile.
+            cluster.order(name, "C_GenerateKeyPair block=32000")
         public, private = {"TOKEN": True, "MODULUS_BITS": 4096}, STORED | {"SIGN": True}
         _, key = application.call(
             "C_GenerateKeyPair", Mechanism("RSA_PKCS_KEY_PAIR_GEN"), public, private, Words(), Words()

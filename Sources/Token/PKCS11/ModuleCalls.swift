@@ -15,6 +15,8 @@ package enum ModuleCalls {
     static let primeSearchMilliseconds: Int64 = 120_000
 
     private static let slots = Mutex<[Slot]>([])
+    /// When the latest call with an allowance returned.
+    private static let allowanceEnd = Atomic<Int64>(0)
     private static let key: pthread_key_t = {
         var key = pthread_key_t()
         pthread_key_create(&key) { pointer in
@@ -23,17 +25,23 @@ package enum ModuleCalls {
         return key
     }()
 
-    /// The age of the oldest call in progress; 0 if there is none.
+    /// The age of the oldest call in progress; 0 if there is none. Time spent beside a search for primes does not
+    /// count, because some modules serve one call at a time.
     package static var longestMilliseconds: Int64 {
-        let oldest = slots.withLock { $0.map { $0.start.load(ordering: .relaxed) }.min() }
-        return max(0, now() - (oldest ?? .max))
+        let starts = slots.withLock { $0.map { $0.start.load(ordering: .acquiring) } }.filter { $0 != .max }
+        let now = Self.now()
+        guard let oldest = starts.min(), starts.allSatisfy({ $0 <= now }) else { return 0 }
+        return max(0, now - max(oldest, allowanceEnd.load(ordering: .relaxed)))
     }
 
     @inline(__always)
     static func track<Result>(allowance: Int64 = 0, _ call: () -> Result) -> Result {
         let slot = ownSlot()
         slot.start.store(now() + allowance, ordering: .relaxed)
-        defer { slot.start.store(.max, ordering: .relaxed) }
+        defer {
+            if allowance > 0 { allowanceEnd.store(now(), ordering: .relaxed) }
+            slot.start.store(.max, ordering: .releasing)
+        }
         return call()
     }
 

@@ -35,7 +35,7 @@
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
-typedef enum { NOTHING, HANG, FREEZE, CRASH, LEAK, LOGOUT, DROP, VECTOR, DELAY, ANSWER } action_t;
+typedef enum { NOTHING, HANG, FREEZE, CRASH, LEAK, LOGOUT, DROP, VECTOR, DELAY, BLOCK, ANSWER } action_t;
 
 typedef struct {
     char function[64];
@@ -129,6 +129,9 @@ static int understand(const char *line, plan_t *plan) {
     else if (strncmp(action, "delay=", 6) == 0) {
         order->action = DELAY;
         order->value = (unsigned long)(strtod(action + 6, NULL) * 1e6);
+    } else if (strncmp(action, "block=", 6) == 0) {
+        order->action = BLOCK;
+        order->value = (unsigned long)(strtod(action + 6, NULL) * 1e6);
     } else { order->action = ANSWER; order->value = strtoul(action, NULL, 0); }
     order->once = strcmp(more, "once") == 0;
     if (strncmp(more, "every=", 6) == 0) order->every = strtoul(more + 6, NULL, 10);
@@ -162,6 +165,11 @@ static void look(void) {
     atomic_fetch_add(&generation, 1);
     pthread_rwlock_unlock(&lock);
 }
+
+// SoftHSM's lists of objects do not bear that one thread searches while another makes or destroys an object
+// (Sources/Token/PKCS11/ObjectStoreTurn.swift). The turn is taken here, after the misbehaviour, and not by the caller,
+// which takes this module for another one: else a search would wait for as long as a call hangs.
+static pthread_mutex_t listing = PTHREAD_MUTEX_INITIALIZER;
 
 // Waits as long as the orders stay the same.
 static void freeze(void) {
@@ -261,6 +269,11 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         case DROP: drop(session); return 0;
         case VECTOR: makes_vector = 1; return 0;
         case DELAY: sleep_until(now() + (long)value); return 0;
+        case BLOCK:
+            pthread_mutex_lock(&listing);
+            sleep_until(now() + (long)value);
+            pthread_mutex_unlock(&listing);
+            return 0;
         case ANSWER: *result = value; return 1;
     }
     return 0;
@@ -271,11 +284,6 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         CK_RV result; \
         return misbehave(#NAME, IS_OPERATION, SESSION, &result) ? result : real.NAME ARGUMENTS; \
     }
-
-// SoftHSM's lists of objects do not bear that one thread searches while another makes or destroys an object
-// (Sources/Token/PKCS11/ObjectStoreTurn.swift). The turn is taken here, after the misbehaviour, and not by the caller,
-// which takes this module for another one: else a search would wait for as long as a call hangs.
-static pthread_mutex_t listing = PTHREAD_MUTEX_INITIALIZER;
 
 #define LISTING(NAME, IS_OPERATION, IS_LISTING, PARAMETERS, ARGUMENTS) \
     static CK_RV faulty_##NAME PARAMETERS { \

@@ -52,9 +52,9 @@ def run(site):
     site.await_endpoints("swapped", HSMS[:2])
     site.ask("endpoints", "remove", "hsm-c", "--force", "--yes")
     site.ask("endpoints", "refill", "--all", "--yes")
+    site.await_endpoints("in service", HSMS[:2])
     assert site.warns("backup restore")
     site.ask("backup", "restore", "cluster.backup", *shares)
-    site.await_endpoints("in service", HSMS[:2])
     assert all(key["sources"] == HSMS[:2] for key in site.key_states().values()), site.key_states()
     for name in HSMS[:2]:
         site.ask("endpoints", "drain", name)

@@ -211,16 +211,18 @@ struct BackupCommands: AsyncParsableCommand {
         private static func statusOnceEnrolled(_ client: ManagementClient) async throws(ManagementClientError)
             -> RecoveryStatus
         {
-            var status = try await client.recoveryStatus()
             for round in 0..<120 {
-                guard status.tokens.allSatisfy({ $0.transportKey == nil }),
-                    status.tokens.contains(where: { $0.condition == "owned" || $0.condition == "unknown" })
-                else { break }
-                if round == 0 { Terminal.note("Waiting up to two minutes for an HSM that accepts keys.") }
+                let starting = try await client.status().endpoints.filter { $0.state == .starting }.map(
+                    \.name)
+                let status = try await client.recoveryStatus()
+                guard
+                    status.tokens.contains(where: { $0.transportKey == nil && starting.contains($0.endpoint) }
+                    )
+                else { return status }
+                if round == 0 { Terminal.note("Waiting up to two minutes for HSMs that are starting.") }
                 try? await Task.sleep(for: .seconds(1))
-                status = try await client.recoveryStatus()
             }
-            return status
+            return try await client.recoveryStatus()
         }
 
         private func restore(

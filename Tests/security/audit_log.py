@@ -114,8 +114,8 @@ def test_stripped_signatures_fail_verification(c):
 
 def test_an_export_continues_after_a_restore(c):
     c.cli("backup", "signed-backup")
-    for number in range(6):
-        c.person(f"lost{number}", "auditor")
+    for number in range(16):
+        assert c.call("/v1/accounts", {"name": f"lost{number}", "roles": ["auditor"]})[0] == 201
     before = export(c)
     c.write("rotated.jsonl", json.dumps(before[-1]) + "\n")
     c.script("down")
@@ -125,9 +125,12 @@ def test_an_export_continues_after_a_restore(c):
     for node in NODES:
         c.script("start", "node", node)
     wait_for(lambda: c.cli("access", "add", "afterwards", "--role", "auditor", ok=None).returncode == 0)
-    for path, kept in 2 * [("audit.jsonl", len(before)), ("rotated.jsonl", 1)]:
-        added = export(c, path)[kept:]
-        assert added[0]["action"] == "cluster.restore" and any("afterwards" in each["subject"] for each in added)
+    for name in ("again", "last"):
+        c.cli("access", "add", name, "--role", "auditor")
+        for path, kept in [("audit.jsonl", len(before)), ("rotated.jsonl", 1)]:
+            added = export(c, path)[kept:]
+            assert added[0]["action"] == "cluster.restore"
+            assert {"afterwards", name} <= {each["subject"].partition(":")[0] for each in added}
     assert len(c.json("audit", "verify", "--file", "audit.jsonl", "--signer", "audit.pem")["restoredAfter"]) == 1
     page = (REPOSITORY / "docs/operate/audit.md").read_text()
     c.run(sys.executable, "-c", re.search("```python\n(.*?)```", page, re.DOTALL)[1])

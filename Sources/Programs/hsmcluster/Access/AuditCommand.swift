@@ -296,7 +296,9 @@ struct Audit: ParsableCommand {
             throws(CommandFailure) -> ArraySlice<AuditList.Record>
         {
             guard let last = archive.chain.last, let first = archive.first else { return records[...] }
-            let fresh = records.drop { archive.number(ofHash: $0.hash) != nil || $0.number < first }
+            // After a restore, new records can have lower numbers than the file's first one.
+            let lastKnown = records.lastIndex { archive.number(ofHash: $0.hash) != nil }
+            let fresh = lastKnown.map { records[($0 + 1)...] } ?? records.drop { $0.number < first }
             let end = Hex.encode(archive.chain.hash)
             if (fresh.first?.previousHash ?? records.last?.hash) == end { return fresh }
             if let next = fresh.first, archive.number(ofHash: next.previousHash) != nil,
@@ -308,7 +310,7 @@ struct Audit: ParsableCommand {
                 throw .auditGap(from: last + 1, to: oldest.number - 1)
             }
             // The backup can be older than the first record of the file.
-            if !records.contains(where: { archive.number(ofHash: $0.hash) != nil }),
+            if lastKnown == nil,
                 let restore = records.lastIndex(where: { $0.isRestore && $0.number <= first })
             {
                 return records[restore...]

@@ -77,12 +77,13 @@ def test_keys_need_a_login_and_a_role(c):
 
 def test_only_named_callers_compute_card_keys(c):
     c.pkcs11("--keygen", "--key-type", "AES:32", "--label", "CMS MK 4100", "--id", "41")
+    signer = c.json("masterkey", "generate", "--algorithm", "aes256", "--use", "derive,sign", "--yes")["label"]
     c.person("desk", "front-end")
     derive = {"master": "CMS MK 4100", "method": "ecb-encrypt-data", "input": "78" * 16, "bits": 128}
     assert "key" not in c.call("/v1/diversifications", derive, by="desk")[1]
     for path, body in {
         "/v1/diversifications": derive | {"reveal": True},
-        "/v1/keys/sign": {"key": "CMS MK 4100", "mechanism": "AES_CMAC", "data": "01"},
+        "/v1/keys/sign": {"key": signer, "mechanism": "AES_CMAC", "data": "01"},
     }.items():
         assert c.call(path, body, by="desk")[1]["code"] == "reveal-not-allowed", path
     encrypt = ("--encrypt", "--mechanism", "AES-ECB", "--id", "41", "--output-file", "card.key")

@@ -253,6 +253,6 @@ private struct Leader {
             Issue.record("the import is \(String(describing: key?.state))")
             return
         }
-        #expect(reason.contains("the leader that had the key is gone"))
+        #expect(reason.contains("the leader changed, and the components were not submitted again"))
     }
 }

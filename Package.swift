@@ -27,7 +27,8 @@ let pinnedOnly: [Target.Dependency] = [
     ("NIOHTTP2", "swift-nio-http2"), ("NIOTransportServices", "swift-nio-transport-services"),
     ("RawStructuredFieldValues", "swift-http-structured-headers"), ("RealModule", "swift-numerics"),
     ("ServiceContextModule", "swift-service-context"), ("SystemPackage", "swift-system"),
-    ("Tracing", "swift-distributed-tracing"),
+    ("Tracing", "swift-distributed-tracing"), ("Crypto", "swift-crypto"), ("SwiftASN1", "swift-asn1"),
+    ("X509", "swift-certificates"),
 ].map { .product(name: $0.0, package: $0.1, condition: .when(platforms: [.macOS])) }
 
 let package = Package(
@@ -52,9 +53,6 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
-        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
         .package(url: "https://github.com/apple/swift-http-types", exact: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
@@ -67,10 +65,13 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", exact: "2.13.0"),
         // Indirect dependencies, pinned so that every build of a commit links the same code.
         .package(url: "https://github.com/apple/swift-algorithms.git", exact: "1.2.1"),
+        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
         .package(url: "https://github.com/apple/swift-async-algorithms.git", exact: "1.1.4"),
         .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
         .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
         .package(url: "https://github.com/apple/swift-configuration.git", exact: "1.4.0", traits: []),
+        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", exact: "1.7.3"),
         .package(url: "https://github.com/apple/swift-http-structured-headers.git", exact: "1.7.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", exact: "2.13.0"),
@@ -225,12 +226,8 @@ let package = Package(
             dependencies: ["CPCSC", "ClusterModel", "ManagementClient", "ManagementModel"],
             path: "Sources/Clients/CardReaders"),
         .target(
-            name: "CertificateAuthority",
-            dependencies: [
-                "ClusterModel", .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "SwiftASN1", package: "swift-asn1"),
-                .product(name: "X509", package: "swift-certificates"),
-            ], path: "Sources/Clients/CertificateAuthority"),
+            name: "CertificateAuthority", dependencies: ["COpenSSL", "ClusterModel"],
+            path: "Sources/Clients/CertificateAuthority"),
         .target(
             name: "PKCS11Provider",
             dependencies: [
@@ -459,9 +456,34 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// Tests run clusters for hours of virtual time: debug builds optimize what computes there, and keep its assertions.
+// These targets run clusters for hours of virtual time, so debug builds optimize them too.
 let inVirtualTime = ["ClusterSimulator", "Linearizability", "FailoverTests", "GossipTests", "NodeCoreTests"]
-for target in package.targets
-where inVirtualTime.contains(target.name) || target.path?.hasPrefix("Sources/Core/") == true {
-    target.swiftSettings = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+for target in package.targets where [.regular, .executable, .test].contains(target.type) {
+    var debug: [String] = []
+    var release: [String] = []
+    if inVirtualTime.contains(target.name) || target.path?.hasPrefix("Sources/Core/") == true {
+        debug = ["-O", "-assert-config", "Debug"]
+    } else if target.isTest {
+        release = ["-Onone"]
+    }
+    // One release build serves the unit tests and the package: `swift test -c release` would compile everything again.
+    if target.path?.hasPrefix("Sources/") == true || target.path?.hasPrefix("Tests/Support/") == true {
+        release.append("-enable-testing")
+    }
+    target.swiftSettings = [
+        .unsafeFlags(debug, .when(configuration: .debug)),
+        .unsafeFlags(release, .when(configuration: .release)),
+    ]
+}
+
+// cluster/package sets this variable to link the Swift runtime into the programs. --static-swift-stdlib would compile
+// everything again, and tests cannot be built with it.
+if Context.environment["HSMCLUSTER_STATIC_RUNTIME"] != nil {
+    let indirect = [
+        "CoreFoundation", "_FoundationCShims", "_FoundationCollections", "_FoundationICU",
+        "swiftSynchronization",
+    ]
+    for target in package.targets where target.type == .executable {
+        target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] + indirect.map { .linkedLibrary($0) }
+    }
 }

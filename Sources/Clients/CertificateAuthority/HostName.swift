@@ -1,25 +1,18 @@
 // Clients compare the names in a certificate with the one that they connected to, and addresses as bytes, not as text.
 
 import Glibc
-import SwiftASN1
-import X509
 
 /// A name or an address of a machine, as it stands in a certificate.
 package struct HostName: Hashable, Sendable {
-    private enum Kind: Hashable, Sendable {
-        case name(String)
-        /// Four or sixteen bytes.
-        case address([UInt8])
-    }
-
-    private let kind: Kind
+    let text: String
+    let isAddress: Bool
 
     /// Reads `10.0.0.1`, `fd00::1` or `hsm1.example.org`; nil for anything else, such as an address with a port.
     package init?(_ text: String) {
         for (family, length) in [(AF_INET, 4), (AF_INET6, 16)] {
             var bytes = [UInt8](repeating: 0, count: length)
             if inet_pton(family, text, &bytes) == 1 {
-                kind = .address(bytes)
+                (self.text, isAddress) = (text, true)
                 return
             }
         }
@@ -30,7 +23,7 @@ package struct HostName: Hashable, Sendable {
         }
         // A last label of digits makes it a mistyped address.
         guard text.utf8.count <= 253, isName, labels.last?.allSatisfy(\.isNumber) == false else { return nil }
-        kind = .name(text.lowercased())
+        (self.text, isAddress) = (text.lowercased(), false)
     }
 
     private static func isInLabel(_ byte: UInt8) -> Bool {
@@ -39,13 +32,6 @@ package struct HostName: Hashable, Sendable {
             UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"):
             true
         default: false
-        }
-    }
-
-    var generalName: GeneralName {
-        switch kind {
-        case .name(let name): .dnsName(name)
-        case .address(let bytes): .ipAddress(ASN1OctetString(contentBytes: bytes[...]))
         }
     }
 }

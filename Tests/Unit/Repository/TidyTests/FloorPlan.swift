@@ -25,8 +25,8 @@ enum FloorPlan {
     static let soleImporters: [String: Set<String>] = [
         "CP11Kit": ["PKCS11"],
         "CCryptoki": ["PKCS11Provider"],
-        // TLS for the one, ciphers for the others.
-        "COpenSSL": ["TransportSecurity", "SoftwareVault", "RecoveryKit"],
+        // TLS, ciphers and certificates.
+        "COpenSSL": ["TransportSecurity", "SoftwareVault", "RecoveryKit", "CertificateAuthority"],
         "CGFShare": ["RecoveryKit"],
         "CCrypt": ["PasswordHash"],
         "CSharedMemory": ["RingLink"],
@@ -36,6 +36,5 @@ enum FloorPlan {
         "GRDB": ["Storage"],
         "Yams": ["ClusterConfiguration"],
         "Hummingbird": ["ManagementAPI"],
-        "X509": ["CertificateAuthority"],
     ]
 }

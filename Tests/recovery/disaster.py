@@ -48,7 +48,7 @@ def run(site):
     verify_offline(site, shares)
     open_without_hsmcluster(site, expected)
 
-    site.restore(site.folder / "cluster.backup", other_vendors(site))
+    site.restore(site.folder / "cluster.backup", other_vendors(site), ("--skip-labels", "10"))
     site.await_endpoints("swapped", HSMS[:2])
     site.ask("endpoints", "remove", "hsm-c", "--force", "--yes")
     site.ask("endpoints", "refill", "--all", "--yes")
@@ -61,7 +61,7 @@ def run(site):
         assert results(site) == expected, f"without {name}"
         site.ask("endpoints", "enable", name)
         site.await_endpoints("in service", [name])
-    assert site.rotate() == "CMS MK 4101"
+    assert site.rotate() == "CMS MK 4111"
 
 
 def other_vendors(site):

@@ -139,7 +139,7 @@ class Installation(ExitStack):
             (label, "extractable" in access.split(", ")) for label, access in found if "transport" not in label
         )
 
-    def restore(self, backup, change=lambda configuration: None):
+    def restore(self, backup, change=lambda configuration: None, options=()):
         """Destroys every node's state, and starts again from a backup. Returns the report."""
         self.script("down")
         nodes = sorted(self.folder.glob("node-*"))
@@ -152,7 +152,7 @@ class Installation(ExitStack):
             configuration = yaml.safe_load((node / "node.yaml").read_text())
             change(configuration)
             (node / "node.yaml").write_text(yaml.safe_dump(configuration, sort_keys=False))
-        report = execute(self.bin / "hsmclusterd", "restore", backup, "--config", nodes[0] / "node.yaml")
+        report = execute(self.bin / "hsmclusterd", "restore", backup, "--config", nodes[0] / "node.yaml", *options)
         for number in range(1, len(nodes) + 1):
             self.script("start", "node", number, launcher=self.launcher)
         return report

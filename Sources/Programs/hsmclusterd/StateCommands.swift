@@ -72,11 +72,17 @@ struct Restore: ParsableCommand {
     @Argument(help: "A file created by 'hsmcluster backup'.", completion: .file())
     var file: String
 
+    @Option(
+        help: ArgumentHelp(
+            "Skip this many master key labels (at most 65535). If the HSMs are lost too, use it so that no new key "
+                + "gets the label of a key that is newer than the backup.", valueName: "count"))
+    var skipLabels: UInt16 = 0
+
     @OptionGroup var node: StoppedNodeOptions
 
     func run() throws {
         try node.perform { node in
-            try node.restore(file).report("Node restored")
+            try node.restore(file, skippedLabels: skipLabels).report("Node restored")
         }
     }
 }

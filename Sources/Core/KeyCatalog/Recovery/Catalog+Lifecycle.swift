@@ -68,10 +68,25 @@ extension Catalog {
             return try destroy(key, at: time, &changes)
         case .undelete:
             guard key.isDeleted else { return }
+            if !isForced { try demandFreeNames(of: key, "Rename or destroy that key first, or use --force.") }
             key.undelete()
             if partitions[key.partition] == nil { key.owner?.partition = Partition.unassignedSlot }
         }
         store(key, &changes)
+    }
+
+    /// Throws if applications now find another key in place of one that is to return.
+    func demandFreeNames(of key: ManagedKey, _ advice: String) throws(CatalogRefusal) {
+        func names(_ key: ManagedKey) -> [[UInt8]] {
+            [ObjectNumbers.label, ObjectNumbers.id].map { key.application?.template.value($0) ?? [] }
+        }
+        let wanted = names(key)
+        guard wanted.contains(where: { !$0.isEmpty }) else { return }
+        let others = keys.values.filter { $0.isShown && $0.partition == key.partition && names($0) == wanted }
+        guard let other = others.map(\.number).min() else { return }
+        throw .rule(
+            .keyState, "Key \(other) has the same label and CKA_ID, so applications could use either key.",
+            advice)
     }
 
     private func demandUnused(_ key: ManagedKey, isForced: Bool) throws(CatalogRefusal) {

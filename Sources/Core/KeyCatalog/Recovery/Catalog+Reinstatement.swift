@@ -59,6 +59,7 @@ extension Catalog {
             throw .outOfBounds("an internal key is restored only with its catalog")
         }
         if let refusal = readOnlyRefusal(needing: 1, of: presentEndpoints) { throw refusal }
+        try demandFreeNames(of: saved, "Rename or destroy that key first.")
         var key = saved
         key.undelete()
         (key.replicas, key.sealed, key.adopted) = ([:], nil, nil)

@@ -9,9 +9,12 @@ extension Catalog {
     private static let skippedObjectNumbers: UInt64 = 1 << 24
 
     /// Starts a new incarnation from a backup's catalog. Call `beginLineage` first.
+    /// - Parameter skippedLabels: Label numbers to leave out, for newer master keys that no HSM holds any longer.
     package mutating func beginIncarnation(
-        cluster: String, from backup: CatalogBackup, on node: NodeID, at time: Int64
+        cluster: String, from backup: CatalogBackup, on node: NodeID, at time: Int64,
+        skippedLabels: UInt16 = 0
     ) {
+        counters.lastLabelNumber = min(counters.lastLabelNumber &+ UInt64(skippedLabels), UInt64(Int64.max))
         let previous =
             recovery.settings?.owner ?? TokenOwner(cluster: backup.cluster, clusterID: 0, incarnation: 0)
         var settings = recovery.settings ?? RecoverySettings(owner: previous)

@@ -22,9 +22,6 @@ extension ClusterRecovery {
         let wantsDeleted = request.action == .undelete || request.action == .purge
         let before = try await currentNode().catalog
         let key = try Self.key(named: request.key, in: before, prefersDeleted: wantsDeleted)
-        if request.action == .undelete, key.isDeleted, request.force != true {
-            try Self.demandFreeNames(of: key, in: before, "Rename or destroy that key first, or use --force.")
-        }
         try await submit(
             .transition(
                 key.operation, request.action, reason: request.reason ?? "", isForced: request.force == true),
@@ -37,25 +34,6 @@ extension ClusterRecovery {
             info.warning = ChangeKeyState.unknownCardsWarning
         }
         return info
-    }
-
-    /// Throws if applications now find another key in place of one that is to return.
-    static func demandFreeNames(of key: ManagedKey, in catalog: Catalog, _ advice: String)
-        throws(ManagementError)
-    {
-        func names(_ key: ManagedKey) -> [[UInt8]] {
-            [ObjectNumbers.label, ObjectNumbers.id].map { key.application?.template.value($0) ?? [] }
-        }
-        let wanted = names(key)
-        let other = catalog.keysInOrder.first {
-            $0.isShown && $0.partition == key.partition && names($0) == wanted
-        }
-        guard let other, wanted.contains(where: { !$0.isEmpty }) else { return }
-        throw ManagementError(
-            .keyState,
-            detail:
-                "Key \(other.number) has the same label and CKA_ID, so applications could use either key.",
-            whatToDo: advice)
     }
 
     private static func key(named name: String, in catalog: Catalog, prefersDeleted: Bool = false)

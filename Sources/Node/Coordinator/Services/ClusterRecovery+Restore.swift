@@ -28,7 +28,6 @@ extension ClusterRecovery {
                 whatToDo: "Check 'hsmcluster endpoints list', and add or refill an HSM.")
         }
         if node.catalog.keys[saved.operation]?.state != .usable {
-            try Self.demandFreeNames(of: saved, in: node.catalog, "Rename or destroy that key first.")
             try await submit(.reinstate(saved), id)
             node = try await currentNode()
         }

@@ -17,13 +17,16 @@ import Testing
     /// A key with sources on hsm-a and hsm-b, and a restricted replica on hsm-c.
     @discardableResult
     private func addKey(
-        _ number: UInt64, isMaster: Bool = false, in slot: SlotNumber? = nil, to ledger: inout Ledger
+        _ number: UInt64, isMaster: Bool = false, in slot: SlotNumber? = nil, label: String? = nil,
+        to ledger: inout Ledger
     ) -> KeyIdentity {
+        var key = ApplicationKey.storageKey
+        if let label { key.template.set(ObjectAttribute(ObjectNumbers.label, Array(label.utf8))) }
         let id = identifier(number)
         var order = ObjectOrder(
             requestID: id, operation: id, minimumReplicas: 2, repairSources: 2, createdAt: 0)
         order.owner = slot.map { ObjectOwner(partition: $0) }
-        ledger.apply(isMaster ? intent(number) : .object(.generate(.storageKey), order))
+        ledger.apply(isMaster ? intent(number) : .object(.generate(key), order))
         ledger.apply(.beginAttempt(id, endpoint: a))
         let identity = KeyIdentity(operation: id, term: ledger.term, attempt: 1)
         ledger.apply(.recordGenerated(id, identity: identity, endpoint: a, proof: proof, at: 1))
@@ -161,6 +164,21 @@ import Testing
         #expect(results == [false, true])
         let key = try ledger.catalog.knownKey(old.operation)
         #expect(key.keyState == .compromised && ledger.catalog.isOrphan(old))
+    }
+
+    @Test(arguments: [true, false])
+    func aKeyReturnsOnlyIfItsNameIsFree(isDelayed: Bool) throws {
+        var ledger = cluster(isNew: isDelayed)
+        addKey(1, label: "web", to: &ledger)
+        let saved = try ledger.catalog.knownKey(identifier(1))
+        ledger.change(1, .destroy)
+        addKey(2, label: "web", to: &ledger)
+        let command: RecoveryCommand =
+            isDelayed ? .transition(identifier(1), .undelete, reason: "", isForced: false) : .reinstate(saved)
+        let whileTaken = ledger.accepts(command)
+        ledger.change(2, .destroy)
+        let whenFree = ledger.accepts(command)
+        #expect(!whileTaken && whenFree)
     }
 
     @Test func aStandbySourceIsDemotedOnlyWhenTheDrainedOneIsBack() {

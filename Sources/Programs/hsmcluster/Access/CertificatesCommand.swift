@@ -128,6 +128,11 @@ struct NewCertificateOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The output path, without the .pem or .key extension.", valueName: "path"))
     var to: String?
 
+    func validate() throws {
+        guard let to, to.hasSuffix("/") || [".", ".."].contains(to.split(separator: "/").last) else { return }
+        throw ValidationError("--to must end in a file name, such as certs/cms.")
+    }
+
     func cluster(of authority: CertificateAuthority) throws(CertificateProblem) -> String {
         guard let name = cluster ?? authority.cluster, CertificateName.isCluster(name) else {
             throw .clusterNameUnfit

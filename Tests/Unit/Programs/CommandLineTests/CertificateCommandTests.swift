@@ -19,6 +19,14 @@ import Testing
         return blocks.joined()
     }
 
+    @Test func aFolderIsRejectedAsTheOutputPath() async throws {
+        try await with { folder in
+            try await run("hsmcluster certificates init production --to .", in: folder)
+            try await run("hsmcluster certificates client cms --to .", in: folder, expecting: 64)
+            #expect(!FileManager.default.fileExists(atPath: folder + "/..pem"))
+        }
+    }
+
     private func with(_ body: (String) async throws -> Void) async throws {
         let folder = NSTemporaryDirectory() + "hsmcluster-certificates-" + UUID().uuidString
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

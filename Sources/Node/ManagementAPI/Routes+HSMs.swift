@@ -6,8 +6,7 @@ import ManagementModel
 
 extension Routes {
     func qualifyEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = try Self.endpoint(in: context)
             return { () async throws(ManagementError) in
                 try await service.endpoints.qualifyEndpoint(name, requestID: id)
@@ -16,8 +15,7 @@ extension Routes {
     }
 
     func shareEndpoint(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok) { id in
+        try await change(request, status: .ok) { id in
             let name = try Self.endpoint(in: context)
             let body = try await RequestReading.body(
                 ShareEndpoint.self, of: request, context: context, within: longest)
@@ -28,7 +26,6 @@ extension Routes {
     }
 
     func tokenObjects(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
         let name = try Self.endpoint(in: context)
         return try JSONResponse.make(
             try await read { () async throws(ManagementError) in
@@ -37,8 +34,7 @@ extension Routes {
     }
 
     func adoptObject(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let service = service
-        return try await change(request, status: .ok, expired: .generationPending) { id in
+        try await change(request, status: .ok, expired: .generationPending) { id in
             try demandImport(context.caller)
             let name = try Self.endpoint(in: context)
             let body = try await RequestReading.body(

@@ -7,7 +7,7 @@ tally_passed=0 tally_failed=0 tally_summary=''
 
 # tally NAME COMMAND...: adds the command's last line "N passed, N failed". Without one, it counts as one test.
 tally() {
-    local name=$1 log status=0 passed failed began=$SECONDS
+    local name=$1 log result status=0 passed failed began=$SECONDS
     shift
     step "$name"
     log=$(mktemp)
@@ -18,8 +18,11 @@ tally() {
     rm -f -- "$log"
     if ((status != 0 && failed == 0)); then failed=1; fi
     tally_passed=$((tally_passed + passed)) tally_failed=$((tally_failed + failed))
-    if ((failed == 0)); then tally_summary+='ok    '; else tally_summary+='FAILED'; fi
-    tally_summary+=" $name ($((SECONDS - began)) s)"$'\n'
+    if ((failed == 0)); then result='ok    '; else result='FAILED'; fi
+    result+=" $name ($((SECONDS - began)) s)"
+    # Also printed now: a run that exceeds its time limit never reaches the summary.
+    say "$result"
+    tally_summary+=$result$'\n'
 }
 
 report_tally() {

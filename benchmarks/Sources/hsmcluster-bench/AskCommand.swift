@@ -10,18 +10,18 @@ struct AskCommand: AsyncParsableCommand {
     enum Question: String, ExpressibleByArgument, CaseIterable { case write, read, derive, list }
 
     static let configuration = CommandConfiguration(
-        commandName: "ask", abstract: "Asks a local cluster the same all the time.",
-        discussion: "Prints requests a second, and the processor time that one takes in each program.")
+        commandName: "ask", abstract: "Send the same request to a local cluster repeatedly.",
+        discussion: "Prints requests per second and the CPU time per request of each program.")
 
-    @Option(help: "The folder of a running local cluster.")
+    @Option(help: "The directory of a running local cluster.")
     var directory: String
     @Option(help: "What: \(Question.allCases.map(\.rawValue).joined(separator: ", ")).")
     var question = Question.write
-    @Option(help: "How many clients.")
+    @Option(help: "The number of clients.")
     var clients = 16
-    @Option(help: "For how long.")
+    @Option(help: "The duration in seconds.")
     var seconds = 5.0
-    @Flag(help: "Ask an etcd that is started beside the cluster.")
+    @Flag(help: "Start etcd alongside the cluster and send the requests to it.")
     var etcd = false
 
     func run() async throws {
@@ -70,13 +70,13 @@ struct AskCommand: AsyncParsableCommand {
             question == .read ? .read : .write, clients: clients, seconds: seconds,
             first: question == .read ? Self.facts : first, connect: connect)
         print(
-            "\(figure(record.perSecond)) a second, p50 \(figure(record.percentile(50))) ms, "
+            "\(figure(record.perSecond)) per second, p50 \(figure(record.percentile(50))) ms, "
                 + "p99 \(figure(record.percentile(99))) ms, failed: \(record.failures)")
         // The warm-up's requests are not counted, but cost as much.
         let count = Double(record.count) * (seconds + 0.3) / seconds
         for ((name, processes), before) in zip(programs, before) {
             let after = processes.compactMap { ProcessCost(of: $0)?.processor }.reduce(0, +)
-            print("\(name): \(figure((after - before) / count * 1e6)) µs a request")
+            print("\(name): \(figure((after - before) / count * 1e6)) µs per request")
         }
     }
 

@@ -21,7 +21,7 @@ struct BenchCluster {
         func setting(_ name: String) throws -> Int {
             let line = text.split(separator: "\n").first { $0.hasPrefix(name + "=") }
             guard let number = line.flatMap({ Int($0.dropFirst(name.count + 1)) }) else {
-                throw BenchError(description: "\(directory)/settings names no \(name)")
+                throw BenchError(description: "\(directory)/settings does not define \(name)")
             }
             return number
         }
@@ -70,7 +70,7 @@ struct BenchCluster {
             }
             try await Task.sleep(for: .milliseconds(200))
         }
-        throw BenchError(description: "the cluster does not settle; see cluster/local/status")
+        throw BenchError(description: "the cluster did not become stable; see cluster/local/status")
     }
 
     private static let longestSettling = 300
@@ -108,7 +108,7 @@ struct BenchCluster {
             guard words.first?.hasSuffix("hsmclusterd") == true, words.contains(wanted) else { continue }
             return number
         }
-        throw BenchError(description: "node \(node) of \(directory) does not run")
+        throw BenchError(description: "node \(node) of \(directory) is not running")
     }
 
     /// All processes of a program that belong to this cluster.
@@ -132,7 +132,7 @@ struct BenchCluster {
         let script = try ChildProcess(
             repository + "/cluster/local/start", ["--dir", directory, "node", "\(node)"], output: .discarded)
         guard script.wait() == 0 else {
-            throw BenchError(description: "node \(node) does not start again; see its log in \(directory)")
+            throw BenchError(description: "node \(node) did not restart; see its log in \(directory)")
         }
     }
 }

@@ -13,18 +13,18 @@ struct ClusterPart {
 
     func derivations(_ cluster: BenchCluster) async throws -> BenchReport.Section {
         var section = BenchReport.Section(
-            name: "derive", title: "Keys of cards over HTTP",
+            name: "derive", title: "Card key derivation over HTTP",
             method: """
-                POST /v1/diversifications with TLS and a client certificate, one card a request, 16 clients, all nodes. The three \
-                nodes, their nine token hosts and the clients share this machine. Below, the same keys with their values from \
-                the same master key: 100 cards a request, and C_DeriveKey through the provider; median of \(context.rounds) \
-                rounds in turn.
+                POST /v1/diversifications with TLS and a client certificate, one card per request, 16 clients, all \
+                nodes. The three nodes, their nine token hosts and the clients share this machine. The second table \
+                derives the same keys, with their values, from the same master key: 100 cards per request, and \
+                C_DeriveKey through the provider; median of \(context.rounds) interleaved rounds.
                 """)
         let key = try await cluster.withClient(except: nil) { client in
             try await client.masterKeys().first { $0.active }
         }
         guard let label = key?.label else { throw BenchError(description: "the cluster has no master key") }
-        var table = BenchReport.Table(columns: ["method", "a second", "p50 ms", "p99 ms"])
+        var table = BenchReport.Table(columns: ["method", "per second", "p50 ms", "p99 ms"])
         let accesses = (1...3).map { cluster.access(startingAt: $0) }
         var speeds: [Double] = []
         for method in [DiversificationMethod.an10922, .sp800108CMAC, .ecbEncryptData] {
@@ -60,7 +60,7 @@ struct ClusterPart {
         var (ours, theirs): ([Double], [Double]) = ([], [])
         for round in 0..<context.rounds {
             context.progress(
-                "derivations in lists and through the provider, \(round + 1) of \(context.rounds)")
+                "derivations in batches and through the provider, \(round + 1) of \(context.rounds)")
             let (record, _) = await ControlLoad.run(
                 .write, clients: 16, seconds: seconds, first: round * 1_000_000
             ) {
@@ -69,7 +69,7 @@ struct ClusterPart {
             }
             guard record.failed == 0 else { throw BenchError(description: "\(record.failures)") }
             guard record.count >= 16 else {
-                throw BenchError(description: "lists take longer than \(seconds) s")
+                throw BenchError(description: "the batches took longer than \(seconds) s")
             }
             ours.append(record.perSecond * Double(Self.items))
             theirs.append(
@@ -79,9 +79,9 @@ struct ClusterPart {
         }
         section.tables.append(
             BenchReport.Table(
-                columns: ["AES keys by ECB_ENCRYPT_DATA", "keys a second"],
+                columns: ["AES keys by ECB_ENCRYPT_DATA", "keys per second"],
                 rows: [
-                    ["over HTTP, \(Self.items) a request, 16 clients", figure(median(ours))],
+                    ["over HTTP, \(Self.items) per request, 16 clients", figure(median(ours))],
                     ["through the provider, 8 threads", figure(median(theirs))],
                 ]))
         section.ratios.append(
@@ -99,8 +99,8 @@ struct ClusterPart {
         var section = BenchReport.Section(
             name: "engine", title: "A TLS server through OpenSSL's pkcs11 engine",
             method: """
-                `openssl s_server` with an RSA-2048 key in SoftHSM, and `openssl s_time -new` against it: full handshakes a \
-                second, median of \(context.rounds) rounds in turn (benchmarks/engine).
+                `openssl s_server` with an RSA-2048 key in SoftHSM, and `openssl s_time -new` against it: full handshakes per \
+                second, median of \(context.rounds) interleaved rounds (benchmarks/engine).
                 """)
         context.progress("TLS handshakes")
         do {
@@ -137,7 +137,7 @@ struct ClusterPart {
         context.progress("an idle cluster, \(seconds) s")
         var section = BenchReport.Section(
             name: "idle", title: "An idle cluster",
-            method: "Three nodes with three token hosts each and nobody who asks anything, over \(seconds) s."
+            method: "Three nodes with three token hosts each and no requests, measured over \(seconds) s."
         )
         _ = try await cluster.settled()
         var kinds: [(name: String, processes: [pid_t])] = []
@@ -145,7 +145,7 @@ struct ClusterPart {
         let before = kinds.map { $0.processes.map { ProcessCost(of: $0) } }
         try await Task.sleep(for: .seconds(seconds))
         var table = BenchReport.Table(columns: [
-            "program", "processes", "of a core, each", "resident MiB, most",
+            "program", "processes", "share of a core, each", "maximum resident MiB",
         ])
         for (kind, before) in zip(kinds, before) {
             let after = kind.processes.map { ProcessCost(of: $0) }

@@ -42,7 +42,7 @@ struct CatalogClient: ControlClient {
                 "credentials":[{"serial":"\(serial)","holder":"Holder \(number)"}]}
                 """.utf8))
         guard answer.starts(with: #"{"added":1,"#.utf8) else {
-            throw BenchError(description: "a wrong answer: \(String(decoding: answer, as: UTF8.self))")
+            throw BenchError(description: "incorrect response: \(String(decoding: answer, as: UTF8.self))")
         }
     }
 
@@ -53,7 +53,7 @@ struct CatalogClient: ControlClient {
                 "GET /v1/credentials/\(CatalogTarget.type)/\(serial) HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".utf8
             ))
         guard answer.firstRange(of: Array("\"Holder \(number)\"".utf8)) != nil else {
-            throw BenchError(description: "a wrong answer")
+            throw BenchError(description: "incorrect response")
         }
     }
 }
@@ -78,7 +78,7 @@ final class EtcdClient: ControlClient {
     func read(_ number: Int) throws {
         let answer = try calls.call(ProtobufField.bytes(1, key(number)))
         guard answer.suffix(64).firstRange(of: value(number)) != nil else {
-            throw BenchError(description: "a wrong answer")
+            throw BenchError(description: "incorrect response")
         }
     }
 }
@@ -125,7 +125,7 @@ struct DerivationClient: ControlClient {
         let sign = Array(#""kcv":""#.utf8)
         for _ in 0..<answers {
             guard let place = rest.firstRange(of: sign) else {
-                throw BenchError(description: "a wrong answer")
+                throw BenchError(description: "incorrect response")
             }
             rest = rest[place.upperBound...]
         }

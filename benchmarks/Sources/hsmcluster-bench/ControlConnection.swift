@@ -23,7 +23,7 @@ final class ControlConnection {
     init(to url: String, _ access: ControlAccess, speaking protocolName: String? = nil) throws {
         let parts = url.dropFirst("https://".count).split(separator: ":")
         guard parts.count == 2, let port = UInt16(parts[1]) else {
-            throw BenchError(description: "\(url) is no address")
+            throw BenchError(description: "\(url) is not a valid address")
         }
         let (context, _) = try TLSContext.client(
             TransportIdentity(
@@ -71,7 +71,8 @@ final class ControlConnection {
             initialized = max(0, count)
         }
         guard count > 0 else {
-            throw BenchError(description: count == 0 ? "the server hung up" : "no answer: errno \(errno)")
+            throw BenchError(
+                description: count == 0 ? "the server closed the connection" : "no response: errno \(errno)")
         }
         try chunk.withUnsafeBytes { try engine.receive($0) }
         try engine.readPlaintext(into: &input)
@@ -92,7 +93,7 @@ final class ControlConnection {
                 Glibc.send(
                     socket, $0.baseAddress?.advanced(by: sent), bytes.count - sent, Int32(MSG_NOSIGNAL))
             }
-            guard count > 0 else { throw BenchError(description: "the server hung up") }
+            guard count > 0 else { throw BenchError(description: "the server closed the connection") }
             sent += count
         }
     }

@@ -124,11 +124,11 @@ final class RemoteCalls {
                 try connection.send(Self.frame(Frame.settings, 1, 0, []))
             case Frame.ping where flags & 1 == 0:
                 try connection.send(Self.frame(Frame.ping, 1, 0, Array(payload)))
-            case Frame.reset, Frame.goAway: throw BenchError(description: "etcd breaks off")
+            case Frame.reset, Frame.goAway: throw BenchError(description: "etcd aborted the request")
             default: break
             }
             guard kind == Frame.data || kind == Frame.headers, flags & endStream != 0 else { continue }
-            guard answer.count > 5 else { throw BenchError(description: "etcd refuses") }
+            guard answer.count > 5 else { throw BenchError(description: "etcd rejected the request") }
             return Array(answer.dropFirst(5))
         }
     }

@@ -28,7 +28,7 @@ extension ControlPart {
                         try await write(to: clusters[side], leaders[side], clients: clients, &next[side]))
                 }
                 table.rows.append(
-                    ["writes a second, \(clients) client\(clients == 1 ? "" : "s")"]
+                    ["writes per second, \(clients) client\(clients == 1 ? "" : "s")"]
                         + rates.map { figure(median($0)) })
                 guard clients == 16 else { continue }
                 section.ratios.append(

@@ -12,13 +12,14 @@ struct ControlPart {
     /// - Parameter cluster: A running local cluster.
     func measure(_ cluster: BenchCluster) async throws -> BenchReport.Section {
         var section = BenchReport.Section(
-            name: "control", title: "The catalog beside etcd",
+            name: "control", title: "The catalog compared with etcd",
             method: """
-                Three members of each on the same disk, with TLS and client certificates; etcd with --pre-vote and its other \
-                defaults, asked by gRPC, the catalog by its HTTP API (JSON, access control and audit included). A write is a \
-                new registered card, or a new key of the same size. Each client is a thread with one connection, equal for both \
-                and as lean as can be, since it shares the processors; the first one asks the leader, the next ones the others. \
-                Median of \(context.rounds) rounds in turn. All reads are linearizable.
+                Three members of each on the same disk, with TLS and client certificates; etcd with --pre-vote and its \
+                other defaults, called through gRPC, the catalog through its HTTP API (including JSON, access control \
+                and the audit log). A write is a new registered card, or a new key of the same size. Each client is a \
+                thread with one connection, identical for both and minimal, because it shares the processors. The \
+                first client calls the leader, and the next ones the other members. Median of \(context.rounds) \
+                interleaved rounds. All reads are linearizable.
                 """)
         guard EtcdCluster.program != nil else {
             section.method +=
@@ -54,7 +55,7 @@ struct ControlPart {
             }
         }
         var table = BenchReport.Table(columns: [
-            "what", "clients", "catalog, a second", "etcd, a second", "catalog p50 / p99 ms",
+            "operation", "clients", "catalog, per second", "etcd, per second", "catalog p50 / p99 ms",
             "etcd p50 / p99 ms",
         ])
         var next = [0, 0]
@@ -154,7 +155,7 @@ struct ControlPart {
             return nil
         }
         await target.shutdown()
-        guard let end else { throw BenchError(description: "no write is accepted any more") }
+        guard let end else { throw BenchError(description: "writes are no longer accepted") }
         return Double(end - start) / 1e6
     }
 }

@@ -90,7 +90,8 @@ struct EtcdTarget: ControlTarget {
         guard response.status == .ok, body.readableBytes > 5 else {
             throw BenchError(
                 description:
-                    "etcd refuses: \(response.headers.first(name: "grpc-message") ?? "\(response.status)")")
+                    "etcd rejected the request: \(response.headers.first(name: "grpc-message") ?? "\(response.status)")"
+            )
         }
         return Array(body.readableBytesView.dropFirst(5))
     }

@@ -10,20 +10,20 @@ import ManagementModel
 
 struct CredentialBench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "credentials", abstract: "Measures a local cluster with many credentials.",
+        commandName: "credentials", abstract: "Measure a local cluster with many credentials.",
         discussion:
-            "Fills the cluster in --directory, which cluster/local/up has made, and makes a master key."
+            "Populates the cluster that cluster/local/up created in --directory, and generates a master key."
     )
 
-    @Option(help: "The folder of a running local cluster.")
+    @Option(help: "The directory of a running local cluster.")
     var directory: String
-    @Option(help: "How many credentials.")
+    @Option(help: "The number of credentials.")
     var count = 1_000_000
-    @Option(help: "How many pages are read.")
+    @Option(help: "The number of pages to read.")
     var pages = 1_000
-    @Option(help: "How many of them a campaign prepares, in a type of their own; none otherwise.")
+    @Option(help: "The number of credentials that a campaign prepares, in a separate type; default: none.")
     var campaign = 0
-    @Option(help: "How many requests are under way at once.")
+    @Option(help: "The number of concurrent requests.")
     var parallel = 4
     @Flag(help: "Kill the leader in the middle of the campaign.")
     var killLeader = false
@@ -39,7 +39,7 @@ struct CredentialBench: AsyncParsableCommand {
     func validate() throws {
         guard (1_000...CredentialLimits.credentials).contains(count), (1...100_000).contains(pages),
             (0...count).contains(campaign), (1...16).contains(parallel)
-        else { throw ValidationError("A number is out of bounds.") }
+        else { throw ValidationError("A numeric option is out of range.") }
     }
 
     func run() async throws {
@@ -58,7 +58,7 @@ struct CredentialBench: AsyncParsableCommand {
             try await read(client)
             try memory("after \(pages) pages")
             if campaign > 0 { try await runCampaign(client, cluster) }
-            try memory("in the end")
+            try memory("at the end")
         }
     }
 
@@ -97,7 +97,8 @@ struct CredentialBench: AsyncParsableCommand {
             }
         }
         let seconds = (ContinuousClock.now - start) / .seconds(1)
-        print("\(done) credentials registered in \(Int(seconds)) s, \(Int(Double(done) / seconds)) a second")
+        print(
+            "\(done) credentials registered in \(Int(seconds)) s, \(Int(Double(done) / seconds)) per second")
     }
 
     private func read(_ client: ManagementClient) async throws {
@@ -122,8 +123,8 @@ struct CredentialBench: AsyncParsableCommand {
             query.after = page.next
         }
         let rows = [
-            Percentiles("a page of \(Self.pageSize) that begins anywhere", first),
-            Percentiles("the page behind it", following),
+            Percentiles("a page of \(Self.pageSize) at an arbitrary position", first),
+            Percentiles("the next page", following),
         ]
         print(Percentiles.table(rows.compactMap { $0 }))
     }
@@ -139,14 +140,14 @@ struct CredentialBench: AsyncParsableCommand {
             guard killLeader, killed == nil, info.done > info.total / 2 else { continue }
             let leader = try await cluster.settled()
             kill(try cluster.process(ofNode: leader), SIGKILL)
-            print("  node \(leader), the leader, is killed after \(info.done) of \(info.total)")
+            print("  node \(leader), the leader, was killed after \(info.done) of \(info.total)")
             killed = leader
         }
         if let killed { try await cluster.restart(killed) }
         let seconds = (ContinuousClock.now - start) / .seconds(1)
         print(
             "campaign \(info.state): \(info.done) of \(info.total) derived, \(info.failed) failed, in "
-                + "\(Int(seconds)) s, \(Int(Double(info.done) / max(seconds, 0.001))) a second")
+                + "\(Int(seconds)) s, \(Int(Double(info.done) / max(seconds, 0.001))) per second")
     }
 
     /// The resident memory of each node of the cluster, from /proc.

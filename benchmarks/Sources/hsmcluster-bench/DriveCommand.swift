@@ -53,7 +53,7 @@ struct ModuleOptions: ParsableArguments {
         guard let pinFile else { return session }
         var bytes = try Self.readPIN(pinFile)
         guard let pin = SecretBytes(moving: &bytes) else {
-            throw BenchError(description: "\(pinFile) holds no PIN")
+            throw BenchError(description: "\(pinFile) contains no PIN")
         }
         try token.logIn(as: .user, pin: pin, through: &session)
         return session
@@ -74,27 +74,27 @@ struct DriveCommand: AsyncParsableCommand {
     @OptionGroup var options: ModuleOptions
     @Option(help: "An operation or a mix.")
     var operation: OperationMix
-    @Option(help: "The label of the key; default: what 'make-keys' calls it.")
+    @Option(help: "The label of the key; default: the label that 'make-keys' assigns.")
     var key: String?
-    @Option(help: "Threads of each process, each with a session of its own.")
+    @Option(help: "The number of threads per process, each with its own session.")
     var threads = 1
     @Option(help: "Processes.")
     var processes = 1
-    @Option(help: "Sessions of each process that are open besides.")
+    @Option(help: "The number of additional open sessions per process.")
     var sessions = 0
-    @Option(help: "How long is measured, in seconds.")
+    @Option(help: "The duration of the measurement in seconds.")
     var seconds = 10.0
-    @Option(help: "How long the load runs before, in seconds.")
+    @Option(help: "The duration of the warm-up in seconds.")
     var warmUp = 1.0
     @Option(
-        help: "Calls a second of all threads together, at random times (open loop); else as many as possible."
+        help: "Total calls per second, at random times (open loop); default: as many as possible."
     )
     var rate: Double?
-    @Option(help: "table or json.")
+    @Option(help: "The output format: table or json.")
     var output = Output.table
-    @Flag(help: "Keep the time of each call in --record, for plots.")
+    @Flag(help: "Store the time of each call in --record, for plots.")
     var trace = false
-    @Option(help: "A file that gets the figures with their histogram, in JSON, instead of a table.")
+    @Option(help: "Write the results and their histogram to this JSON file instead of printing a table.")
     var record: String?
     /// The folder in which the processes of one measurement agree on its start.
     @Option(help: .private)
@@ -103,7 +103,7 @@ struct DriveCommand: AsyncParsableCommand {
     func validate() throws {
         guard (1...1_024).contains(threads), (1...256).contains(processes), (0...100_000).contains(sessions),
             (0.01...86_400).contains(seconds), (0...3_600).contains(warmUp), rate.map({ $0 > 0 }) ?? true
-        else { throw ValidationError("A number is out of bounds.") }
+        else { throw ValidationError("A numeric option is out of range.") }
     }
 
     func run() async throws {
@@ -145,7 +145,7 @@ struct DriveCommand: AsyncParsableCommand {
         for (child, path) in children {
             let status = child.wait()
             guard let data = FileManager.default.contents(atPath: path) else {
-                throw BenchError(description: "a process ended without figures (\(status))")
+                throw BenchError(description: "a process exited without results (\(status))")
             }
             total.add(try JSONDecoder().decode(LatencyRecord.self, from: data))
         }

@@ -72,7 +72,7 @@ final class EtcdCluster {
             }
             try await Task.sleep(for: .milliseconds(100))
         }
-        throw BenchError(description: "etcd finds no leader; see \(folder)/log-1")
+        throw BenchError(description: "etcd did not elect a leader; see \(folder)/log-1")
     }
 
     var processes: [pid_t] { members.map(\.identifier) }

@@ -12,22 +12,22 @@ struct FailoverBench: AsyncParsableCommand {
     enum Output: String, ExpressibleByArgument { case table, json }
 
     static let configuration = CommandConfiguration(
-        commandName: "failover", abstract: "Measures how long a lost leader is missed, on a local cluster.",
-        discussion: "Kills and restarts nodes of the cluster in --directory, which cluster/local/up has made."
+        commandName: "failover", abstract: "Measure leader failover time on a local cluster.",
+        discussion: "Kills and restarts nodes of the cluster that cluster/local/up created in --directory."
     )
 
-    @Option(help: "The folder of a running local cluster.")
+    @Option(help: "The directory of a running local cluster.")
     var directory: String
-    @Option(help: "The repository, whose cluster/local scripts restart nodes.")
+    @Option(help: "The repository whose cluster/local scripts restart nodes.")
     var repository = "."
-    @Option(help: "How often each is measured.")
+    @Option(help: "The number of measurements of each case.")
     var rounds = 50
-    @Option(help: "table or json.")
+    @Option(help: "The output format: table or json.")
     var output = Output.table
 
     func validate() throws {
         guard (1...10_000).contains(rounds) else {
-            throw ValidationError("--rounds is from 1 to 10000.")
+            throw ValidationError("--rounds must be 1 to 10000.")
         }
     }
 
@@ -47,8 +47,8 @@ struct FailoverBench: AsyncParsableCommand {
         let rows = [
             Percentiles("kill -9 of the leader to the next accepted write", killed),
             Percentiles("SIGTERM of the leader to the next accepted write", stopped),
-            Percentiles("planned transfer, asked for to done", transferred),
-            Percentiles("a write while nothing happens", written),
+            Percentiles("planned transfer, from request to completion", transferred),
+            Percentiles("a write without faults", written),
         ].compactMap { $0 }
         switch output {
         case .table: print(Percentiles.table(rows))
@@ -106,7 +106,7 @@ struct FailoverBench: AsyncParsableCommand {
                 try await Task.sleep(for: .milliseconds(5))
             }
         }
-        throw BenchError(description: "the cluster takes no writes any more")
+        throw BenchError(description: "the cluster no longer accepts writes")
     }
 
     private static let longestWrite = 2_000

@@ -9,20 +9,21 @@ import Synchronization
 struct HSMsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hsms",
-        abstract: "Serves SoftHSM tokens with the keys of 'drive' until it is interrupted.",
-        discussion: "Prints the environment in which applications find them through the provider.")
+        abstract: "Serve SoftHSM tokens with the keys for 'drive' until interrupted.",
+        discussion:
+            "Prints the environment variables that applications need to use them through the provider.")
 
-    @Option(help: "How many tokens, each a copy of the first.")
+    @Option(help: "The number of tokens, each a copy of the first.")
     var count = 3
-    @Option(help: "Orders for the fault module, such as 'latency 1'; none: SoftHSM as fast as it is.")
+    @Option(help: "Commands for the fault module, such as 'latency 1'; default: SoftHSM at full speed.")
     var orders: String?
-    @Option(help: "The folder with the programs; default: this program's.")
+    @Option(help: "The directory with the programs; default: the directory of this program.")
     var bin: String?
     @Option(help: "The provider, if it is not in --bin.")
     var provider: String?
 
     func validate() throws {
-        guard (1...64).contains(count) else { throw ValidationError("--count is from 1 to 64.") }
+        guard (1...64).contains(count) else { throw ValidationError("--count must be 1 to 64.") }
     }
 
     func run() async throws {

@@ -10,10 +10,10 @@ struct LatencyPart {
 
     func measure() async throws -> BenchReport.Section {
         var section = BenchReport.Section(
-            name: "latency", title: "Latency at a given load, and a killed token host",
+            name: "latency", title: "Latency under load and when a token host is killed",
             method: """
-                ECDSA P-256, 8 threads. Calls are due at random times; one that has to wait for its thread counts from when \
-                it was due.
+                ECDSA P-256, 8 threads. Calls are scheduled at random times. A call that waits for its thread is timed from \
+                its scheduled start.
                 """)
         let hsms = try ModelledHSMs(["hsm-a", "hsm-b", "hsm-c"], context.programs, isModelled: false) {
             try $0.makeKeys(for: [Self.operation])
@@ -50,13 +50,13 @@ struct LatencyPart {
     ) async throws {
         let targets = targets(hsms)
         var table = BenchReport.Table(
-            columns: ["calls due a second"] + targets.flatMap { ["\($0.name): p50 ms", "p99 ms"] })
+            columns: ["scheduled calls per second"] + targets.flatMap { ["\($0.name): p50 ms", "p99 ms"] })
         var series = targets.flatMap { target in
             ["p50", "p99"].map { BenchReport.Plot.Series(name: "\(target.name), \($0)", points: []) }
         }
         for share in context.isQuick ? [0.2, 0.6] : [0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8] {
             let rate = (most * share / 100).rounded() * 100
-            context.progress("\(Int(rate)) calls a second")
+            context.progress("\(Int(rate)) calls per second")
             var row = [figure(rate)]
             for (index, target) in targets.enumerated() {
                 let record = try await context.drive(
@@ -72,7 +72,7 @@ struct LatencyPart {
         section.tables.append(table)
         section.plots.append(
             .init(
-                title: "Latency over load", x: "calls due a second", y: "ms", isLogarithmic: true,
+                title: "Latency by load", x: "scheduled calls per second", y: "ms", isLogarithmic: true,
                 series: series))
     }
 
@@ -99,8 +99,8 @@ struct LatencyPart {
         }
         section.plots.append(
             .init(
-                title: "Two token hosts killed, \(figure(rate)) calls due a second", x: "seconds",
-                y: "ms of each call",
+                title: "Two token hosts killed, \(figure(rate)) scheduled calls per second", x: "seconds",
+                y: "ms per call",
                 isLogarithmic: true, series: [.init(name: "calls", points: shown, isDots: true)],
                 marks: marks.map { .init(x: (($0 - begin) / 1_000).rounded(toPlaces: 3), text: "kill -9") }))
         let worst = marks.map { mark in

@@ -82,7 +82,7 @@ struct LatencySummary: Codable, Sendable {
     var failures: [String: Int]
 
     static let tableHead = """
-        | load | a second | p50 ms | p90 ms | p99 ms | p99.9 ms | worst ms | failed |
+        | load | per second | p50 ms | p90 ms | p99 ms | p99.9 ms | worst ms | failed |
         |---|---|---|---|---|---|---|---|
         """
 

@@ -65,31 +65,31 @@ struct LoadWorker: ParsableCommand {
     enum Work: String, ExpressibleByArgument, CaseIterable { case sign, derive, both, search }
 
     static let configuration = CommandConfiguration(
-        commandName: "load", abstract: "Signs and derives through a PKCS#11 module, as an application does.",
+        commandName: "load", abstract: "Sign and derive through a PKCS#11 module, as an application does.",
         discussion: """
-            HSMCLUSTER_PROVIDER_CONF names the provider's configuration. Stops when the file --until is \
-            there, and writes its report, in JSON, to --report.
+            HSMCLUSTER_PROVIDER_CONF names the provider's configuration. Stops when the --until file \
+            exists, and writes a JSON report to --report.
             """)
 
     @Option(help: "The PKCS#11 module.")
     var provider: String
-    @Option(help: "CKA_LABEL of the key; with search, of the objects: 'label 0' and so on.")
+    @Option(help: "The CKA_LABEL of the key, or for search, of the objects: 'label 0' and so on.")
     var label: String
-    @Option(help: "What to do: \(Work.allCases.map(\.rawValue).joined(separator: ", ")).")
+    @Option(help: "The workload: \(Work.allCases.map(\.rawValue).joined(separator: ", ")).")
     var work = Work.both
-    @Option(help: "How many threads, each with a session of its own.")
+    @Option(help: "The number of threads, each with its own session.")
     var threads = 8
-    @Option(help: "Sessions that are open besides.")
+    @Option(help: "The number of additional open sessions.")
     var sessions = 0
-    @Option(help: "How many objects a search chooses from.")
+    @Option(help: "The number of objects that a search chooses from.")
     var objects = 1
-    @Option(help: "A file with 'user:password', for a token that wants a login.")
+    @Option(help: "A file with 'user:password', for a token that requires a login.")
     var pinFile: String?
-    @Flag(help: "The key's value is unknown: every result has to be that of the first call.")
+    @Flag(help: "The key's value is unknown: every result must match that of the first call.")
     var unknownKey = false
-    @Option(help: "Ends when this file is there.")
+    @Option(help: "Stop when this file exists.")
     var until: String
-    @Option(help: "Where the report goes.")
+    @Option(help: "The file for the report.")
     var report: String
 
     func run() throws {

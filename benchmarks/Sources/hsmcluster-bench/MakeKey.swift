@@ -7,7 +7,7 @@ import PKCS11
 
 struct MakeKey: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "make-key", abstract: "Imports the AES key of RFC 4493 into a module's one token.",
+        commandName: "make-key", abstract: "Import the AES key of RFC 4493 into a module's only token.",
         shouldDisplay: false)
 
     @Option(help: "The PKCS#11 module.")
@@ -16,7 +16,7 @@ struct MakeKey: ParsableCommand {
     var pinFile: String
     @Option(help: "The token's label.")
     var tokenLabel: String
-    @Option(help: "CKA_LABEL of the key.")
+    @Option(help: "The CKA_LABEL of the key.")
     var label: String
 
     private static let key: [UInt8] = [
@@ -26,11 +26,11 @@ struct MakeKey: ParsableCommand {
     func run() throws {
         let slots = try Module(path: module).slots(withToken: true)
         guard let token = try slots.first(where: { try $0.token.info().label == tokenLabel })?.token else {
-            throw BenchError(description: "the module has no token called \(tokenLabel)")
+            throw BenchError(description: "the module has no token labelled \(tokenLabel)")
         }
         var pin = Array(try Data(contentsOf: URL(filePath: pinFile)).prefix { $0 != 0x0A })
         guard let secret = SecretBytes(moving: &pin) else {
-            throw BenchError(description: "\(pinFile) holds no PIN")
+            throw BenchError(description: "\(pinFile) contains no PIN")
         }
         var session = try token.openSession(readWrite: true)
         try token.logIn(as: .user, pin: secret, through: &session)

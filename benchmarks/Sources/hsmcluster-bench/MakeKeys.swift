@@ -34,10 +34,10 @@ struct MakeKeys: ParsableCommand {
         guard try holder.session.findObjects(matching: wanted, limit: 1).isEmpty else { return }
         do throws(PKCS11Error) {
             try make(kind, label, &holder.session)
-            print("made \(label)")
+            print("generated \(label)")
         } catch {
             guard error.returnValue == .mechanismInvalid else { throw error }
-            print("no \(label): the token cannot make such keys")
+            print("skipped \(label): the token cannot generate keys of this type")
         }
     }
 

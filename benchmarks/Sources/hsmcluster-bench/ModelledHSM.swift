@@ -30,7 +30,8 @@ struct BenchPrograms {
             tokenHost: folder + "/hsmtokend", faultyModule: folder + "/libFaultyModule.so",
             provider: provider ?? folder + "/libhsmcluster-pkcs11.so", softHSM: softHSM)
         for path in [found.tokenHost, found.faultyModule, found.provider] where access(path, R_OK) != 0 {
-            throw BenchError(description: "\(path) is not there; build it, or name its folder with --bin")
+            throw BenchError(
+                description: "\(path) does not exist; build it, or specify its directory with --bin")
         }
         return found
     }
@@ -157,7 +158,7 @@ final class ModelledHSM: Sendable {
             if isLoggedIn.load(ordering: .relaxed), process != nil { return }
             try await Task.sleep(for: .milliseconds(10))
         }
-        throw BenchError(description: "\(name) does not come up; see \(folder)/log")
+        throw BenchError(description: "\(name) did not start; see \(folder)/log")
     }
 
     /// The process that serves; nil for none.

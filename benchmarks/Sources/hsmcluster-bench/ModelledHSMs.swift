@@ -24,7 +24,9 @@ final class ModelledHSMs {
         prepare: (ModelledHSM) throws -> Void = { _ in }
     ) throws {
         var template = Array("/tmp/hc-pb.XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw BenchError(description: "no temporary folder in /tmp") }
+        guard mkdtemp(&template) != nil else {
+            throw BenchError(description: "cannot create a temporary directory in /tmp")
+        }
         let folder = String(
             decoding: template.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
         self.folder = folder
@@ -115,7 +117,7 @@ final class ModelledHSMs {
         let file = open(folder + "/run/" + PulsePage.fileName, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
         defer { close(file) }
         guard file >= 0, pwrite(file, page, page.count, 0) == page.count else {
-            throw BenchError(description: "the pulse page cannot be written")
+            throw BenchError(description: "the epoch counter page cannot be written")
         }
     }
 
@@ -150,7 +152,7 @@ final class ModelledHSMs {
             else {
                 throw failure
                     ?? BenchError(
-                        description: "an application ended without a report (\(status))")
+                        description: "an application exited without a report (\(status))")
             }
             report.add(one)
         }

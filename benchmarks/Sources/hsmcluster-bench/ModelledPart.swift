@@ -18,9 +18,9 @@ struct ModelledPart {
         var section = BenchReport.Section(
             name: "scaling", title: "Several HSMs",
             method: """
-                HSMs modelled by the fault module: 100 operations a second, 2 at once, 1 ms away (published figures of real \
-                ones are 10 to 100 times higher: what is measured is how evenly they are used). Each row \
-                \(figure(seconds)) s of AES-CMAC with 4 threads an HSM.
+                HSMs modelled by the fault module: 100 operations per second, 2 at a time, 1 ms latency. Published figures for real \
+                HSMs are 10 to 100 times higher; this test measures how evenly the load is distributed. Each row is \
+                \(figure(seconds)) s of AES-CMAC with 4 threads per HSM.
                 """)
         let names = (1...(context.scope == .gate ? 3 : 12)).map { "hsm-\($0 < 10 ? "0" : "")\($0)" }
         let hsms = try ModelledHSMs(names, context.programs) { try $0.makeKeys(for: [Self.operation]) }
@@ -47,7 +47,7 @@ struct ModelledPart {
         _ section: inout BenchReport.Section, _ hsms: ModelledHSMs, _ seconds: Double
     ) async throws {
         var table = BenchReport.Table(columns: [
-            "HSMs", "a second", "of what they can do", "p50 ms", "p99 ms",
+            "HSMs", "per second", "share of capacity", "p50 ms", "p99 ms",
         ])
         var speeds: [Int: Double] = [:]
         let counts = [SuiteContext.Scope.gate: [1, 3], .quick: [1, 3, 12], .full: [1, 2, 3, 6, 12]]
@@ -74,7 +74,7 @@ struct ModelledPart {
         let points = speeds.sorted { $0.key < $1.key }.map { [Double($0.key), $0.value] }
         section.plots.append(
             .init(
-                title: "Throughput over the number of HSMs", x: "HSMs", y: "operations a second",
+                title: "Throughput by number of HSMs", x: "HSMs", y: "operations per second",
                 series: [
                     .init(name: "measured", points: [[0, 0]] + points),
                     .init(name: "linear", points: [[0, 0], [12, 12 * one]]),
@@ -86,7 +86,7 @@ struct ModelledPart {
     ) async throws {
         try hsms.publish(first: 3, operations: [Self.operation])
         var table = BenchReport.Table(columns: [
-            "three HSMs (10 ms an operation), 6 threads", "a second", "p50 ms", "p99 ms",
+            "three HSMs (10 ms per operation), 6 threads", "per second", "p50 ms", "p99 ms",
         ])
         let healthy = "latency 1\ncapacity 400 4"
         for hsm in hsms.hsms.prefix(3) { try hsm.order(healthy) }
@@ -101,7 +101,7 @@ struct ModelledPart {
                 name, figure(record.perSecond), figure(record.percentile(50)), figure(record.percentile(99)),
             ])
         }
-        try await row("all well")
+        try await row("all healthy")
         try second.order("latency 1\ncapacity 40 4")
         try await row("one ten times as slow")
         try second.order("latency 20\ncapacity 400 4")

@@ -11,16 +11,16 @@ struct ProviderBench: AsyncParsableCommand {
     enum Output: String, ExpressibleByArgument { case table, json }
 
     static let configuration = CommandConfiguration(
-        commandName: "provider", abstract: "Measures the PKCS#11 provider with modelled HSMs that fail.",
+        commandName: "provider", abstract: "Measure the PKCS#11 provider while modelled HSMs fail.",
         discussion: """
-            Makes SoftHSM tokens in a folder of its own, starts hsmtokend on each behind the fault module, \
-            and applications that sign and derive and verify every result. Exit status 1 when one \
+            Creates SoftHSM tokens in a separate directory and starts hsmtokend on each, with the fault module. \
+            Then runs applications that sign, derive and verify every result. The exit code is 1 if any \
             operation failed.
             """)
 
     @Option(
         help:
-            "The folder with hsmtokend and the two libraries; default: this program's."
+            "The directory with hsmtokend and the two libraries; default: the directory of this program."
     )
     var bin: String?
     @Option(help: "The provider, if it is not in --bin.")
@@ -29,18 +29,18 @@ struct ProviderBench: AsyncParsableCommand {
         parsing: .upToNextOption,
         help: "What to measure: \(Part.allCases.map(\.rawValue).joined(separator: ", ")).")
     var parts = Part.allCases
-    @Option(help: "How long one measurement of throughput lasts, in seconds.")
+    @Option(help: "The duration of each throughput measurement in seconds.")
     var seconds = 10
-    @Option(help: "How long an HSM is taken away, in seconds.")
+    @Option(help: "The duration of an HSM outage in seconds.")
     var away = 60
-    @Option(help: "Only faults whose description has this text in it.")
+    @Option(help: "Inject only the faults whose description contains this text.")
     var faults = ""
-    @Option(help: "table or json.")
+    @Option(help: "The output format: table or json.")
     var output = Output.table
 
     func validate() throws {
         guard (1...3_600).contains(seconds), (1...3_600).contains(away) else {
-            throw ValidationError("--seconds and --away are from 1 to 3600.")
+            throw ValidationError("--seconds and --away must be 1 to 3600.")
         }
     }
 
@@ -131,7 +131,7 @@ struct ProviderBench: AsyncParsableCommand {
             var windows: [(name: String, begin: Double, end: Double)] = []
             let report = try await hsms.load(processes: processes, threads: threads, work: .both) {
                 try await pause(1_500)
-                windows.append(("nothing happens", MonotonicClock.now - 1_000, MonotonicClock.now))
+                windows.append(("no fault", MonotonicClock.now - 1_000, MonotonicClock.now))
                 for fault in catalogue where faults.isEmpty || fault.name.contains(faults) {
                     for hsm in hsms.hsms {
                         let begin = MonotonicClock.now
@@ -150,7 +150,7 @@ struct ProviderBench: AsyncParsableCommand {
                 }
             }
             results.take(report) { time in
-                windows.last { $0.begin <= time }?.name ?? "nothing happens"
+                windows.last { $0.begin <= time }?.name ?? "no fault"
             }
             let names = windows.map(\.name).reduce(into: [String]()) { if $0.last != $1 { $0.append($1) } }
             for name in names {
@@ -196,7 +196,8 @@ struct ProviderBench: AsyncParsableCommand {
         for count in [1, 2, 3] {
             try hsms.publish(first: count)
             try await measured(
-                "\(count) × (300 a second, 4 at once, 1 ms away), 24 threads", hsms, &results, threads: 24)
+                "\(count) × (300 per second, 4 at a time, 1 ms latency), 24 threads", hsms, &results,
+                threads: 24)
         }
         for hsm in hsms.hsms { try hsm.order("") }
     }
@@ -215,10 +216,10 @@ struct ProviderBench: AsyncParsableCommand {
 
     private func many(_ hsms: ModelledHSMs, _ results: inout Results) async throws {
         try hsms.publish()
-        try await measured("three HSMs as fast as SoftHSM is, 2 threads", hsms, &results, threads: 2)
+        try await measured("three HSMs at full SoftHSM speed, 2 threads", hsms, &results, threads: 2)
         try hsms.publish(absent: 21, objects: 10_000)
         try await measured(
-            "the same with 24 endpoints, 21 of them dead, 10,000 objects, 1,000 sessions", hsms, &results,
+            "the same with 24 endpoints, 21 of them down, 10,000 objects, 1,000 sessions", hsms, &results,
             threads: 2, sessions: 1_000)
         try await measured(
             "searching 10,000 objects by label, 1,000 sessions", hsms, &results, threads: 2, work: .search,
@@ -266,7 +267,8 @@ struct Results: Encodable {
         var lines: [String] = []
         if !stalls.isEmpty {
             lines += [
-                "| what happens to hsm-a, hsm-b, hsm-c in turn | load | longest calls, ms |", "|---|---|---|",
+                "| fault, applied to hsm-a, hsm-b and hsm-c in sequence | load | longest calls, ms |",
+                "|---|---|---|",
             ]
             lines += stalls.map { stall in
                 "| \(stall.fault) | \(stall.load) | "
@@ -275,7 +277,7 @@ struct Results: Encodable {
             lines.append("")
         }
         lines += [
-            "| load | operations | failed | wrong | a second | p50 ms | p99 ms |",
+            "| load | operations | failed | wrong | per second | p50 ms | p99 ms |",
             "|---|---|---|---|---|---|---|",
         ]
         lines += loads.map { load in

@@ -11,7 +11,7 @@ struct RemoteCapacityPart {
         var section = BenchReport.Section(
             name: "capacity", title: "Network HSMs and remote clients",
             method: """
-                Three modelled HSMs, each 1 ms away with \(Self.capacity) operations per second, 4 at a time. Two client \
+                Three modelled HSMs, each with 1 ms latency and \(Self.capacity) operations per second, 4 at a time. Two client \
                 processes with 18 threads each compute AES-CMAC over TLS. Median and range of \(context.rounds) rounds.
                 """)
         var table = BenchReport.Table(columns: ["topology", "operations per second"])

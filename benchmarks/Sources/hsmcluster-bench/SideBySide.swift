@@ -29,11 +29,11 @@ struct SideBySide {
 
     func measure(_ cluster: BenchCluster) async throws -> BenchReport.Section {
         var section = BenchReport.Section(
-            name: "provider", title: "Through the provider, beside SoftHSM itself",
+            name: "provider", title: "The provider compared with direct use of SoftHSM",
             method: """
-                Operations a second, median and range of \(context.rounds) rounds of \(figure(context.seconds)) s; in each round \
-                every way is measured once. All results of deterministic operations are compared. '–': p11-kit's protocol \
-                does not carry the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the goals, \
+                Operations per second, median and range of \(context.rounds) rounds of \(figure(context.seconds)) s; in each round \
+                every configuration is measured once. All results of deterministic operations are compared. '–': p11-kit's protocol \
+                does not support the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the goals, \
                 'network' is a remote client of a three-node cluster on loopback, and 'provider' is shared memory.
                 """)
         let operations = Self.operations

@@ -16,33 +16,33 @@ struct SuiteCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Measures everything side by side; benchmarks/run builds it and starts it.")
+        abstract: "Run all benchmarks. Use benchmarks/run to build and start this command.")
 
     @Flag(help: "Take short measurements.")
     var quick = false
-    @Flag(help: "Only what benchmarks/check compares.")
+    @Flag(help: "Measure only what benchmarks/check compares.")
     var gate = false
     @Option(
         parsing: .upToNextOption,
-        help: "Only these parts: \(Part.allCases.map(\.rawValue).joined(separator: ", ")).")
+        help: "Run only these parts: \(Part.allCases.map(\.rawValue).joined(separator: ", ")).")
     var only = Part.allCases
-    @Option(help: "The repository, whose cluster/local scripts make the cluster.")
+    @Option(help: "The repository whose cluster/local scripts create the cluster.")
     var repository = "."
-    @Option(help: "The folder with the programs; default: this program's.")
+    @Option(help: "The directory with the programs; default: the directory of this program.")
     var bin: String?
     @Option(help: "The provider, if it is not in --bin.")
     var provider: String?
     @Option(help: "The first of the cluster's ports.")
     var basePort = 7300
-    @Option(help: "The folder of a running local cluster; default: one is made, and removed afterwards.")
+    @Option(help: "The directory of a running local cluster; default: a temporary cluster.")
     var cluster: String?
-    @Option(help: "A file for the report in JSON.")
+    @Option(help: "The file for the JSON report.")
     var json: String?
-    @Option(help: "A file for the report in HTML, with plots.")
+    @Option(help: "The file for the HTML report, with plots.")
     var html: String?
-    @Option(help: "A file for the report in Markdown; default: it is printed.")
+    @Option(help: "The file for the Markdown report; default: standard output.")
     var markdown: String?
-    @Option(help: "The command line that the report names.")
+    @Option(help: "The command line to show in the report.")
     var commandLine = "benchmarks/run"
 
     func run() async throws {
@@ -76,6 +76,9 @@ struct SuiteCommand: AsyncParsableCommand {
         }
         report.machine.end()
         try write(report)
+        if report.sections.contains(where: { $0.method.hasPrefix(BenchReport.failurePrefix) }) {
+            throw ExitCode.failure
+        }
     }
 
     private func measure(
@@ -125,6 +128,8 @@ struct SuiteCommand: AsyncParsableCommand {
 }
 
 extension BenchReport {
+    fileprivate static let failurePrefix = "Could not be measured: "
+
     /// Adds what a part has measured; if it cannot, the others are not lost with it.
     fileprivate mutating func add(_ part: SuiteCommand.Part, _ measure: () async throws -> Section) async {
         do {
@@ -132,7 +137,7 @@ extension BenchReport {
         } catch {
             FileHandle.standardError.write(Data("\(part.rawValue) could not be measured: \(error)\n".utf8))
             sections.append(
-                Section(name: part.rawValue, title: part.rawValue, method: "Could not be measured: \(error)"))
+                Section(name: part.rawValue, title: part.rawValue, method: Self.failurePrefix + "\(error)"))
         }
     }
 }
@@ -140,12 +145,12 @@ extension BenchReport {
 /// Holds the ratios of a report against thresholds.
 struct CheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Compares the ratios of a report with thresholds.",
-        discussion: "Exit status 1 when one is beyond its threshold or was not measured.")
+        commandName: "check", abstract: "Compare the ratios of a report with thresholds.",
+        discussion: "The exit code is 1 if a ratio violates its threshold or was not measured.")
 
-    @Argument(help: "The report in JSON.")
+    @Argument(help: "The JSON report.")
     var report: String
-    @Option(help: "A file in JSON: the name of each ratio with its bound.")
+    @Option(help: "A JSON file that maps ratio names to thresholds.")
     var thresholds: String
 
     func run() throws {

@@ -10,7 +10,7 @@ struct TemporaryFolder {
     init() throws {
         var template = Array("/tmp/hc-run.XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw BenchError(description: "cannot create a folder in /tmp")
+            throw BenchError(description: "cannot create a directory in /tmp")
         }
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }

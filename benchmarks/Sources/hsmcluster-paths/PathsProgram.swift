@@ -23,11 +23,11 @@ struct PathsProgram: ParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "hsmcluster-paths",
-        abstract: "Runs a hot path many times, for counting its instructions.")
+        abstract: "Run a hot path repeatedly to count its instructions.")
 
     @Argument(help: "Which: \(Path.allCases.map(\.rawValue).joined(separator: ", ")).")
     var path: Path
-    @Option(help: "How often.")
+    @Option(help: "The number of iterations.")
     var times = 1_000
 
     func run() throws {
@@ -63,7 +63,7 @@ struct PathsProgram: ParsableCommand {
             let read = try OperationRequest(decoding: try request.encode())
             let reply = OperationReply(number: read.number, returnValue: 0, body: .bytes(block))
             guard try OperationReply(decoding: try reply.encode()).number == number else {
-                throw PathError(description: "a reply was read wrongly")
+                throw PathError(description: "a reply was decoded incorrectly")
             }
         }
     }
@@ -88,7 +88,7 @@ struct PathsProgram: ParsableCommand {
                     let (kind, payload) = try PeerMessage.raft(envelope.message).encoded()
                     guard case .raft(let message)? = try PeerMessage.decode(kind: kind, payload: payload)
                     else {
-                        throw PathError(description: "a message was read wrongly")
+                        throw PathError(description: "a message was decoded incorrectly")
                     }
                     events.append((envelope.to, .received(message, from: id)))
                 }

@@ -335,10 +335,10 @@ struct Journey {
         let name = view.endpoints[endpoint].name
         func forget(_ source: KeySource) {
             guard case .session(let object) = source else { return }
-            let recipe = object.recipe.withLock { $0 }
-            if case .generated = recipe { return }
-            _ = object.placements.withLock { $0.removeValue(forKey: name) }
-            for source in recipe.sources { forget(source) }
+            // Only the link may have failed, so the last copy of a key that cannot be recreated is kept.
+            let isReplaceable = object.canBeRemade
+            object.placements.withLock { if isReplaceable || $0.count > 1 { $0[name] = nil } }
+            for source in object.recipe.withLock({ $0.sources }) { forget(source) }
         }
         for source in sources { forget(source) }
     }

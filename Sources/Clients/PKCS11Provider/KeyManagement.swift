@@ -184,6 +184,7 @@ extension Library {
             }
             guard object.flag(CKA_DESTROYABLE) != false else { throw Refusal(CKR_ACTION_PROHIBITED) }
             guard self.objects.remove(object.handle) != nil else { throw .objectHandle }
+            self.placeDependents(of: .session(object), in: view)
             // Objects made from this one may still need its recipe: they hold it. Only its own copies go.
             self.destroyCopies(of: object, in: view)
         }

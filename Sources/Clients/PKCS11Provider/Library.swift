@@ -153,8 +153,10 @@ final class Library: Sendable {
     private func discard(_ session: Session, tellHosts: Bool) {
         if slot != Partition.defaultSlot { _ = slots.owners.remove(session.handle) }
         if objects.count > 0 {
-            for (handle, object) in objects.all() where object.owner == session.handle {
-                _ = objects.remove(handle)
+            let owned = objects.all().filter { $0.1.owner == session.handle }
+            for (handle, _) in owned { _ = objects.remove(handle) }
+            for (_, object) in owned where tellHosts && object.dependsOnLostSource {
+                if let view = directories.view() { placeDependents(of: .session(object), in: view) }
             }
             retainSources(ofClosedSession: session.handle)
         }

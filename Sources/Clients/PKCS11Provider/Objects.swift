@@ -205,6 +205,7 @@ extension Library {
             case .token(let number): return try self.changeTokenObject(number, session, template, in: view)
             case .session(let one): object = one
             }
+            self.placeDependents(of: .session(object), in: view)
             let done = try self.perform(session: object.owner, in: view, sources: [.session(object)]) {
                 references in
                 .setAttributes(references[0], template: template)

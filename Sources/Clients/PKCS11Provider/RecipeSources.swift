@@ -27,15 +27,19 @@ extension Library {
         }
     }
 
-    /// Call before destroying a token key. Keys made from it cannot be recreated afterwards, so they are created now on
-    /// every token host that responds.
-    func placeDependents(ofTokenKey number: UInt64, in view: DirectoryView) {
+    /// Call before destroying a key or changing a session key. If the key cannot be recreated, neither can the keys
+    /// made from it afterwards, so they are created now on every token host that responds.
+    func placeDependents(of key: KeySource, in view: DirectoryView) {
+        if case .session(let object) = key, !object.dependsOnLostSource { return }
         var dependents: [SessionObject] = []
         forEachReachableObject { object in
-            for case .token(number) in object.recipe.withLock({ $0.sources }) { dependents.append(object) }
+            if object.recipe.withLock({ $0.sources }).contains(where: { $0.isSame(as: key) }) {
+                dependents.append(object)
+            }
         }
+        for object in dependents { object.hasLostSource.store(true, ordering: .relaxed) }
         let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
-        for route in view.router.ranked(view.usable.intersection(view.holders(of: number))) {
+        for route in view.router.ranked(view.usable.intersection(view.able(key))) {
             for object in dependents {
                 let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
                 guard (try? reference(to: .session(object), on: route, of: view, until: until)) != nil else {
@@ -78,11 +82,20 @@ extension Library {
     }
 }
 
+extension KeySource {
+    fileprivate func isSame(as other: KeySource) -> Bool {
+        switch (self, other) {
+        case (.token(let left), .token(let right)): left == right
+        case (.session(let left), .session(let right)): left === right
+        default: false
+        }
+    }
+}
+
 extension Recipe {
     fileprivate mutating func replace(_ old: SessionObject, with new: SessionObject) {
         func replaced(_ source: KeySource) -> KeySource {
-            guard case .session(let object) = source, object === old else { return source }
-            return .session(new)
+            source.isSame(as: .session(old)) ? .session(new) : source
         }
         switch self {
         case .derive(let base, var mechanism, let template):

@@ -107,6 +107,8 @@ final class SessionObject: Sendable {
     let placements = Mutex<[String: ObjectReference]>([:])
     /// CKA_VALUE of a key that was derived only to be read; see ReadKeys.swift.
     let value = Mutex<[UInt8]?>(nil)
+    /// Set when a source of the recipe is destroyed and cannot be recreated.
+    let hasLostSource = Atomic(false)
 
     init(handle: UInt64, owner: UInt64, recipe: Recipe) {
         self.handle = handle
@@ -122,12 +124,21 @@ final class SessionObject: Sendable {
 
     /// True when it can be made anew on an endpoint where it does not stand.
     var canBeRemade: Bool {
-        recipe.withLock { recipe in
+        guard !hasLostSource.load(ordering: .relaxed) else { return false }
+        return recipe.withLock { recipe in
             if case .generated = recipe { return false }
             return recipe.sources.allSatisfy { source in
                 guard case .session(let object) = source else { return true }
                 return object.canBeRemade
             }
         }
+    }
+
+    /// Whether it, or an object that it was made from, has lost a source.
+    var dependsOnLostSource: Bool {
+        for case .session(let source) in recipe.withLock({ $0.sources }) where source.dependsOnLostSource {
+            return true
+        }
+        return hasLostSource.load(ordering: .relaxed)
     }
 }

@@ -130,7 +130,7 @@ extension Library {
 
     func destroyTokenObject(_ number: UInt64, _ session: Session, in view: DirectoryView) throws(Refusal) {
         try mayChange(number, session, in: view)
-        placeDependents(ofTokenKey: number, in: view)
+        placeDependents(of: .token(number), in: view)
         _ = try askCluster(.destroy(number: number), in: view)
         _ = publicKeys.withLock { $0.removeValue(forKey: number) }
         awaitDirectory { $0.key(number: number) == nil }

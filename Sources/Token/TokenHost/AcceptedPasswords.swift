@@ -16,8 +16,21 @@ final class AcceptedPasswords: Sendable {
 
     private let entries = Monitor<[String: Entry]>([:])
 
-    func matches(_ password: borrowing SecretBytes, _ hash: String) -> Bool {
-        if let entry = entries.look({ $0[hash] }), Self.areEqual(entry.password, password) { return true }
+    /// The position of a hash that matches. Remembered ones come first, so that during a rotation the old password is
+    /// not hashed against the new one at every login.
+    func match(_ password: borrowing SecretBytes, among hashes: [String]) -> Int? {
+        for (index, hash) in hashes.enumerated() {
+            if let entry = entries.look({ $0[hash] }), Self.areEqual(entry.password, password) {
+                return index
+            }
+        }
+        for (index, hash) in hashes.enumerated() {
+            if verify(password, hash) { return index }
+        }
+        return nil
+    }
+
+    private func verify(_ password: borrowing SecretBytes, _ hash: String) -> Bool {
         guard PasswordHash.matches(password, hash) else { return false }
         var bytes: [UInt8] = password.withUnsafeBytes { Array($0) }
         if let copy = SecretBytes(moving: &bytes) {

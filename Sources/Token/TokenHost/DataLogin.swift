@@ -133,7 +133,8 @@ final class DataLogin: Sendable {
     private func work() {
         while let attempt = next() {
             guard HostInstant.now < attempt.deadline else { continue }
-            let login = attempt.candidates.first { accepted.matches(attempt.password, $0.passwordHash) }
+            let login = accepted.match(attempt.password, among: attempt.candidates.map(\.passwordHash))
+                .map { attempt.candidates[$0] }
             if attempt.candidates.isEmpty, let decoy = users.decoyHash {
                 _ = PasswordHash.matches(attempt.password, decoy)
             }

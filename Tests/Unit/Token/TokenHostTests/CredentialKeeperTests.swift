@@ -227,6 +227,19 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         #expect(!isNonsenseTaken)
     }
 
+    /// Both hashes match, so the result shows whether the first one was computed.
+    @Test func aRememberedPasswordIsNotHashedAgainstAnotherCandidate() throws {
+        let password = try secret("1234")
+        let wrong = try secret("1235")
+        let hashes = [PasswordHash.make(password), PasswordHash.make(password)].compactMap { $0 }
+        let accepted = AcceptedPasswords()
+        let results = [
+            accepted.match(password, among: [hashes[1]]), accepted.match(password, among: hashes),
+            accepted.match(wrong, among: hashes),
+        ]
+        #expect(results == [0, 1, nil])
+    }
+
     private func secret(_ text: String) throws -> SecretBytes {
         var bytes = Array(text.utf8)
         guard let secret = SecretBytes(moving: &bytes) else { throw Missing(description: "too long") }

@@ -82,12 +82,13 @@ package final class TLSEngine {
         while !isClosedByPeer {
             OpenSSLErrors.clear()
             var result: Int32 = 0
-            let chunk = [UInt8](unsafeUninitializedCapacity: TLSEngine.chunkBytes) { buffer, count in
+            var chunk = [UInt8](unsafeUninitializedCapacity: TLSEngine.chunkBytes) { buffer, count in
                 result = SSL_read(ssl, buffer.baseAddress, Int32(buffer.count))
                 count = max(0, Int(result))
             }
             if result > 0 {
                 output.append(contentsOf: chunk)
+                chunk.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
                 if BIO_ctrl_pending(incoming) == 0, SSL_has_pending(ssl) == 0 { return }
             } else {
                 try judge(result)

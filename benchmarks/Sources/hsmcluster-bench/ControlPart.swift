@@ -32,7 +32,8 @@ struct ControlPart {
         try await compare(&section, cluster, etcd)
         try await loseLeaders(&section, cluster, etcd)
         etcd.stop()
-        try await compareEngines(&section, builtin: cluster)
+        // The comparison with etcd is kept if this fails.
+        do { try await compareEngines(&section, builtin: cluster) } catch { section.fail(error) }
         return section
     }
 

@@ -119,7 +119,7 @@ struct ModelledPart {
         for (index, name) in [(1, "ten"), (2, "three")] {
             section.ratios.append(
                 .init(
-                    "p99 with one of three HSMs \(name) times as slow / all well",
+                    "p99 with one of three HSMs \(name) times as slow / all healthy",
                     of: [tails[index] / tails[0]],
                     goal: 1.5, isMost: true))
         }

@@ -76,9 +76,7 @@ struct SuiteCommand: AsyncParsableCommand {
         }
         report.machine.end()
         try write(report)
-        if report.sections.contains(where: { $0.method.hasPrefix(BenchReport.failurePrefix) }) {
-            throw ExitCode.failure
-        }
+        if report.sections.contains(where: \.hasFailed) { throw ExitCode.failure }
     }
 
     private func measure(
@@ -127,17 +125,26 @@ struct SuiteCommand: AsyncParsableCommand {
     }
 }
 
-extension BenchReport {
-    fileprivate static let failurePrefix = "Could not be measured: "
+extension BenchReport.Section {
+    private static let failure = "Could not be measured: "
 
+    fileprivate var hasFailed: Bool { method.contains(Self.failure) }
+
+    mutating func fail(_ error: any Error) {
+        FileHandle.standardError.write(Data("\(name) could not be measured: \(error)\n".utf8))
+        method += (method.isEmpty ? "" : " ") + Self.failure + "\(error)"
+    }
+}
+
+extension BenchReport {
     /// Adds what a part has measured; if it cannot, the others are not lost with it.
     fileprivate mutating func add(_ part: SuiteCommand.Part, _ measure: () async throws -> Section) async {
         do {
             sections.append(try await measure())
         } catch {
-            FileHandle.standardError.write(Data("\(part.rawValue) could not be measured: \(error)\n".utf8))
-            sections.append(
-                Section(name: part.rawValue, title: part.rawValue, method: Self.failurePrefix + "\(error)"))
+            var section = Section(name: part.rawValue, title: part.rawValue, method: "")
+            section.fail(error)
+            sections.append(section)
         }
     }
 }

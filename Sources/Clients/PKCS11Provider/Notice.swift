@@ -19,8 +19,9 @@ enum Notice {
         guard now.nanoseconds >= nextTimeout.load(ordering: .relaxed) else { return }
         nextTimeout.store(now.nanoseconds + 60_000_000_000, ordering: .relaxed)
         failure(
-            "no HSM completed a call within \(milliseconds) ms. If 'hsmcluster status' shows no failure, the cluster "
-                + "is overloaded: use fewer threads, or raise deadline-milliseconds in provider.conf.")
+            "no HSM completed a call within \(milliseconds) ms. If a node is reachable and 'hsmcluster status' "
+                + "shows no failure, the cluster is overloaded: use fewer threads, or raise deadline-milliseconds "
+                + "in provider.conf.")
     }
 
     /// Says why something does not work. The text must hold no secrets.

@@ -251,8 +251,8 @@ struct EndpointCheckReport {
                 .init(
                     "module", .failed, detail: failure.detail,
                     whatToDo:
-                        "Install and configure the vendor's module on node \(own) at the endpoint's "
-                        + "module path. The node then loads it automatically.")
+                        "Check that the vendor's module is installed and configured on node \(own), and that it "
+                        + "can reach the HSM. The node retries automatically.")
             ] + skipped("token", "login")
         default:
             return [

@@ -62,7 +62,11 @@ class Query:
 class TokenError(Exception):
     def __init__(self, function, code):
         super().__init__(f"{function}: {code}")
-        self.code = code
+        self.function, self.code = function, code
+
+    def __reduce__(self):
+        """Lets the error pass between processes."""
+        return TokenError, (self.function, self.code)
 
 
 def words(*values):

@@ -38,8 +38,14 @@ final class ObjectDesk: Sendable {
         let request = try request()
         let hasRoom = entries.change { entries in
             Self.makeRoom(&entries)
-            guard entries.values.count(where: { $0.partition == caller.partition }) < Self.requests else {
-                return false
+            let own = entries.lazy.filter { $0.value.partition == caller.partition }
+            if own.count >= Self.requests {
+                // Only unfinished requests may keep out new ones, or the limit would cap the rate of changes.
+                let finished = own.filter { $0.value.outcome != nil }
+                guard let oldest = finished.min(by: { $0.value.since < $1.value.since })?.key else {
+                    return false
+                }
+                entries[oldest] = nil
             }
             entries[id] = Entry(since: HostInstant.now, partition: caller.partition)
             return true

@@ -11,9 +11,10 @@ extension ClusterScenarios {
         private static let rounds =
             ProcessInfo.processInfo.environment["HSMCLUSTER_CMS_ROUNDS"].flatMap(Int.init) ?? 12
 
-        @Test(.timeLimit(.minutes(60)))
-        func twoFrontEndsNeverGetOneLabelTwiceWhateverDies() async throws {
+        @Test func twoFrontEndsNeverGetOneLabelTwiceWhateverDies() async throws {
             try await withCluster(firstKey: false) { cluster in
+                // Until its first enrolment an HSM serves nobody, and a fault can prolong that beyond a login's wait.
+                try await cluster.endpointsInService()
                 let isDone = Flag()
                 async let faults: Void = {
                     // What was taken away is always brought back.

@@ -33,7 +33,10 @@ import Testing
             return
         }
         let path = scratch.path + "/stale"
-        close(try UnixSocket.listen(path, backlog: 1))
+        let listener = try UnixSocket.listen(path, backlog: 1)
+        // A child that another test is starting holds a copy of the descriptor until its exec.
+        shutdown(listener, Int32(SHUT_RDWR))
+        close(listener)
         guard case .absent = UnixSocket.connect(path) else {
             Issue.record("a stale socket")
             return

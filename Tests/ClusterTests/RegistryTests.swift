@@ -206,13 +206,15 @@ extension ClusterScenarios {
                 #expect(failed.count == 3 && failed.allSatisfy { !$0.passed })
                 let step = try #require(failed.first?.steps?.first)
                 #expect(step.name == "module" && step.outcome == "failed")
-                #expect(step.detail.contains("vendor.so") && step.whatToDo?.contains("Install") == true)
+                #expect(step.detail.contains("vendor.so") && step.whatToDo?.contains("installed") == true)
                 let status = try await cluster.status()
                 #expect(status.endpoints.first { $0.name == "hsm-c" }?.error?.contains("vendor.so") == true)
                 #expect(try await cluster.generate().verified == ["hsm-a", "hsm-b"])
                 // Once the file is there, the nodes find it by themselves.
                 let library = URL(filePath: "/usr/lib/softhsm/libsofthsm2.so").resolvingSymlinksInPath()
-                try FileManager.default.copyItem(atPath: library.path, toPath: module)
+                // Renamed into place, as package managers do: a token host must not map a partial file.
+                try FileManager.default.copyItem(atPath: library.path, toPath: module + ".new")
+                try FileManager.default.moveItem(atPath: module + ".new", toPath: module)
                 try await cluster.endpointsInService(["hsm-a", "hsm-b", "hsm-c"])
             }
         }

@@ -98,6 +98,11 @@ extension ClusterScenarios {
             let refused = try await cluster.tool(
                 "--keypairgen", "--key-type", "EC:prime256v1", "--label", "none")
             #expect(refused.exitCode != 0 && refused.everything.contains("CKR_DEVICE_ERROR"))
+            try await eventually("a warning about new keys") {
+                try await cluster.status().warnings.first {
+                    $0.hasPrefix("keys cannot be created") && $0.hasSuffix("not 1; restore hsm-a, hsm-b")
+                }
+            }
             for name in ["hsm-a", "hsm-b"] { try await cluster.start("endpoint", name) }
             try await cluster.endpointsInService()
             let gone = try await cluster.tool("--delete-object", "--type", "privkey", "--label", "last")

@@ -38,7 +38,7 @@ extension StatusReport {
                         + (key.shape.isImported && key.application == nil
                             ? ", so import it again with 'hsmcluster masterkey import'" : ""))
         }
-        var warnings = Array(incomplete.prefix(Self.namedKeys))
+        var warnings = [shortageWarning].compactMap(\.self) + incomplete.prefix(Self.namedKeys)
         if incomplete.count > Self.namedKeys {
             warnings.append("\(incomplete.count - Self.namedKeys) more keys lack replicas")
         }
@@ -52,6 +52,19 @@ extension StatusReport {
             if let warning = overdueWarning(endpoint, keys) { warnings.append(warning) }
         }
         return warnings
+    }
+
+    /// Existing keys work with one HSM, so nothing else shows this before a request for a new key fails.
+    private var shortageWarning: String? {
+        let catalog = node.catalog
+        let inService = catalog.endpointsInService
+        guard let store = catalog.activeKeyStore, !store.isSoftware, inService.count < store.minimumReplicas
+        else { return nil }
+        let missing = catalog.endpoints.values.filter { $0.takesPart && !$0.isInService }
+            .map { "\($0.name)\($0.withdrawal == .drained ? " (drained)" : "")" }.sorted()
+        return
+            "keys cannot be created: they need \(store.minimumReplicas) endpoints in service, not \(inService.count); "
+            + (missing.isEmpty ? "add an endpoint" : "restore \(missing.joined(separator: ", "))")
     }
 
     private func overdueWarning(_ endpoint: EndpointRecord, _ keys: [ManagedKey]) -> String? {

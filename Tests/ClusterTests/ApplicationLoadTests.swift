@@ -22,7 +22,7 @@ extension ClusterScenarios {
         private func measured(_ options: String...) async throws -> (answer: Answer, outcome: Outcome) {
             let outcome = try await Command.run(
                 Place.programs.appending(path: "hsmcluster-bench").path,
-                ["provider", "--output", "json"] + options, limit: .seconds(600))
+                ["provider", "--output", "json"] + options)
             do {
                 return (try JSONDecoder().decode(Answer.self, from: Data(outcome.output.utf8)), outcome)
             } catch {

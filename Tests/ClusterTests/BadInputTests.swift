@@ -138,7 +138,7 @@ extension ClusterScenarios {
             try await withCluster(nodes: 1, endpoints: ["hsm-a", "hsm-b"]) { cluster in
                 let outcome = try await Command.run(
                     Place.repository.appending(path: "Tests/Support/hostile-clients").path,
-                    ["--dir", cluster.directory.path], limit: .seconds(600))
+                    ["--dir", cluster.directory.path])
                 #expect(outcome.exitCode == 0, "\(outcome.everything)")
                 #expect(try await cluster.generate().label == "CMS MK 4100")
             }

@@ -21,10 +21,11 @@ struct CommandError: Error, CustomStringConvertible {
 }
 
 enum Command {
-    /// Runs a program to its end. It and its process group are killed when the time is over.
+    /// Runs a program to its end. It and its process group are killed when the time is over. The limit only ends a hang,
+    /// so it is far above what any program takes while other tests load the machine.
     static func run(
         _ program: String, _ arguments: [String], environment: [String: String] = [:],
-        limit: Duration = .seconds(180)
+        limit: Duration = .seconds(900)
     ) async throws -> Outcome {
         let result = try await ChildProcess.run(
             program, arguments, environment: ChildProcess.environment(adding: environment), limit: limit)

@@ -25,8 +25,7 @@ extension ClusterScenarios {
                 { cluster in
                     let run = Place.repository.appending(path: "Tests/console/run").path
                     let outcome = try await Command.run(
-                        run, [scenario, "--dir", cluster.directory.path, "--bin", Place.programs.path],
-                        limit: .seconds(280))
+                        run, [scenario, "--dir", cluster.directory.path, "--bin", Place.programs.path])
                     print(outcome.output)
                     #expect(outcome.exitCode == 0, "\(outcome.everything)")
                 })

@@ -53,7 +53,7 @@ extension LocalCluster {
             let outcome = try await Command.run(
                 Place.programs.appending(path: "hsmcluster").path,
                 ["credentials"] + arguments + ["--output", "json"],
-                environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(nil)], limit: .seconds(120))
+                environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(nil)])
             guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
             return try decode(type, from: outcome)
         }

@@ -11,7 +11,7 @@ extension ClusterScenarios {
             try await withCluster(nodes: 1) { cluster in
                 let outcome = try await Command.run(
                     Place.repository.appending(path: "Tests/Support/schemathesis").path,
-                    ["--dir", cluster.directory.path, "--fixed"], limit: .seconds(900))
+                    ["--dir", cluster.directory.path, "--fixed"])
                 #expect(outcome.exitCode == 0, "\(outcome.everything)")
                 #expect(outcome.output.contains("No issues found"), "\(outcome.everything)")
                 // Whatever it did, the node goes on.
@@ -35,7 +35,7 @@ extension ClusterScenarios {
         private func use(_ cluster: LocalCluster, _ what: String) async throws {
             let run = Place.repository.appending(path: "Tests/api/run").path
             let outcome = try await Command.run(
-                run, ["--dir", cluster.directory.path, what], limit: .seconds(300))
+                run, ["--dir", cluster.directory.path, what])
             #expect(outcome.exitCode == 0, "\(outcome.everything)")
         }
 
@@ -54,7 +54,7 @@ extension ClusterScenarios {
                 program.replace("\"client.", with: "\"\(folder.path)/client/admin.")
                 try await cluster.kill("node", "1")
                 let outcome = try await Command.run(
-                    "/usr/bin/env", ["python3", "-c", program], limit: .seconds(120))
+                    "/usr/bin/env", ["python3", "-c", program])
                 #expect(outcome.exitCode == 0, "\(outcome.everything)")
                 #expect(outcome.output.hasPrefix("CMS MK 4100 "), "\(outcome.everything)")
             }

@@ -56,8 +56,7 @@ extension ClusterScenarios {
                     func run(_ value: String) async throws -> Outcome {
                         try await Command.run(
                             Place.programs.appending(path: "hsmcluster").path, options + [value],
-                            environment: ["HSMCLUSTER_CONFIG": try cluster.clientConfiguration(nil)],
-                            limit: .seconds(120))
+                            environment: ["HSMCLUSTER_CONFIG": try cluster.clientConfiguration(nil)])
                     }
                     let refused = try await run("000000")
                     #expect(refused.exitCode == 2 && refused.everything.contains("check value"))

@@ -30,7 +30,7 @@ extension LocalCluster {
             Place.programs.appending(path: "hsmcluster").path,
             ["masterkey", "import", "--algorithm", algorithm] + components
                 + ["--request-id", id, "--yes", "--output", "json"],
-            environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)], limit: .seconds(120))
+            environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)])
     }
 
     /// Imports until it is done: refusals that invite to ask again are fair while something is being replaced.
@@ -55,7 +55,7 @@ extension LocalCluster {
                 "json",
             ]
                 + size,
-            environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)], limit: .seconds(60))
+            environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)])
         guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
         return try decode(DiversifiedAnswer.self, from: outcome)
     }

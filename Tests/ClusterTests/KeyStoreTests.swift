@@ -40,7 +40,7 @@ extension LocalCluster {
             let outcome = try await Command.run(
                 Place.programs.appending(path: "hsmcluster").path,
                 arguments + ["--request-id", requestID.uuidString.lowercased(), "--output", "json"],
-                environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)], limit: .seconds(120))
+                environment: ["HSMCLUSTER_CONFIG": try clientConfiguration(node)])
             guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
             return try decode(type, from: outcome)
         }

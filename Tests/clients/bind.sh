@@ -9,7 +9,7 @@ step "Building"
 source=$("$DEBIAN_SOURCE" bind9 source)
 (
     cd -- "$source"
-    CFLAGS='-O1 -DOPENSSL_API_COMPAT=10100' ./configure --disable-doh --disable-geoip --disable-linux-caps --disable-static \
+    CFLAGS='-O0 -DOPENSSL_API_COMPAT=10100' ./configure --disable-doh --disable-geoip --disable-linux-caps --disable-static \
         --without-gssapi --without-json-c --without-libxml2 --without-lmdb --without-maxminddb --without-readline
     # Debian's changes are younger than what was generated from them, and concern nothing here.
     make=(make --jobs 2 ACLOCAL=: AUTOCONF=: AUTOHEADER=: AUTOMAKE=:)

@@ -17,5 +17,10 @@ def is_function: .kind == "test" and .payload.kind == "function";
       | if $ended[.] == "fail" then .
         elif $ended[.] or $skipped[.] or $complete then empty
         else . + " (never ended)" end
-    ]
+    ],
+    # The beginning of the first few issues, for the end of a long log.
+    issues: [
+      $events[] | select(.kind == "issueRecorded" and (.issue.isKnown | not))
+      | "\(.testID): \([.messages[].text] | join("\n") | .[:1500])"
+    ][:5]
   }

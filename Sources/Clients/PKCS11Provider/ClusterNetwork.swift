@@ -160,7 +160,8 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
-    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected.
+    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected. That includes a node
+    /// that has just returned, whose link may otherwise back off for seconds.
     func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
         let end = RingClock.now() + nanoseconds
         links.flush()
@@ -168,6 +169,7 @@ final class ClusterNetwork: HostNetwork {
         while true {
             if let result = receive(pending, nanoseconds: slice) { return result }
             guard RingClock.now() < end else { return nil }
+            links.expedite()
             need()
             slice = max(0, min(end - RingClock.now(), Self.stepNanoseconds))
         }

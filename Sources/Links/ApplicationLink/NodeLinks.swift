@@ -49,6 +49,7 @@ package final class NodeLinks: Sendable {
     private let failovers = Mutex<[RouteName: UInt64]>([:])
     private let reportedAt = Atomic<Int64>(.min)
     private let hasRetained = Atomic<Bool>(false)
+    private let isExpedited = Atomic<Bool>(false)
 
     /// The shortest interval between two steps.
     private static let stepNanoseconds: Int64 = 1_000_000
@@ -86,10 +87,13 @@ package final class NodeLinks: Sendable {
         guard last == .min || now - last >= Self.stepNanoseconds,
             steppedAt.compareExchange(expected: last, desired: now, ordering: .relaxed).exchanged
         else { return }
-        let isUrgent = !isReady
+        let isUrgent = isExpedited.exchange(false, ordering: .relaxed) || !isReady
         for link in links { link.step(connects: true, isUrgent: isUrgent) }
         reportFailovers(now)
     }
+
+    /// Makes the next step shorten the backoff of links that are down, although another link is up.
+    package func expedite() { isExpedited.store(true, ordering: .relaxed) }
 
     /// Some node is connected.
     package var isReady: Bool { links.contains { $0.isUp } }

@@ -24,13 +24,14 @@ enum Problem {
     static func waiting(for nodes: [NodeID], hasLostEntries: Bool) -> String {
         let cause =
             hasLostEntries
-            ? "etcd was restored from an older snapshot, or the prefix was deleted or changed"
-            : "the etcd prefix is not initialized yet"
+            ? "etcd was restored from an older snapshot, the prefix was deleted, or this node has another "
+                + "controlPlane.etcd.prefix than the others"
+            : "the etcd prefix is not initialized yet, because the cluster is new or migrating"
         guard !nodes.isEmpty else {
             return cause + ". Waiting for the node with the latest catalog to write it to etcd"
         }
         return cause
             + ". Waiting for node \(nodes.map(\.description).joined(separator: ", ")) to connect to the same etcd and prefix"
-            + (hasLostEntries ? ". If that node is lost, run 'hsmclusterd recover' on another" : "")
+            + ". Only if a node is permanently lost, run 'hsmclusterd recover' on another"
     }
 }

@@ -13,26 +13,37 @@ extension ClusterNodes {
         -> ControlPlaneStatus
     {
         let engine: ControlPlane.Engine = request.to == .etcd ? .etcd : .builtin
-        // This node may not have heard of an earlier migration yet.
-        _ = try await catalogView()
+        func hasSwitched() async -> Bool { await onLoop { $0.snapshot.controlPlane.engine } == engine }
+        // Both read the catalog, because this node may not have heard of an earlier migration yet.
+        if await hasSwitched() { try await waitForNewEngine(requestID) } else { _ = try await catalogView() }
         let (current, checked) = await onLoop { ($0.snapshot.controlPlane, $0.snapshot.migrationTarget) }
         guard current.engine != engine else { return await report().controlPlane }
         let migration = Migration(
             to: engine, epoch: current.epoch + 1,
             target: engine == .etcd ? try target(checked, requestID) : nil)
-        _ = try await ask(.change(.migrate(migration)), requestID: requestID)
+        do throws(ManagementError) {
+            _ = try await ask(.change(.migrate(migration)), requestID: requestID)
+        } catch {
+            // The leader can fail after the commit.
+            guard await hasSwitched() else { throw error }
+        }
+        try await waitForNewEngine(requestID)
+        return await report().controlPlane
+    }
+
+    private func waitForNewEngine(_ requestID: RequestID) async throws(ManagementError) {
         let deadline = ContinuousClock.now + .seconds(15)
         while (try? await catalogView()) == nil {
             guard ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(200))) != nil
             else {
                 let reason = await report().controlPlane.etcd?.error ?? "no leader has been elected yet"
                 throw ManagementError(
-                    .timeout, detail: "The migration is committed but not complete: \(reason).",
+                    .timeout,
+                    detail: "The migration is committed, but the new engine is unavailable: \(reason).",
                     whatToDo: "It continues automatically. Repeat the command to wait for it.",
                     requestID: requestID)
             }
         }
-        return await report().controlPlane
     }
 
     private func target(_ checked: MigrationTarget?, _ requestID: RequestID) throws(ManagementError) -> String

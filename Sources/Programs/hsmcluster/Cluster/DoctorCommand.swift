@@ -153,7 +153,11 @@ struct Doctor: AsyncParsableCommand {
                     "Upgrade the rest, one node at a time."))
         }
         let backups = known.compactMap { $0.1.machine?.backupAt }
-        if known.contains(where: { $0.1.machine != nil }), now - (backups.max() ?? 0) > longestWithoutBackup {
+        // Each node knows only the backups that it served, so a silent one may have the latest.
+        let isComplete = answers.allSatisfy { $0.failure == nil }
+        if isComplete, known.contains(where: { $0.1.machine != nil }),
+            now - (backups.max() ?? 0) > longestWithoutBackup
+        {
             let age = backups.max().map { "the last backup is \((now - $0) / 86_400) days old" }
             findings.append(
                 Finding(

@@ -23,6 +23,13 @@ import Testing
         #expect(Doctor.judge(await answers(), now: Self.now) == [])
     }
 
+    @Test func aSilentNodeMayHaveServedTheLatestBackup() async {
+        var answers = await answers()
+        answers[0].status?.machine?.backupAt = nil
+        answers[1] = NodeAnswer(node: answers[1].node, failure: "no answer in 5 s")
+        #expect(Doctor.judge(answers, now: Self.now).map(\.subject) == ["node 2"])
+    }
+
     @Test func eachTroubleIsFoundOnceAndSaysWhatToDo() async {
         let troubles: [(about: String, (inout [NodeAnswer]) -> Void)] = [
             ("node 2", { $0[1] = NodeAnswer(node: $0[1].node, failure: "no answer in 5 s") }),

@@ -14,7 +14,7 @@ extension ObjectRequest {
         return switch self {
         case .keep(let key, object: _)
         where key.masterAlgorithm != nil && caller.partition == Partition.defaultSlot
-            && configuration.importers?.contains(where: { $0 == caller.user }) == false:
+            && !configuration.mayImportMasterKeys(caller.user):
             .refused(
                 returnValue: ObjectOutcome.ReturnValue.actionProhibited,
                 reason: "importMasterKeys in node.yaml does not name this application user")

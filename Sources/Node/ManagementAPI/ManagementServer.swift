@@ -53,7 +53,8 @@ package struct ManagementServer: Service {
             keyGate: CallGate(limit: configuration.maximumConnections), requests: requests,
             refusals: refusals, rates: rates,
             longest: configuration.requestDeadline,
-            revealers: configuration.revealers, importers: configuration.importers, callers: callers
+            revealers: configuration.revealers, mayImportMasterKeys: configuration.mayImportMasterKeys,
+            callers: callers
         ).add(to: router)
         let http = HTTP1Channel.Configuration(
             additionalChannelHandlers: [HandshakeFailureHandler(log: handshakes), ContinueHandler()],

@@ -25,8 +25,8 @@ package struct ManagementServerConfiguration: Sendable {
     package var idleTimeout: Duration = .seconds(60)
     /// The names of the clients that may see derived keys. Nobody by default.
     package var revealers: Set<String> = []
-    /// The names of the clients that may bring master keys in; nil when every client may.
-    package var importers: Set<String>?
+    /// Whether a client may import master keys. Its name is nil if it has none.
+    package var mayImportMasterKeys: @Sendable (_ client: String?) -> Bool = { _ in true }
     /// The names of the clients whose certificates have every role without an account.
     package var bootstrap: Set<String> = []
     /// How many requests a second each client may send to this node; nil for any number.

@@ -19,8 +19,8 @@ extension Routes {
 
     /// Before the body is read: components of somebody who may not import them come no further.
     func demandImport(_ caller: Caller?) throws(ManagementError) {
-        guard let importers else { return }
-        if case .client(let name)? = caller?.identity, importers.contains(name) { return }
+        let client: String? = if case .client(let name)? = caller?.identity { name } else { nil }
+        if mayImportMasterKeys(client) { return }
         throw ManagementError(
             .importNotAllowed,
             detail:

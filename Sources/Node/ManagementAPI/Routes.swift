@@ -22,8 +22,7 @@ struct Routes: Sendable {
     let longest: Duration
     /// The names of the clients that may see derived keys.
     let revealers: Set<String>
-    /// The names of the clients that may bring master keys in; nil when every client may.
-    let importers: Set<String>?
+    let mayImportMasterKeys: @Sendable (_ client: String?) -> Bool
     let callers: CallerFinder
 
     /// How long the present request may take: what its caller says, within the limit.

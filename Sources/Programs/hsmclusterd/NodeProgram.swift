@@ -131,7 +131,7 @@ struct NodeProgram: AsyncParsableCommand {
         apiConfiguration.allowsTLS12 = configuration.allowsTLS12
         apiConfiguration.requestDeadline = configuration.deadlines.generation + .seconds(10)
         apiConfiguration.revealers = Set(configuration.revealers)
-        apiConfiguration.importers = configuration.importers.map { Set($0) }
+        apiConfiguration.mayImportMasterKeys = { configuration.mayImportMasterKeys($0) }
         apiConfiguration.requestsPerSecond = configuration.requestsPerSecond
         apiConfiguration.bootstrap = Set(configuration.bootstrap ?? [])
         apiConfiguration.passphraseFile = configuration.tls.passphraseFile

@@ -62,10 +62,10 @@ import Testing
             ("adopt", #"{"endpoint":"hsm-a","label":"CMS MK 4099","checkValue":"FDE4FB"}"#),
             ("numbering", #"{"numbering":"decimal"}"#),
         ]
-        for (importers, isAllowed) in [(["alice"], false), (["alice", "admin"], true), (nil, true)] {
+        for (importer, isAllowed) in [("alice", false), ("admin", true)] {
             let cluster = ScriptedCluster()
-            let named = importers.map { Set($0) }
-            try await RunningServer.with(cluster, adjust: { $0.importers = named }) { server, certificates in
+            try await RunningServer.with(cluster, adjust: { $0.mayImportMasterKeys = { $0 == importer } }) {
+                server, certificates in
                 _ = try await Curl.post(
                     server.url + "/v1/key-stores", certificates.client, #"{"name":"HSM Keystore"}"#)
                 let before = await cluster.calls

@@ -25,7 +25,7 @@ import Testing
             hub: EventHub(service: cluster.service, limit: 1, patience: .seconds(1)),
             keyGate: CallGate(limit: 1),
             requests: RequestCount(), refusals: RefusalCount(), rates: nil, longest: .seconds(1),
-            revealers: [], importers: nil,
+            revealers: [], mayImportMasterKeys: { _ in true },
             callers: CallerFinder(
                 cluster: "", bootstrap: [], service: cluster.service, lockOut: LockOut(), now: { 0 }))
         return routes.resources.flatMap { resource in

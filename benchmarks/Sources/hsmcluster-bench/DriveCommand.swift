@@ -28,7 +28,11 @@ struct ModuleOptions: ParsableArguments {
         let tokens = try loaded.slots(withToken: true).map(\.token).filter {
             try $0.info().flags.contains(.isInitialized)
         }
-        guard let first = tokens.first, tokens.count == 1 else {
+        guard let first = tokens.first else {
+            throw BenchError(
+                description: "the module has no token; check that the HSM or cluster is reachable")
+        }
+        guard tokens.count == 1 else {
             throw BenchError(description: "the module has \(tokens.count) tokens; choose one with --token")
         }
         return first
@@ -101,9 +105,20 @@ struct DriveCommand: AsyncParsableCommand {
     var barrier: String?
 
     func validate() throws {
-        guard (1...1_024).contains(threads), (1...256).contains(processes), (0...100_000).contains(sessions),
-            (0.01...86_400).contains(seconds), (0...3_600).contains(warmUp), rate.map({ $0 > 0 }) ?? true
-        else { throw ValidationError("A numeric option is out of range.") }
+        let rules: [(holds: Bool, text: String)] = [
+            ((1...1_024).contains(threads), "--threads must be from 1 to 1024."),
+            ((1...256).contains(processes), "--processes must be from 1 to 256."),
+            ((0...100_000).contains(sessions), "--sessions must be from 0 to 100000."),
+            ((0.01...86_400).contains(seconds), "--seconds must be from 0.01 to 86400."),
+            ((0...3_600).contains(warmUp), "--warm-up must be from 0 to 3600."),
+            ((rate ?? 1) > 0, "--rate must be greater than 0."),
+            (!trace || record != nil, "--trace needs --record."),
+        ]
+        if let broken = rules.first(where: { !$0.holds }) { throw ValidationError(broken.text) }
+        guard let record else { return }
+        guard access(URL(filePath: record).deletingLastPathComponent().path, W_OK) == 0 else {
+            throw ValidationError("--record \(record) must be in a writable directory.")
+        }
     }
 
     func run() async throws {
@@ -218,7 +233,10 @@ struct DriveCommand: AsyncParsableCommand {
                     $0[.label] = load.key ?? load.labelPrefix + kind.keyLabel
                 }
                 guard let key = try session.findObjects(matching: wanted, limit: 1).first else {
-                    throw PKCS11Error(.findObjects, .keyHandleInvalid)
+                    let label = load.key ?? load.labelPrefix + kind.keyLabel
+                    record.failures["no key is labelled '\(label)'; run 'make-keys' first"] = 1
+                    shared.ready.add(1, ordering: .releasing)
+                    return record
                 }
                 keys[kind] = key
                 let result = try kind.perform(&session, key)

@@ -11,6 +11,7 @@ struct RemoveKeys: ParsableCommand {
 
     func run() throws {
         var session = try options.logIn(try options.openToken(), readWrite: true)
+        var hasFound = false
         for label in Set(KeyOperation.allCases.map { options.labelPrefix + $0.keyLabel }).sorted() {
             let wanted = Template {
                 $0[.label] = label
@@ -19,6 +20,11 @@ struct RemoveKeys: ParsableCommand {
             let found = try session.findObjects(matching: wanted, limit: 2)
             for object in found { try session.destroyObject(object) }
             if !found.isEmpty { print("destroyed \(label)") }
+            hasFound = hasFound || !found.isEmpty
         }
+        guard !hasFound else { return }
+        print(
+            "no benchmark keys have the label prefix '\(options.labelPrefix)'"
+                + (options.pinFile == nil ? "; private keys are found only with --pin-file" : ""))
     }
 }

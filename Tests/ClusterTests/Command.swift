@@ -21,8 +21,8 @@ struct CommandError: Error, CustomStringConvertible {
 }
 
 enum Command {
-    /// Runs a program to its end. It and its process group are killed when the time is over. The limit only ends a hang,
-    /// so it is far above what any program takes while other tests load the machine.
+    /// Runs a program to its end. It and its process group are killed when the time is over. The limit only ends a
+    /// hang, so it is far above what any program takes while other tests load the machine.
     static func run(
         _ program: String, _ arguments: [String], environment: [String: String] = [:],
         limit: Duration = .seconds(900)

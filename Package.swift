@@ -82,7 +82,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
     ],
     targets: [
-        .target(name: "ClusterModel", path: "Sources/Core/ClusterModel"),
+        .target(name: "ClusterModel", dependencies: ["CSHA256"], path: "Sources/Core/ClusterModel"),
         .target(name: "WireFormat", dependencies: ["ClusterModel"], path: "Sources/Core/WireFormat"),
         .target(
             name: "LogModel", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/LogModel"),
@@ -124,6 +124,7 @@ let package = Package(
             providers: [.apt(["libsystemd-dev"])]),
         .systemLibrary(name: "CCrypt", path: "Sources/C/CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(name: "CGFShare", path: "Sources/C/CGFShare", providers: [.apt(["libgfshare-dev"])]),
+        .systemLibrary(name: "CSHA256", path: "Sources/C/CSHA256", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CProcess", path: "Sources/C/CProcess"),
         .systemLibrary(name: "CSharedMemory", path: "Sources/C/CSharedMemory"),
         .systemLibrary(name: "CPCSC", path: "Sources/C/CPCSC"),
@@ -238,7 +239,7 @@ let package = Package(
             name: "hsmclusterd",
             dependencies: [
                 "ClusterModel", "ClusterConfiguration", "Coordinator", "ManagementAPI",
-                "ManagementModel", "SystemdNotify", "TransportSecurity",
+                "ManagementModel", "SystemdNotify", "TransportSecurity", "CProcess",
                 arguments, logging, lifecycle, nioCore,
             ], path: "Sources/Programs/hsmclusterd"),
         .executableTarget(
@@ -248,7 +249,7 @@ let package = Package(
             name: "hsmcluster",
             dependencies: [
                 "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
-                "Failover",
+                "CProcess", "Failover",
                 "ManagementModel",
                 "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RecoveryKit", "RingLink",
                 "TokenHostLink",

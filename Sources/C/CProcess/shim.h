@@ -1,9 +1,10 @@
 // Swift sees the C library without its GNU extensions and without variadic functions. These few are needed to
 // start a token host cleanly, to harden it and to know its peers: posix_spawn(3) of glibc 2.34 and later,
-// prctl(2), accept4(2), pipe2(2), unix(7).
+// prctl(2), accept4(2), pipe2(2), unix(7). The node also needs mallopt(3).
 #ifndef HSMCLUSTER_CPROCESS_SHIM_H
 #define HSMCLUSTER_CPROCESS_SHIM_H
 
+#include <malloc.h>
 #include <spawn.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>

@@ -27,6 +27,7 @@ enum FloorPlan {
         "CCryptoki": ["PKCS11Provider"],
         // TLS, ciphers and certificates.
         "COpenSSL": ["TransportSecurity", "SoftwareVault", "RecoveryKit", "CertificateAuthority"],
+        "CSHA256": ["ClusterModel"],
         "CGFShare": ["RecoveryKit"],
         "CCrypt": ["PasswordHash"],
         "CSharedMemory": ["RingLink"],

@@ -100,7 +100,7 @@ extension ClusterScenarios {
             #expect(refused.exitCode != 0 && refused.everything.contains("CKR_DEVICE_ERROR"))
             try await eventually("a warning about new keys") {
                 try await cluster.status().warnings.first {
-                    $0.hasPrefix("keys cannot be created") && $0.hasSuffix("not 1; restore hsm-a, hsm-b")
+                    $0.hasPrefix("keys cannot be created") && $0.hasSuffix("not 1; bring back hsm-a, hsm-b")
                 }
             }
             for name in ["hsm-a", "hsm-b"] { try await cluster.start("endpoint", name) }

@@ -107,7 +107,7 @@ import WireFormat
         #expect(backup.cluster == "local" && restored.credentials.directory.count == 46)
         #expect(restored.masterKeysInOrder.map { $0.generated?.proof.keyCheckValue } == release.checkValues)
         try await withStores(of: "whole-log", in: release) { stores in
-            #expect(restored.keysInOrder == stores.catalog.keysInOrder)
+            #expect(restored.keys == stores.catalog.keys)
             #expect(restored.objectsInOrder == stores.catalog.objectsInOrder)
             #expect(restored.access.accounts == stores.catalog.access.accounts)
         }

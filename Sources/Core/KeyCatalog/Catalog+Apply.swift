@@ -275,6 +275,7 @@ extension Catalog {
 
     mutating func store(_ record: ManagedKey, _ changes: inout [RowChange]) {
         var record = record
+        if keys.index(forKey: record.operation) == nil { record.internAttributes() }
         track(&record, &changes)
         let change = row(Table.keys, record.operation.description, record)
         keyIndex.replace(

@@ -45,7 +45,8 @@ extension Catalog {
                 try expect(row, store.name)
                 keyStores[store.name] = store
             case Table.keys:
-                let key = try CBORDecoder.decode(ManagedKey.self, from: value)
+                var key = try CBORDecoder.decode(ManagedKey.self, from: value)
+                key.internAttributes()
                 try expect(row, key.operation.description)
                 // A repeated request must find one key, whatever order the rows came in.
                 guard keys.updateValue(key, forKey: key.operation) == nil,

@@ -68,11 +68,7 @@ extension ManagedKey {
 
 extension Catalog {
     /// The keys of the CMS by label number, without those of applications.
-    package var masterKeysInOrder: [ManagedKey] {
-        keyIndex.masterKeys.compactMap { keys[$0] }.sorted {
-            ($0.number, $0.operation) < ($1.number, $1.operation)
-        }
-    }
+    package var masterKeysInOrder: [ManagedKey] { Array(keysInOrder(among: keyIndex.masterKeys)) }
 
     /// The same keys with their algorithms and uses.
     package var masterKeys: [MasterKey] { masterKeysInOrder.compactMap(\.master) }

@@ -10,10 +10,8 @@ extension Catalog {
     }
 
     /// The usable keys that the endpoint could hold and has no verified replica of, by number.
-    package func keysLacking(on name: EndpointName) -> [ManagedKey] {
-        unfinishedKeys.compactMap { keys[$0] }
-            .filter { $0.state == .usable && lacks($0, on: name) }
-            .sorted { $0.number < $1.number }
+    package func keysLacking(on name: EndpointName) -> KeyList {
+        keysInOrder(among: unfinishedKeys).filter { $0.state == .usable && lacks($0, on: name) }
     }
 
     /// A request that comes again adds nothing, not even after the endpoint was removed.

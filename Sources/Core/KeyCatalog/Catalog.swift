@@ -130,11 +130,6 @@ package struct Catalog: Hashable, Sendable {
         unsettledOrphans = Set(orphans.filter { $0.value.state != .destroyed }.keys)
     }
 
-    /// All keys by label number; one that was given up may have the number of another.
-    package var keysInOrder: [ManagedKey] {
-        keys.values.sorted { ($0.number, $0.operation) < ($1.number, $1.operation) }
-    }
-
     /// The key that a client request made, if any.
     package func key(ofRequest requestID: RequestID) -> ManagedKey? {
         keyRequests[requestID].flatMap { keys[$0] }

@@ -120,12 +120,12 @@ package struct ManagedKey: Hashable, Sendable {
 
     /// The endpoints with a verified replica, in order.
     package var verifiedEndpoints: [EndpointName] {
-        replicas.filter { $0.value.isVerified }.keys.sorted()
+        replicas.compactMap { $0.value.isVerified ? $0.key : nil }.sorted()
     }
 
     /// The endpoints whose verified replica others can be copied from, in order.
     package var sources: [EndpointName] {
-        verifiedEndpoints.filter { replicas[$0]?.isExtractable == true }
+        replicas.compactMap { $0.value.isVerified && $0.value.isExtractable ? $0.key : nil }.sorted()
     }
 }
 

@@ -11,7 +11,7 @@ struct DirectoryChanges: Sendable {
     var isComplete = false
     /// By number; nil removes an entry.
     var entries: [UInt64: Directory.Key?] = [:]
-    /// The records behind the changed entries.
+    /// The records behind the changed entries. A complete change omits the active application keys.
     var keys: [ManagedKey] = []
 }
 
@@ -35,9 +35,10 @@ struct DirectoryTracker {
             ? catalog.keyIndex.changes(since: cursor) : nil
         if changed == nil { self = DirectoryTracker() }
         var changes = DirectoryChanges(isComplete: changed == nil)
-        changes.keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
-
-        for key in changes.keys {
+        for key in changed.map(catalog.keysInOrder(among:)) ?? catalog.keysInOrder {
+            if changed != nil || key.application == nil || key.keyState != .active {
+                changes.keys.append(key)
+            }
             for number in [key.handle, key.publicNumber] where owners[number] == key.operation {
                 owners[number] = nil
                 changes.entries[number] = .some(nil)

@@ -159,7 +159,7 @@ extension Simulation {
 
     private func replace(_ endpoint: Int) {
         let name = tokens[endpoint].name
-        let keys = restoredCatalog?.keysInOrder.filter { $0.state == .usable } ?? []
+        let keys = (restoredCatalog ?? Catalog()).keysInOrder.filter { $0.state == .usable }
         guard tokens[endpoint].profile == nil, keys.allSatisfy({ $0.sources.count > 1 }) else { return }
         let isPlanned = dice.chance(0.5)
         note("\(name) is \(isPlanned ? "removed and replaced" : "zeroized")")

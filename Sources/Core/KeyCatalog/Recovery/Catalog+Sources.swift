@@ -11,12 +11,12 @@ extension Catalog {
 
     /// Whether the loss of one more HSM would end all copying of a key that is meant to survive it.
     package func isOneFailureFromStranded(_ key: ManagedKey) -> Bool {
-        guard key.state == .usable, key.sealed == nil, !key.sources.isEmpty, key.repairSources > 1,
-            key.replicas.count > 1
+        guard key.state == .usable, key.sealed == nil, key.repairSources > 1, key.replicas.count > 1
         else { return false }
-        return key.sources.count {
-            endpoints[$0]?.isInService == true || endpoints[$0]?.withdrawal == .drained
-        } < 2
+        let sources = key.sources
+        return !sources.isEmpty
+            && sources.count { endpoints[$0]?.isInService == true || endpoints[$0]?.withdrawal == .drained }
+                < 2
     }
 
     func noteStandbySources(of key: inout ManagedKey, was old: ManagedKey) {

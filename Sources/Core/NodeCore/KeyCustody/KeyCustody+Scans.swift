@@ -43,21 +43,25 @@ extension KeyCustody {
         _ name: EndpointName, _ askedAt: Instant, _ query: InventoryQuery?,
         _ result: Result<EndpointReply, EndpointFailure>
     ) {
-        guard var care = endpoints[name] else { return }
+        // Taken out of the table, so that the list of objects has one owner and is not copied.
+        guard var care = endpoints.removeValue(forKey: name) else { return }
         care.isBeingScanned = false
-        var scan = Scan(askedAt: askedAt, query: query, after: care.scan)
+        let (wasUnread, isRepetition) = (care.scan?.unread ?? 0, care.scan?.isRepeatedSoon != false)
+        var scan: Scan
         var vanished: [KeyObject] = []
         switch result {
         case .success(.objects(let objects)):
+            scan = Scan(askedAt: askedAt, query: query, after: care.scan.take())
             scan.apply(InventoryUpdate(revision: 0, removed: nil, added: objects, unread: 0))
         case .success(.hsm(.inventory(let update)))
         where update.removed == nil || care.scan?.revision == query?.revision:
+            scan = Scan(askedAt: askedAt, query: query, after: care.scan.take())
             scan.apply(update)
             (scan.revision, scan.unread) = (update.revision, update.unread)
             // A module that renumbers its handles makes every object vanish and as many unread ones appear.
             if let removed = update.removed, !scan.isComplete,
                 removed.count <= InventoryQuery.searches
-                    || update.unread - (care.scan?.unread ?? 0) < removed.count / 2
+                    || update.unread - wasUnread < removed.count / 2
             {
                 vanished = removed
             }
@@ -69,7 +73,7 @@ extension KeyCustody {
         }
         // A search for labels alone is not compared with the catalog, so a generation costs the same with many keys.
         let isDue =
-            query?.labels.isEmpty != false || care.scan?.isRepeatedSoon != false
+            query?.labels.isEmpty != false || isRepetition
             || care.reconciledAt.map { askedAt - $0 >= settings.reconcilePeriod } != false
         if isDue { care.reconciledAt = askedAt }
         for identity in query?.identities.compactMap(KeyIdentity.init(bytes:)) ?? Array(care.searches.keys) {

@@ -10,7 +10,7 @@ import WireFormat
 struct RecoveryReport {
     private let node: Node
     private let catalog: Catalog
-    private let keys: [ManagedKey]
+    private let keys: KeyList
 
     init(_ node: Node) {
         self.node = node
@@ -22,9 +22,9 @@ struct RecoveryReport {
         catalog.recovery.escrow[key.operation]?.copies ?? [:]
     }
 
-    private var sourceless: [ManagedKey] { keys.filter { $0.sealed == nil && $0.sources.isEmpty } }
+    private var sourceless: KeyList { keys.filter { $0.sealed == nil && $0.sources.isEmpty } }
 
-    private var stranded: [ManagedKey] {
+    private var stranded: KeyList {
         let present = catalog.presentEndpoints
         return sourceless.filter { key in
             key.verifiedEndpoints.isEmpty || present.contains { catalog.lacks(key, on: $0) }
@@ -55,7 +55,7 @@ struct RecoveryReport {
         let copyable = sourceless.filter { key in
             catalog.presentEndpoints.contains { catalog.canBeSource(key, on: $0) }
         }
-        status.keysToRestore = Set((lost + stranded + copyable).map(\.operation)).sorted()
+        status.keysToRestore = Set([lost, stranded, copyable].joined().map(\.operation)).sorted()
         status.tokens = catalog.presentEndpoints.map { name in
             let ownership = catalog.endpoints[name]?.standing?.ownership
             let condition =
@@ -118,7 +118,7 @@ struct RecoveryReport {
     }
 
     func warnings(at time: Int64) -> [String] {
-        func about(_ keys: [ManagedKey], _ text: (String) -> String) -> String? {
+        func about(_ keys: KeyList, _ text: (String) -> String) -> String? {
             // Every role reads the status, so it must not reveal labels in other partitions.
             let names = keys.map {
                 $0.partition == Partition.defaultSlot ? $0.displayName : "key \($0.number)"
@@ -130,7 +130,8 @@ struct RecoveryReport {
         }
         warnings.append(
             about(keys.filter(catalog.isOneFailureFromStranded)) {
-                "one more HSM failure would end all copying of \($0), because fewer than two sources are available: "
+                "one more HSM failure would prevent replication of \($0), "
+                    + "because fewer than two sources are available: "
                     + "bring the failed HSM back, or remove it so that another replica becomes a source"
             })
         warnings.append(
@@ -179,11 +180,14 @@ extension Node {
 
     func ownershipProblem(of name: EndpointName) -> String? {
         if let damage = damage(of: name) {
-            let sign = damage == .swapped ? "another token answers" : "its keys are gone"
+            let sign = damage == .swapped ? "a different token is present" : "its keys are gone"
             return
                 "the HSM has been \(damage) (\(sign)); if that was intended, run 'hsmcluster endpoints refill \(name)'"
         }
-        guard let ownership = catalog.endpoints[name]?.standing?.ownership, !ownership.isOwned else {
+        // The recorded owner of an unreachable token would hide why it is unreachable.
+        guard isReachable(name), let ownership = catalog.endpoints[name]?.standing?.ownership,
+            !ownership.isOwned
+        else {
             return nil
         }
         return EndpointFailure.notOwner(ownership.marker).detail

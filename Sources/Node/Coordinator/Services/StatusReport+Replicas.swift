@@ -60,14 +60,14 @@ extension StatusReport {
         let inService = catalog.endpointsInService
         guard let store = catalog.activeKeyStore, !store.isSoftware, inService.count < store.minimumReplicas
         else { return nil }
-        let missing = catalog.endpoints.values.filter { $0.takesPart && !$0.isInService }
-            .map { "\($0.name)\($0.withdrawal == .drained ? " (drained)" : "")" }.sorted()
+        let missing = catalog.presentEndpoints.filter { !inService.contains($0) }
+            .map { "\($0)\(catalog.endpoints[$0]?.withdrawal == .drained ? " (drained)" : "")" }
         return
-            "keys cannot be created: they need \(store.minimumReplicas) endpoints in service, not \(inService.count); "
-            + (missing.isEmpty ? "add an endpoint" : "restore \(missing.joined(separator: ", "))")
+            "keys cannot be created: \(store.minimumReplicas) endpoints must be in service, not \(inService.count); "
+            + (missing.isEmpty ? "add an endpoint" : "bring back \(missing.joined(separator: ", "))")
     }
 
-    private func overdueWarning(_ endpoint: EndpointRecord, _ keys: [ManagedKey]) -> String? {
+    private func overdueWarning(_ endpoint: EndpointRecord, _ keys: KeyList) -> String? {
         guard endpoint.isInService, endpoint.verification != nil || endpoint.profile?.restrictions != nil
         else { return nil }
         let verification = endpoint.verification ?? ReplicaVerification()

@@ -42,7 +42,7 @@ extension StatusReport {
         guard sites.count > 1 else { return warnings }
         for name in catalog.presentEndpoints where node.site(ofEndpoint: name) == nil {
             warnings.append(
-                "endpoint \(name) counts for no site, because its nodes share none: set its 'site'")
+                "endpoint \(name) belongs to no site, because its nodes have none in common: set its 'site'")
         }
         guard hsmSites(catalog.presentEndpoints).count > 1 else { return warnings }
         for site in sites where !site.declaredDown && !site.endpoints.isEmpty && site.inService.isEmpty {

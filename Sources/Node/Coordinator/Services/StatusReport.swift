@@ -26,7 +26,7 @@ struct StatusReport {
             nodes: listedNodes.map(nodeStatus),
             endpoints: endpointNames.map { endpoint($0, record: node.catalog.endpoints[$0]) },
             keyStores: KeyStoreStatus.list(
-                Array(node.catalog.keyStores.values), keys: node.catalog.keysInOrder,
+                Array(node.catalog.keyStores.values), keys: node.catalog.masterKeysInOrder,
                 gaps: KeyStoreGap.list(node.catalog), node.passphraseHolders),
             masterKeys: masterKeys, orphans: node.catalog.openOrphans.count, warnings: warnings,
             ageMilliseconds: node.leaderAge(at: Clock.moment.now).map {
@@ -304,9 +304,10 @@ struct StatusReport {
         }
         if let lost = node.log.condition.lostEnd {
             warnings.append(
-                "node \(node.settings.id) is under repair: its disk was damaged or rolled back, and of its log, which ended at entry "
-                    + "\(lost.index) of term \(lost.term), everything after entry \(node.log.lastIndex) is missing. It "
-                    + "does not lead until a leader has sent that again")
+                "node \(node.settings.id) is under repair: its disk was damaged or rolled back. "
+                    + "Its log ended at entry \(lost.index) of term \(lost.term), "
+                    + "but the entries after \(node.log.lastIndex) are missing. "
+                    + "It cannot become leader until the leader has resent them")
         }
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
         warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)

@@ -45,7 +45,7 @@ import Testing
         #expect(ask(cluster, add(d)) == .done)
         var early = 0
         let isFull = cluster.run(until: {
-            let keys = catalog(cluster)?.keysInOrder ?? []
+            let keys = (catalog(cluster) ?? Catalog()).keysInOrder
             let isComplete = keys.allSatisfy { $0.verifiedEndpoints.contains(d) }
             if isServing(d, cluster), !isComplete { early += 1 }
             return isServing(d, cluster) && isComplete

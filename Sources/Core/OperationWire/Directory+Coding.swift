@@ -9,13 +9,19 @@ extension Directory {
 
     /// The directory as the bytes of its file.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
+    package func encode() throws(WireError) -> [UInt8] {
+        var entries = EncodedEntries()
+        return try encode(with: &entries).reduce(into: [], +=)
+    }
+
+    /// The file in consecutive pieces. The first one includes the checksum.
     /// - Parameter entries: Further keys, which precede `keys`.
-    package func encode(with entries: EncodedEntries = EncodedEntries()) throws(WireError) -> [UInt8] {
+    package func encode(with entries: inout EncodedEntries) throws(WireError) -> [[UInt8]] {
         guard endpoints.count <= DirectoryLimits.endpoints,
             keys.count + entries.count <= DirectoryLimits.keys,
             mechanisms.count <= DirectoryLimits.mechanisms
         else { throw .tooLarge }
-        var body = ByteWriter(capacity: 65_536 + keys.count * 256 + entries.byteCount)
+        var body = ByteWriter(capacity: 16_384)
         // The length and the checksum are filled in last.
         body.append(Self.magic + [UInt8](repeating: 0, count: 16))
         body.write(epoch)
@@ -37,14 +43,18 @@ extension Directory {
         if let topology { keys.append(Key(carrying: topology)) }
         if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
         body.write(UInt32(keys.count + entries.count))
-        entries.write(into: &body)
-        for key in keys { try key.encode(into: &body, endpointCount: endpoints.count) }
-        guard body.bytes.count <= DirectoryLimits.fileBytes else { throw .tooLarge }
-        let checksum = body.bytes.withUnsafeBytes { FNV1a.hash(UnsafeRawBufferPointer(rebasing: $0[24...])) }
-        body.overwrite(UInt32(body.bytes.count - 24), at: 8)
-        body.overwrite(UInt32(truncatingIfNeeded: checksum), at: 16)
-        body.overwrite(UInt32(checksum >> 32), at: 20)
-        return body.bytes
+        var rest = ByteWriter(capacity: keys.count * 256)
+        for key in keys { try key.encode(into: &rest, endpointCount: endpoints.count) }
+        let length = body.bytes.count + entries.byteCount + rest.bytes.count
+        guard length <= DirectoryLimits.fileBytes else { throw .tooLarge }
+        var checksum = FNV1a()
+        checksum.add(body.bytes[24...])
+        entries.add(to: &checksum)
+        checksum.add(rest.bytes)
+        body.overwrite(UInt32(length - 24), at: 8)
+        body.overwrite(UInt32(truncatingIfNeeded: checksum.value), at: 16)
+        body.overwrite(UInt32(checksum.value >> 32), at: 20)
+        return [body.bytes] + entries.pieces + [rest.bytes]
     }
 
     /// Reads the bytes of a directory file.

@@ -1,11 +1,14 @@
+import ClusterModel
+
 // The entries of a directory or a key policy in their encoded form. A node encodes an entry only when it changes, and
-// writes the file by copying a few large blocks.
+// writes the file from a few large blocks.
 
 /// Encoded entries in the order of their numbers.
 package struct EncodedEntries: Sendable {
     private struct Block {
         var bytes: [UInt8] = []
         var entries: [(number: UInt64, length: Int)] = []
+        var checksums = FNV1a.Cache()
 
         /// Returns the change in the number of entries; nil if nothing has changed.
         mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int? {
@@ -15,6 +18,7 @@ package struct EncodedEntries: Sendable {
             let range = start..<start + (exists ? entries[index].length : 0)
             guard (exists ? Array(bytes[range]) : nil) != new else { return nil }
             bytes.replaceSubrange(range, with: new ?? [])
+            checksums = FNV1a.Cache()
             if exists { entries.remove(at: index) }
             if let new { entries.insert((number, new.count), at: index) }
             return (new == nil ? 0 : 1) - (exists ? 1 : 0)
@@ -39,7 +43,12 @@ package struct EncodedEntries: Sendable {
 
     var byteCount: Int { blocks.values.reduce(0) { $0 + $1.bytes.count } }
 
-    func write(into writer: inout ByteWriter) {
-        for place in blocks.keys.sorted() { writer.append(blocks[place]?.bytes ?? []) }
+    var pieces: [[UInt8]] { blocks.keys.sorted().compactMap { blocks[$0]?.bytes } }
+
+    mutating func add(to checksum: inout FNV1a) {
+        for place in blocks.keys.sorted() {
+            let bytes = blocks[place]?.bytes ?? []
+            checksum.add(bytes, cache: &blocks[place, default: Block()].checksums)
+        }
     }
 }

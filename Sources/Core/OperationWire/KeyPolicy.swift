@@ -46,7 +46,6 @@ package struct KeyPolicy: Hashable, Sendable {
 
     private static let magic = Array("HSMCPOL1".utf8)
 
-    /// The content of the policy file.
     /// The rules of one key, for `EncodedEntries`. The form depends on whether `access` is empty.
     package func encoded(_ rules: [ObjectAttribute], of identifier: [UInt8]) throws(WireError) -> [UInt8] {
         var writer = ByteWriter(capacity: 256)
@@ -55,14 +54,19 @@ package struct KeyPolicy: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The file, with the rules in `further` added to `keys`.
-    package func encode(with further: EncodedEntries = EncodedEntries()) throws(WireError) -> [UInt8] {
-        var writer = ByteWriter(capacity: 16_384 + keys.count * 160 + further.byteCount + access.count)
-        writer.append(Self.magic)
-        writer.write(appliedIndex)
+    /// The content of the policy file.
+    package func encode() throws(WireError) -> [UInt8] {
+        try encode(with: EncodedEntries()).reduce(into: [], +=)
+    }
+
+    /// The file in consecutive pieces, with the rules in `further` added to `keys`.
+    package func encode(with further: EncodedEntries) throws(WireError) -> [[UInt8]] {
+        var header = ByteWriter()
+        header.append(Self.magic)
+        header.write(appliedIndex)
         let entries = storedEntries
-        writer.write(UInt32(entries.count + further.count))
-        further.write(into: &writer)
+        header.write(UInt32(entries.count + further.count))
+        var writer = ByteWriter(capacity: 16_384 + keys.count * 160 + access.count)
         for (identifier, attributes) in entries {
             writer.write(identifier)
             try attributes.encode(into: &writer)
@@ -83,7 +87,7 @@ package struct KeyPolicy: Hashable, Sendable {
         }
         writer.write(storageKey ?? [])
         writer.write(storageKeyRequest?.bytes ?? [])
-        return writer.bytes
+        return [header.bytes] + further.pieces + [writer.bytes]
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {

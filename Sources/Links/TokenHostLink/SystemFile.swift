@@ -51,15 +51,31 @@ package enum SystemFile {
     package static func write(
         _ bytes: [UInt8], to path: String, mode: mode_t = 0o600, durably: Bool
     ) throws(SystemCallError) {
+        try write(pieces: [bytes], to: path, mode: mode, durably: durably)
+    }
+
+    /// Replaces a file that other processes read and that need not survive a power failure.
+    package static func replace(_ path: String, with pieces: [[UInt8]], mode: mode_t = 0o600)
+        throws(SystemCallError)
+    {
+        try write(pieces: pieces, to: path + ".new", mode: mode, durably: false)
+        try rename(path + ".new", to: path, durably: false)
+    }
+
+    private static func write(pieces: [[UInt8]], to path: String, mode: mode_t, durably: Bool)
+        throws(SystemCallError)
+    {
         let descriptor = try open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
         defer { close(descriptor) }
         guard fchmod(descriptor, mode) == 0 else { throw SystemCallError("fchmod") }
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0 && errno == EINTR { continue }
-            guard count > 0 else { throw SystemCallError("write") }
-            rest = rest.dropFirst(count)
+        for piece in pieces {
+            var rest = piece[...]
+            while !rest.isEmpty {
+                let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+                if count < 0 && errno == EINTR { continue }
+                guard count > 0 else { throw SystemCallError("write") }
+                rest = rest.dropFirst(count)
+            }
         }
         if durably && fsync(descriptor) != 0 { throw SystemCallError("fsync") }
     }

@@ -140,7 +140,8 @@ final class DirectoryPublisher: @unchecked Sendable {
         let path = runDirectory + "/" + PulsePage.directoryFileName
         do {
             try lists.write(&directory)
-            try Self.replace(path, with: try directory.encode(with: lists.shared))
+            try SystemFile.replace(
+                path, with: try directory.encode(with: &lists.shared), mode: StateDirectory.sharedFile)
         } catch {
             return logger.error(
                 "the directory for applications cannot be written to \(path): \(error). Check stateDirectory and its permissions."
@@ -150,12 +151,6 @@ final class DirectoryPublisher: @unchecked Sendable {
         isWritten = true
         pulse?.announce(epoch)
         onWritten()
-    }
-
-    private static func replace(_ path: String, with bytes: [UInt8]) throws(SystemCallError) {
-        let temporary = path + ".new"
-        try SystemFile.write(bytes, to: temporary, mode: StateDirectory.sharedFile, durably: false)
-        try SystemFile.rename(temporary, to: path, durably: false)
     }
 
     fileprivate static func problem(_ path: String) -> CoordinatorError {

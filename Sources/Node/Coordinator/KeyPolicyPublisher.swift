@@ -68,7 +68,7 @@ final class KeyPolicyPublisher: Sendable {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)
             return queue.async { [self, policy] in
-                write(policy, [], isComplete: false, applied: previous.appliedIndex)
+                write(policy, [], current.partitions, isComplete: false, applied: previous.appliedIndex)
             }
         }
         let hadAccess = hasAccess.exchange(!policy.access.isEmpty, ordering: .relaxed)
@@ -78,35 +78,32 @@ final class KeyPolicyPublisher: Sendable {
         let changed = isContinuation ? catalog.keyIndex.changes(since: former?.keys) : nil
         let keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
         queue.async { [self, policy] in
-            write(
-                policy, keys.map { ($0, KeyPolicy.rules(of: $0, current.partitions)) },
-                isComplete: changed == nil, applied: applied)
+            write(policy, keys, current.partitions, isComplete: changed == nil, applied: applied)
         }
     }
 
     var isCatchingUp: Bool { inputs.withLock { $0?.isCatchingUp == true } }
 
     private func write(
-        _ policy: KeyPolicy, _ changes: [(ManagedKey, [ObjectAttribute]?)], isComplete: Bool, applied: UInt64
+        _ policy: KeyPolicy, _ keys: [ManagedKey], _ partitions: PartitionRegistry, isComplete: Bool,
+        applied: UInt64
     ) {
         var stamped = policy
         stamped.appliedIndex = applied
         do {
             try content.withLock { content in
                 if isComplete { content = Content() }
-                for (key, rules) in changes {
+                for key in keys {
                     let place = content.places[key.operation] ?? UInt64(content.places.count)
                     content.places[key.operation] = place
                     // A key whose rules cannot be encoded gets none, which makes it unusable.
-                    let entry = rules.flatMap {
+                    let entry = KeyPolicy.rules(of: key, partitions).flatMap {
                         try? policy.encoded($0, of: key.generated?.identity.bytes ?? [])
                     }
                     if content.entries.set(entry, at: place) { content.written = nil }
                 }
                 guard content.written != policy else { return }
-                try SystemFile.write(
-                    try stamped.encode(with: content.entries), to: path + ".new", durably: false)
-                try SystemFile.rename(path + ".new", to: path, durably: false)
+                try SystemFile.replace(path, with: try stamped.encode(with: content.entries))
                 content.written = policy
             }
         } catch {

@@ -46,7 +46,7 @@ struct ObjectListFiles {
     private var lists: [SlotNumber: List] = [:]
     private var written: Set<SlotNumber> = []
     /// The entries that everybody may see.
-    private(set) var shared = EncodedEntries()
+    var shared = EncodedEntries()
 
     init(runDirectory: String) { self.runDirectory = runDirectory }
 
@@ -89,19 +89,17 @@ struct ObjectListFiles {
     }
 
     private mutating func write(_ slot: Directory.Slot, of directory: Directory) throws -> UInt64 {
-        let list = lists[slot.number] ?? List()
-        let holders = list.holders.map {
+        let holders = (lists[slot.number]?.holders ?? []).map {
             Directory.Endpoint(name: directory.endpoints[Int($0)].name, service: .out, socketPath: "")
         }
         let body = try Directory(
             epoch: slot.digest, clusterName: "", tokenLabel: "", tokenSerialNumber: "", endpoints: holders,
             mechanisms: [], keys: []
-        ).encode(with: list.entries)
+        ).encode(with: &lists[slot.number, default: List()].entries)
         // The first 24 bytes include the checksum of the rest.
         let header = ObjectListHeader(
-            digest: FNV1a.hash(body.prefix(24)), applied: Directory.applied(in: directory.epoch))
-        try SystemFile.write(header.encoded + body, to: path(slot.number) + ".new", durably: false)
-        try SystemFile.rename(path(slot.number) + ".new", to: path(slot.number), durably: false)
+            digest: FNV1a.hash(body[0].prefix(24)), applied: Directory.applied(in: directory.epoch))
+        try SystemFile.replace(path(slot.number), with: [header.encoded] + body)
         lists[slot.number]?.digest = header.digest
         written.insert(slot.number)
         return header.digest

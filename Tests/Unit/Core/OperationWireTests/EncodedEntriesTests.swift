@@ -24,8 +24,16 @@ import Testing
     var directory = Directory(
         epoch: 1, clusterName: "c", tokenLabel: "c", tokenSerialNumber: "1", endpoints: [], mechanisms: [],
         keys: [])
-    let incremental = try directory.encode(with: entries)
-    directory.keys = keys.values.sorted { $0.number < $1.number }
-    #expect(try incremental == directory.encode())
-    #expect(try Directory(decoding: incremental) == directory)
+    // More epochs than a byte has values, so that cached checksums are used, also after a block has changed.
+    for epoch in 1...UInt64(600) {
+        if epoch % 200 == 0, let number = keys.keys.min() {
+            keys[number] = nil
+            entries.set(nil, at: number)
+        }
+        (directory.epoch, directory.keys) = (epoch * 4_099, [])
+        let incremental = Array(try directory.encode(with: &entries).joined())
+        directory.keys = keys.values.sorted { $0.number < $1.number }
+        try #require(try incremental == directory.encode())
+        try #require(try Directory(decoding: incremental) == directory)
+    }
 }

@@ -2,6 +2,7 @@
 // so that `--output json` can be piped. Exit statuses say what a script should do next.
 
 import ArgumentParser
+import CProcess
 import ManagementModel
 
 /// `hsmcluster`.
@@ -65,6 +66,8 @@ struct HSMCluster: AsyncParsableCommand {
     /// Options may stand before the command as well as behind it.
     static func main() async {
         StandardStream.fill()
+        // Commands hold tokens, PINs, key components and recovery keys.
+        _ = CProcess_forbid_dumps()
         do {
             var command = try parseAsRoot(
                 GlobalOptions.behindTheCommand(Array(CommandLine.arguments.dropFirst())))

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CProcess
 import ClusterConfiguration
 import Coordinator
 import Dispatch
@@ -71,8 +72,10 @@ struct NodeProgram: AsyncParsableCommand {
         // Half of the processors are left to consensus, disks and token hosts.
         NIOSingletons.groupLoopCountSuggestion = max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))) / 2)
         // Keys and PINs never belong into a core dump, nor state into others' hands.
+        if CProcess_forbid_dumps() != 0 { throw Self.fail("cannot disable core dumps", code: EX_OSERR) }
         umask(0o077)
         Self.raiseDescriptorLimit()
+        Self.limitRetainedMemory()
         LogOutput.bootstrap(level: configuration.logLevel.logging, identifier: "hsmclusterd")
         var logger = Logger(label: "hsmclusterd")
         logger[metadataKey: "node"] = "\(configuration.node)"
@@ -145,6 +148,14 @@ struct NodeProgram: AsyncParsableCommand {
         guard getrlimit(resource, &limit) == 0 else { return }
         limit.rlim_cur = max(limit.rlim_cur, min(limit.rlim_max, 131_072))
         setrlimit(resource, &limit)
+    }
+
+    /// By default, glibc raises both thresholds to the largest block ever freed, and each of eight arenas per
+    /// processor then keeps that much unused memory.
+    private static func limitRetainedMemory() {
+        mallopt(M_MMAP_THRESHOLD, 1 << 20)
+        mallopt(M_TRIM_THRESHOLD, 2 << 20)
+        mallopt(M_ARENA_MAX, Int32(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     }
 
     static func fail(_ message: String, code: Int32) -> ExitCode {

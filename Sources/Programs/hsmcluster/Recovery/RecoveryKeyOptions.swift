@@ -65,18 +65,11 @@ struct RecoveryKeyOptions: ParsableArguments {
         }
     }
 
-    static func disableCoreDumps() {
-        // A limit of one byte also stops dumps to a pipe, which ignore a limit of zero.
-        var limit = rlimit(rlim_cur: 1, rlim_max: 1)
-        setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &limit)
-    }
-
     func decryptor(for manifest: BackupManifest?) throws(CommandFailure) -> any RecoveryDecryptor {
         guard let manifest, !manifest.recoveryKeys.isEmpty else {
             throw .recovery(
                 "The backup contains no keys, because no recovery key was enrolled when it was taken.")
         }
-        Self.disableCoreDumps()
         guard let module, let token else { return try combine(for: manifest) }
         let pin = try pin()
         do {
@@ -109,7 +102,7 @@ struct RecoveryKeyOptions: ParsableArguments {
         }
         let parts = Dictionary(shares.map { ($0.number, Hex.decode($0.data) ?? []) }) { first, _ in first }
         guard parts.count >= first.threshold else {
-            throw .recovery("\(first.threshold) different shares are needed, not \(parts.count).")
+            throw .recovery("\(first.threshold) different shares are required. Repeat --share for each.")
         }
         var secret = (try? SecretSharing.combine(parts)) ?? []
         defer { secret.erase() }

@@ -92,7 +92,6 @@ struct RecoveryKeys: AsyncParsableCommand {
                     throw .usage("\(path) already exists.", whatToDo: "Use another name.")
                 }
             }
-            RecoveryKeyOptions.disableCoreDumps()
             let key: RSAKey
             let parts: [UInt8: [UInt8]]
             do throws(RecoveryError) {

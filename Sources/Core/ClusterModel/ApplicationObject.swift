@@ -209,3 +209,18 @@ package struct ObjectSpecification: Hashable, Sendable, Codable {
         self.isExtractable = isExtractable
     }
 }
+
+extension ObjectOutcome {
+    /// The CKR_ values of rejections (PKCS#11 v2.40 §5.1).
+    package enum ReturnValue {
+        package static let functionFailed: UInt64 = 0x06
+        package static let deviceError: UInt64 = 0x30
+        package static let deviceMemory: UInt64 = 0x31
+        package static let attributeValueInvalid: UInt64 = 0x13
+        package static let actionProhibited: UInt64 = 0x1B
+        package static let functionNotSupported: UInt64 = 0x54
+        package static let keyUnextractable: UInt64 = 0x6A
+        package static let tokenWriteProtected: UInt64 = 0xE2
+        package static let objectHandleInvalid: UInt64 = 0x82
+    }
+}

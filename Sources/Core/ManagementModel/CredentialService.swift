@@ -34,14 +34,10 @@ package protocol CredentialService: Sendable {
         type: String, _ request: ChangeCardKey, requestID: RequestID
     ) async throws(ManagementError) -> CredentialTypeInfo
 
-    /// Registers cards; those that are there are counted and left as they are.
+    /// Registers cards; those that are there are counted and left as they are. With a revision, corrects or removes
+    /// registered cards instead, except those that have proved their key.
     func registerCredentials(
         _ request: RegisterCredentials, requestID: RequestID
-    ) async throws(ManagementError) -> RegistrationResult
-
-    /// Puts right what was said of cards when they were registered; those that have proved their key stay.
-    func reviseCredentials(
-        _ request: RegisterCredentials, _ revision: RegisterCredentials.Revision, requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult
 
     func credentials(_ query: ListCredentials) async throws(ManagementError) -> CredentialListPage

@@ -280,8 +280,8 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         _ id: RequestID, _ request: ObjectRequest, of caller: ApplicationCaller, from link: Link
     ) {
         guard let onObjects else {
-            // CKR_FUNCTION_NOT_SUPPORTED.
-            let outcome = ObjectOutcome.refused(returnValue: 0x54, reason: "not served here")
+            let outcome = ObjectOutcome.refused(
+                returnValue: ObjectOutcome.ReturnValue.functionNotSupported, reason: "not served here")
             return transmit(.objectsDone(id, outcome), on: link)
         }
         let asker = ObjectIdentifier(link)

@@ -5,8 +5,8 @@ import ManagementModel
 import NodeCore
 import Synchronization
 
-// Signs the audit at intervals with a key in the HSMs, so that not even somebody who can write into every node's
-// database changes what was signed. The signature is a record itself; where nothing has happened since the last one,
+// Signs the audit at intervals with a key in the HSMs, so that write access to the nodes' databases is not
+// enough to change what was signed. The signature is a record itself; where nothing has happened since the last one,
 // none is made.
 
 /// Says when the leader signs. Called with every tick; costs nothing otherwise.
@@ -116,8 +116,7 @@ extension ServicePart {
         if let key = node.catalog.auditKey { return key }
         let request = ClientRequest.objects(
             .generate(AuditSigner.pair), requestID: node.catalog.auditKeyRequest)
-        guard case .key(let key) = try await ask(request, requestID: nil) else { throw unexpected(nil) }
-        return key
+        return try await ask(request, requestID: nil, for: \.key)
     }
 
     /// Signs on the first HSM that can.

@@ -200,18 +200,6 @@ extension ObjectRequest {
 }
 
 extension ObjectOutcome {
-    /// The numbers by which PKCS#11 v2.40 §5.1 tells why.
-    enum ReturnValue {
-        static let functionFailed: UInt64 = 0x06
-        static let deviceError: UInt64 = 0x30
-        static let deviceMemory: UInt64 = 0x31
-        static let attributeValueInvalid: UInt64 = 0x13
-        static let actionProhibited: UInt64 = 0x1B
-        static let keyUnextractable: UInt64 = 0x6A
-        static let tokenWriteProtected: UInt64 = 0xE2
-        static let objectHandleInvalid: UInt64 = 0x82
-    }
-
     init(_ reply: ClientReply) {
         switch reply {
         case .key(let key): self = .done(key.hasPublicHalf ? [key.publicNumber, key.number] : [key.handle])

@@ -71,13 +71,12 @@ final class KnownOrigins: Sendable {
         if let present, .now - present.since < Self.life {
             return present.origins.contains(Self.plain(origin))
         }
-        let service = service
         let expired = ManagementError(.timeout, detail: "The list of nodes is unavailable.")
         // When the node does not answer, the list from before is still better than none.
         guard
             let nodes = try? await gate.run(
                 deadline: Self.life, expired: expired,
-                { () async throws(ManagementError) in await service.nodes.nodes() })
+                { [service] () async throws(ManagementError) in await service.nodes.nodes() })
         else { return present?.origins.contains(Self.plain(origin)) ?? false }
         let origins = Set(nodes.compactMap(\.api).map(Self.plain))
         known.withLock { $0 = (origins, .now) }

@@ -72,10 +72,7 @@ extension Routes {
             let body = try await RequestReading.body(
                 RegisterCredentials.self, of: request, context: context, within: longest)
             return { () async throws(ManagementError) in
-                guard let revision = body.revision else {
-                    return try await service.cards.registerCredentials(body, requestID: id)
-                }
-                return try await service.cards.reviseCredentials(body, revision, requestID: id)
+                try await service.cards.registerCredentials(body, requestID: id)
             }
         }
     }

@@ -13,9 +13,6 @@ final class ObjectDesk: Sendable {
     static let requests = 1_024
     /// How long an end is kept for a client that has not asked for it yet.
     static let keptMilliseconds: Int64 = 60_000
-    /// CKR_DEVICE_ERROR.
-    static let deviceError: UInt64 = 0x30
-
     private struct Entry {
         var since: HostInstant
         var partition: SlotNumber
@@ -61,7 +58,7 @@ final class ObjectDesk: Sendable {
     ) -> ObjectOutcome? {
         guard let entry = entries[id] else { return nil }
         guard entry.partition == partition else {
-            return .refused(returnValue: deviceError, reason: "request ID in use")
+            return .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "request ID in use")
         }
         // A refusal is told once: whoever repeats the request wants it tried again.
         if case .refused? = entry.outcome { entries[id] = nil }

@@ -239,11 +239,13 @@ package final class TokenHostServer {
         let greeted = connections.values.filter { $0.isGreeted && $0.fault == nil }
         guard let node = greeted.min(by: { $0.number < $1.number }) else {
             log.line("an application requested a token object, but no node is connected: start hsmclusterd")
-            return desk.settle(id, .refused(returnValue: ObjectDesk.deviceError, reason: "no node"))
+            return desk.settle(
+                id, .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "no node"))
         }
         desk.sent(id, over: node.number)
         guard node.send(.objects(id, request, user: caller.user, caller: caller)) else {
-            return desk.settle(id, .refused(returnValue: ObjectDesk.deviceError, reason: "too large"))
+            return desk.settle(
+                id, .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "too large"))
         }
     }
 

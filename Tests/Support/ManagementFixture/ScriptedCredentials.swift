@@ -35,8 +35,8 @@ extension ScriptedCluster {
     }
 
     /// Removes cards, or records another key for them.
-    package func reviseCredentials(
-        _ request: RegisterCredentials, _ revision: RegisterCredentials.Revision, requestID: RequestID
+    private func revise(
+        _ request: RegisterCredentials, _ revision: RegisterCredentials.Revision
     ) async throws(ManagementError) -> RegistrationResult {
         try await act()
         var result = RegistrationResult(added: 0, present: 0, differing: 0, differingSerials: [])
@@ -93,6 +93,7 @@ extension ScriptedCluster {
     package func registerCredentials(
         _ request: RegisterCredentials, requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult {
+        if let revision = request.revision { return try await revise(request, revision) }
         try await act()
         guard cardTypes.contains(where: { $0.name == request.type }) else {
             throw ManagementError(.credentialUnknown, detail: "No type is called \(request.type).")

@@ -41,7 +41,11 @@ extension ClusterAccess {
     {
         let actor = CallContext.origin?.actor ?? ""
         // Equal when the request is repeated, and different for any other component.
-        let digest = SHA256.hash(id.bytes + requestID.bytes + Array(actor.utf8) + component.value.bytes())
+        var value = component.value.bytes()
+        var input = id.bytes + requestID.bytes + Array(actor.utf8) + value
+        let digest = SHA256.hash(input)
+        value.zero()
+        input.zero()
         let entry = Identifier128(bytes: Array(digest.prefix(16))) ?? .fresh()
         var current = try await ceremony(id)
         if current.label != nil, current.entries[actor] == entry { return info(current) }
@@ -80,7 +84,7 @@ extension ClusterAccess {
     private func complete(_ ceremony: Ceremony, _ values: [SecretValue]) async throws(ManagementError) {
         let plan = ceremony.plan
         guard values.count == plan.custodians.count else {
-            throw .invalid("the ceremony has changed meanwhile", "See 'hsmcluster ceremony list'.")
+            throw .invalid("the ceremony was changed concurrently", "See 'hsmcluster ceremony list'.")
         }
         let components = values.map { value in
             var key = value.bytes()

@@ -193,9 +193,7 @@ struct ClusterAccess: AccessService, ServicePart {
     /// A part of the audit.
     package func audit(_ question: AuditQuestion) async throws(ManagementError) -> AuditList {
         let query = AuditQuery(after: question.after, limit: question.limit, isNewest: question.isNewest)
-        guard case .audit(let page) = try await ask(.readAudit(query), requestID: nil) else {
-            throw unexpected(nil)
-        }
+        let page = try await ask(.readAudit(query), requestID: nil, for: \.audit)
         let last = page.lines.last?.record.number
         return AuditList(
             records: page.lines.map { AuditList.Record($0.record, hash: $0.hash) },
@@ -213,10 +211,7 @@ struct ClusterAccess: AccessService, ServicePart {
     func rules() async throws(ManagementError) -> AccessRules { try await accessView(.account("")).rules }
 
     func accessView(_ query: AccessQuery) async throws(ManagementError) -> AccessView {
-        guard case .access(let view) = try await ask(.readAccess(query), requestID: nil) else {
-            throw unexpected(nil)
-        }
-        return view
+        try await ask(.readAccess(query), requestID: nil, for: \.access)
     }
 
     func account(_ name: String) async throws(ManagementError) -> AccountInfo {

@@ -21,9 +21,7 @@ private enum CampaignLimits {
 extension ClusterCards {
     /// The campaigns, oldest first.
     package func campaigns() async throws(ManagementError) -> [CampaignInfo] {
-        guard case .campaigns(let campaigns) = try await askCredentials(.campaigns) else {
-            throw unexpected(nil)
-        }
+        let campaigns = try await askCredentials(.campaigns, for: \.campaigns)
         var infos: [CampaignInfo] = []
         for campaign in campaigns { infos.append(try await info(campaign)) }
         return infos
@@ -64,10 +62,7 @@ extension ClusterCards {
     private func campaign(
         _ command: CredentialCommand, _ requestID: RequestID
     ) async throws(ManagementError) -> CampaignInfo {
-        guard case .campaign(let campaign) = try await change(command, requestID) else {
-            throw unexpected(requestID)
-        }
-        return try await info(campaign)
+        try await info(change(command, requestID, for: \.campaign))
     }
 
     private func info(_ campaign: Campaign) async throws(ManagementError) -> CampaignInfo {
@@ -80,7 +75,7 @@ extension ClusterCards {
         if let number = campaign.type {
             type = node.catalog.credentials.type(number)?.name
             if type == nil {
-                guard case .types(let types) = try await askCredentials(.types) else { throw unexpected(nil) }
+                let types = try await askCredentials(.types, for: \.types)
                 type = types.first { $0.type.number == number }?.type.name
             }
         }
@@ -99,7 +94,7 @@ extension ClusterCards {
             guard node.isLeader, let campaign = node.catalog.runningCampaign else { return }
             do throws(ManagementError) {
                 let step = try await step(of: campaign, node)
-                _ = try await change(.advanceCampaign(step), Identifier128.fresh())
+                try await change(.advanceCampaign(step), Identifier128.fresh())
             } catch {
                 // Endpoints or the majority may come back; what was derived is derived again.
                 logger.warning("campaign paused: \(error.detail)")

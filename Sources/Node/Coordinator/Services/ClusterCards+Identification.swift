@@ -15,7 +15,7 @@ extension ClusterCards {
     package func setReaderSerials(
         type: String, _ request: SetReaderSerials, requestID: RequestID
     ) async throws(ManagementError) -> CredentialTypeInfo {
-        _ = try await change(.setReaderSerials(type: type, request.serials), requestID)
+        try await change(.setReaderSerials(type: type, request.serials), requestID)
         return try await typeInfo(type)
     }
 
@@ -34,7 +34,7 @@ extension ClusterCards {
         var answer = catalog.answer(query)
         // This node may lag. The caller is unauthenticated, so queries to the leader are rate-limited.
         if case .refused = answer, await supportsCardDetails, loop.access.mayAsk(at: now) {
-            answer = try await askCredentials(query)
+            answer = try await askCredentials(query, for: \.self)
         }
         guard case .credential(let view) = answer else {
             throw ManagementError(CredentialRefusal.ticketRefused, requestID: nil)
@@ -53,7 +53,7 @@ extension ClusterCards {
         }
         if let kind = kinds.first(where: { $0.blockBytes == length }) {
             guard let expected, expected.blockBytes != length else { return }
-            _ = try await change(
+            try await change(
                 .recordAlgorithm(name, kind, supportsAES: nil), ticket: ticket?.hash, Identifier128.fresh())
             return
         }

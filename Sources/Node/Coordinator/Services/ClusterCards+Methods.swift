@@ -70,13 +70,13 @@ extension ClusterCards {
             // What is recorded for the key in use stays; the method is for keys to come, of whatever algorithm.
             try checkMethod(type, request.method, isFree == false && key == nil ? nil : meant, requestID)
             if let meant, let recorded, isFree == true {
-                _ = try await change(
+                try await change(
                     .replaceMethod(
                         type: name, masterKey: meant.operation, from: recorded, to: request.method),
                     Identifier128.fresh())
             }
         }
-        _ = try await change(
+        try await change(
             .setMethod(type: name, method: request.method, masterKey: key?.operation), requestID)
         return try await typeInfo(name)
     }

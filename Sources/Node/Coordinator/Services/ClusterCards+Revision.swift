@@ -10,26 +10,15 @@ extension ClusterCards {
         _ request: DefineCredentialType, requestID: RequestID
     ) async throws(ManagementError) -> CredentialTypeInfo {
         let definition = try await checkedDefinition(request, requestID)
-        _ = try await change(.reviseType(request.name, definition), requestID)
+        try await change(.reviseType(request.name, definition), requestID)
         return try await typeInfo(request.name)
     }
 
     package func removeCredentialType(
         _ name: String, requestID: RequestID
     ) async throws(ManagementError) -> [CredentialTypeInfo] {
-        _ = try await change(.reviseType(name, nil), requestID)
+        try await change(.reviseType(name, nil), requestID)
         return try await credentialTypes()
-    }
-
-    package func reviseCredentials(
-        _ request: RegisterCredentials, _ revision: RegisterCredentials.Revision, requestID: RequestID
-    ) async throws(ManagementError) -> RegistrationResult {
-        let key = revision == .key ? try await registeredKey(of: request, requestID) : .factory
-        if request.isCheck { return try await checked(request, key, requestID) }
-        let outcome = try await change(
-            .revise(request.batch(key), revision == .key ? .key : .removal), requestID)
-        guard case .registered(let tally) = outcome else { throw unexpected(requestID) }
-        return RegistrationResult(tally)
     }
 
     package func beginReset(
@@ -87,7 +76,7 @@ extension ClusterCards {
             }
             command = .moveToAES(type: name, to: request.key, method: method)
         }
-        _ = try await change(command, requestID)
+        try await change(command, requestID)
         return try await typeInfo(name)
     }
 

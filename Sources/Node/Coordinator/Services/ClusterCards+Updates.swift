@@ -93,10 +93,7 @@ extension ClusterCards {
         if request.isManual, own.isEmpty, await supportsCardDetails {
             command = .beginManualTrial(name, triesLeft: request.triesLeft, question: question)
         }
-        guard case .trial(let trial) = try await change(command, ticket: ticket?.hash, requestID) else {
-            throw unexpected(requestID)
-        }
-        return trial
+        return try await change(command, ticket: ticket?.hash, requestID, for: \.trial)
     }
 
     private static var questionBytes: Int { 8 }
@@ -113,9 +110,7 @@ extension ClusterCards {
         if request.accepted {
             let query = CredentialQuery.openTrial(
                 name, number: request.attempt, ticketHash: ticket?.hash, at: Clock.moment.wallClock)
-            guard case .trial(let trial) = try await askCredentials(query) else {
-                throw unexpected(requestID)
-            }
+            let trial = try await askCredentials(query, for: \.trial)
             // An answer that is not open any more was proved before, or is refused by the catalog.
             if let trial {
                 guard try await isProved(trial, by: request.proof) else {
@@ -158,9 +153,7 @@ extension ClusterCards {
         let expected = await onLoop { $0.snapshot.catalog.nextKey(name) }
         var made: MadeKey?
         if let expected { made = try await make(expected, requestID) }
-        guard case .trial(let trial) = try await change(command, ticket: ticket?.hash, requestID) else {
-            throw unexpected(requestID)
-        }
+        let trial = try await change(command, ticket: ticket?.hash, requestID, for: \.trial)
         if trial.key != expected?.key || trial.keyKind != expected?.keyKind {
             made = try await make(trial, requestID)
         }

@@ -14,17 +14,15 @@ struct ClusterCards: CredentialService, ServicePart {
 
     /// The types in the order of their definition.
     package func credentialTypes() async throws(ManagementError) -> [CredentialTypeInfo] {
-        guard case .types(let types) = try await askCredentials(.types) else { throw unexpected(nil) }
-        return types.map(CredentialTypeInfo.init)
+        try await askCredentials(.types, for: \.types).map(CredentialTypeInfo.init)
     }
 
     package func defineCredentialType(
         _ request: DefineCredentialType, requestID: RequestID
     ) async throws(ManagementError) -> CredentialTypeInfo {
         let definition = try await checkedDefinition(request, requestID)
-        let outcome = try await change(.defineType(definition), requestID)
-        guard case .type(let type) = outcome else { throw unexpected(requestID) }
-        return try await typeInfo(type.name)
+        try await change(.defineType(definition), requestID)
+        return try await typeInfo(definition.name)
     }
 
     func typeInfo(_ name: String) async throws(ManagementError) -> CredentialTypeInfo {
@@ -34,24 +32,28 @@ struct ClusterCards: CredentialService, ServicePart {
         return type
     }
 
-    /// Registers cards.
+    /// Registers cards, or corrects or removes them if the request has a revision.
     package func registerCredentials(
         _ request: RegisterCredentials, requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult {
-        let key = try await registeredKey(of: request, requestID)
+        let key = request.revision == .removal ? .factory : try await registeredKey(of: request, requestID)
         if request.isCheck { return try await checked(request, key, requestID) }
         var batch = request.batch(key)
-        if batch.importID != nil, await !supportsCardDetails { batch.importID = nil }
-        let outcome = try await change(.register(batch), requestID)
-        guard case .registered(let tally) = outcome else { throw unexpected(requestID) }
-        return RegistrationResult(tally)
+        if request.revision == nil, batch.importID != nil, await !supportsCardDetails { batch.importID = nil }
+        let command: CredentialCommand =
+            switch request.revision {
+            case nil: .register(batch)
+            case .key: .revise(batch, .key)
+            case .removal: .revise(batch, .removal)
+            }
+        return RegistrationResult(try await change(command, requestID, for: \.tally))
     }
 
     /// Completes the validation of a request with `check`, in place of the catalog.
-    func checked(
+    private func checked(
         _ request: RegisterCredentials, _ key: RegisteredKey, _ requestID: RequestID
     ) async throws(ManagementError) -> RegistrationResult {
-        guard case .types(let types) = try await askCredentials(.types) else { throw unexpected(requestID) }
+        let types = try await askCredentials(.types, for: \.types)
         guard let type = types.first(where: { $0.type.name == request.type })?.type else {
             throw ManagementError(CredentialRefusal.typeUnknown(request.type), requestID: requestID)
         }
@@ -66,7 +68,7 @@ struct ClusterCards: CredentialService, ServicePart {
 
     /// Which key cards are said to have.
     /// - Throws: when one of them could not have it.
-    func registeredKey(
+    private func registeredKey(
         of request: RegisterCredentials, _ requestID: RequestID
     ) async throws(ManagementError) -> RegisteredKey {
         if let algorithm = request.algorithm {
@@ -113,17 +115,14 @@ struct ClusterCards: CredentialService, ServicePart {
     }
 
     package func credentials(_ query: ListCredentials) async throws(ManagementError) -> CredentialListPage {
-        guard case .page(let page) = try await askCredentials(.page(try CredentialListQuery(query))) else {
-            throw unexpected(nil)
-        }
+        let page = try await askCredentials(.page(try CredentialListQuery(query)), for: \.page)
         return CredentialListPage(
             credentials: page.credentials.map(CredentialInfo.init),
             next: page.next.map { Hex.encode($0) }, inUse: page.inUse, updateNeeded: page.updateNeeded)
     }
 
     package func credential(_ name: CredentialName) async throws(ManagementError) -> CredentialInfo {
-        guard case .credential(let view) = try await askCredentials(.one(name)) else { throw unexpected(nil) }
-        return CredentialInfo(view)
+        CredentialInfo(try await askCredentials(.one(name), for: \.credential))
     }
 
     /// Changes what is known of a card.
@@ -138,14 +137,15 @@ struct ClusterCards: CredentialService, ServicePart {
 
     // MARK: Asking
 
-    func change(
-        _ command: CredentialCommand, ticket: [UInt8]? = nil, _ requestID: RequestID
-    ) async throws(ManagementError) -> CredentialOutcome {
+    func change<Value>(
+        _ command: CredentialCommand, ticket: [UInt8]? = nil, _ requestID: RequestID,
+        for payload: (CredentialOutcome) -> Value? = { _ in () }
+    ) async throws(ManagementError) -> Value {
         let order = CredentialOrder(command, ticketHash: ticket, at: Clock.moment.wallClock)
         try await demandTicket(order)
-        let reply = try await ask(.credentials(order, requestID: requestID), requestID: requestID)
-        guard case .credentials(let outcome) = reply else { throw unexpected(requestID) }
-        return outcome
+        return try await ask(.credentials(order, requestID: requestID), requestID: requestID) {
+            $0.credentials.flatMap(payload)
+        }
     }
 
     /// Whoever has nothing but a ticket could be anybody: one that is good for nothing must not cost an entry of the
@@ -168,19 +168,7 @@ struct ClusterCards: CredentialService, ServicePart {
     func changed(
         _ command: CredentialCommand, ticket: [UInt8]? = nil, _ requestID: RequestID
     ) async throws(ManagementError) -> CredentialInfo {
-        guard case .credential(let view) = try await change(command, ticket: ticket, requestID) else {
-            throw unexpected(requestID)
-        }
-        return CredentialInfo(view)
-    }
-
-    func askCredentials(_ query: CredentialQuery) async throws(ManagementError) -> CredentialAnswer {
-        let reply = try await ask(.readCredentials(query), requestID: nil)
-        guard case .credentialAnswer(let answer) = reply else { throw unexpected(nil) }
-        if case .refused(let refusal) = answer {
-            throw ManagementError(CatalogRefusal.credential(refusal), requestID: nil)
-        }
-        return answer
+        CredentialInfo(try await change(command, ticket: ticket, requestID, for: \.credential))
     }
 
     func usableKey(labelled label: String) async throws(ManagementError) -> MasterKey {

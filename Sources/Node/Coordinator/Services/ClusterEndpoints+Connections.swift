@@ -23,8 +23,10 @@ extension ClusterEndpoints {
         // Any other library could be a proxy that loads the requester's own code. So could a preset's module, through a
         // variable such as OPENSSL_CONF or through a configuration file that names plug-ins.
         let isPreset = await connectionTemplates().contains { $0.found == request.module }
-        if !isPreset || request.environment.values.contains(where: { !$0.isEmpty }) {
-            let variables = request.environment.sorted { $0.key < $1.key }.map {
+        // A template's variables are empty until somebody fills them in.
+        let environment = request.environment.filter { !$0.value.isEmpty }
+        if !isPreset || !environment.isEmpty {
+            let variables = environment.sorted { $0.key < $1.key }.map {
                 ", \($0.key)=\($0.value.quoted)"
             }
             try await demandApproval(for: .loadModule, request.module.quoted + variables.joined())
@@ -39,7 +41,7 @@ extension ClusterEndpoints {
             var scan = ModuleScan(
                 module: request.module, template: VendorTemplate.ofModule(request.module)?.name)
             scan.ask(
-                executable: program, environment: request.environment, deadline: Self.scanDeadline)
+                executable: program, environment: environment, deadline: Self.scanDeadline)
             return scan
         }
     }

@@ -23,20 +23,17 @@ extension ClusterKeys {
             software = try await catalogView().keyStores.first { $0.name == request.name }?.software
             if software == nil { software = try await newParameters(.create, requestID) }
         }
-        let reply = try await ask(
+        return try await keyStore(
             .addKeyStore(
                 name: request.name, minimumReplicas: request.minimumReplicas, software: software,
-                requestID: requestID, usage: request.use), requestID: requestID)
-        return try await shown(reply, requestID)
+                requestID: requestID, usage: request.use), requestID)
     }
 
     /// Fills a key store and activates it.
     package func activateKeyStore(
         _ request: NamedKeyStore, requestID: RequestID
     ) async throws(ManagementError) -> KeyStoreStatus {
-        try await shown(
-            try await ask(.activateKeyStore(request.name, requestID: requestID), requestID: requestID),
-            requestID)
+        try await keyStore(.activateKeyStore(request.name, requestID: requestID), requestID)
     }
 
     /// Forgets a key store.
@@ -47,11 +44,11 @@ extension ClusterKeys {
         return try await keyStores()
     }
 
-    /// The store that an answer names, as the catalog has it now.
-    private func shown(
-        _ reply: ClientReply, _ requestID: RequestID
+    /// Sends a request for a key store, and returns the store as the catalog has it afterwards.
+    private func keyStore(
+        _ request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> KeyStoreStatus {
-        guard case .keyStore(let store) = reply else { throw unexpected(requestID) }
+        let store = try await ask(request, requestID: requestID, for: \.keyStore)
         let stores = try? await keyStores()
         return stores?.first { $0.name == store.name } ?? KeyStoreStatus(store, keyCount: 0)
     }

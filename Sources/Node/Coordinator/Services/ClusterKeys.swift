@@ -50,9 +50,9 @@ struct ClusterKeys: KeyStoreService, ServicePart {
     func finished(
         _ request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
-        let reply = try await ask(request, requestID: requestID)
-        guard case .key(let record) = reply, let key = record.master else { throw unexpected(requestID) }
-        // Whether it is the key in use, the catalog tells, which other nodes may have changed meanwhile.
+        let key = try await ask(request, requestID: requestID, for: \.key?.master)
+        // The read lets this node catch up, so that the caller's next request here finds the key. It also tells
+        // whether the key is still the active one.
         let view = try? await catalogView()
         return MasterKeyStatus(
             view?.keys.first { $0.operation == key.operation }?.master ?? key, in: view?.keyStores ?? []

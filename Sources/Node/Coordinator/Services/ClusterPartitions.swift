@@ -83,13 +83,13 @@ struct ClusterPartitions: PartitionService, ServicePart {
         }
         var origin = CallContext.origin
         origin?.partition = partition.slot
-        let reply = await CallContext.$origin.withValue(origin) {
+        let made = await CallContext.$origin.withValue(origin) {
             await Result.catching { () async throws(ManagementError) in
-                try await ask(.objects(.generate(key), requestID: requestID), requestID: requestID)
+                try await ask(
+                    .objects(.generate(key), requestID: requestID), requestID: requestID, for: \.key)
             }
         }
-        guard case .key(let made) = try reply.get() else { throw unexpected(requestID) }
-        return KeyInventory(catalog: catalog).item(made)
+        return KeyInventory(catalog: catalog).item(try made.get())
     }
 
     func apply(_ change: PartitionChange, requestID: RequestID) async throws(ManagementError) {

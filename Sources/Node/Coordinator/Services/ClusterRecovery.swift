@@ -62,11 +62,14 @@ struct ClusterRecovery: RecoveryService, ServicePart {
             }
             // A repeated request finds the endpoint already being filled.
             guard record.wasInService else { continue }
+            let remedy =
+                record.definition?.token.contains("serial=") == true
+                ? "Its token URI includes a serial number. For a new token, run 'hsmcluster endpoints remove \(name) "
+                    + "--force' and add the endpoint again."
+                : "A new HSM needs the token label and PIN of the old one."
             throw ManagementError(
-                .recoveryConflict, detail: "\(name) has not been found zeroized or swapped.",
-                whatToDo:
-                    "Missing replicas are repaired automatically. A new HSM needs the token label and PIN of the old one."
-            )
+                .recoveryConflict, detail: "\(name) is not in the zeroized or swapped state.",
+                whatToDo: "Missing replicas are repaired automatically. " + remedy)
         }
         let damaged = names.filter { node.damage(of: $0) != nil }
         if !damaged.isEmpty { try await submit(.refill(damaged), id) }

@@ -57,15 +57,16 @@ extension KeyUse {
     /// - Parameters:
     ///   - what: What it is computed with, for the error.
     ///   - patience: How long the HSMs together may take, and after them the vault.
-    ///   - accepts: Whether a reply is an answer to the request.
-    func use(
+    ///   - payload: The result in a reply to the request.
+    private func use<Value>(
         _ what: String, of holders: Set<EndpointName>, _ request: EndpointRequest, vault: VaultRequest?,
         _ node: Node, within patience: Duration = KeyUseLimits.deadline,
-        accepts: @escaping (EndpointReply) -> Bool
-    ) async throws(ManagementError) -> EndpointReply {
+        for payload: @escaping (EndpointReply) -> Value?
+    ) async throws(ManagementError) -> Value {
         var reasons: [String] = []
         if !holders.isEmpty, let view = handle.keyBoard.view {
-            var line = SocketLine(request, in: view, accepts: accepts) { route, request, deadline in
+            var line = SocketLine(request, in: view, accepts: { payload($0) != nil }) {
+                route, request, deadline in
                 await call(
                     EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) },
                     within: deadline)
@@ -73,15 +74,15 @@ extension KeyUse {
             let outcome = await handle.calls.perform(
                 over: &line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1)
             switch outcome {
-            case .answer(let reply, _): return reply
+            case .answer(let reply, _): if let value = payload(reply) { return value }
             case .failed(_, let why): reasons = why
             }
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better
             // served.
             let serving = Set(node.catalog.endpointsInService)
             for name in reachable(node) where holders.contains(name) && !serving.contains(name) {
-                switch await call(name, request, within: patience) {
-                case .success(let reply) where accepts(reply): return reply
+                switch await call(name, request, within: patience).map(payload) {
+                case .success(let value?): return value
                 case .success: reasons.append("\(name): the token host returned an unexpected response")
                 case .failure(let failure): reasons.append("\(name): \(failure.detail)")
                 }
@@ -89,8 +90,8 @@ extension KeyUse {
         }
         // Last, so that a key that has replicas is used inside the HSMs.
         if let vault {
-            switch await call(.vault, .vault(vault), within: patience) {
-            case .success(let reply) where accepts(reply): return reply
+            switch await call(.vault, .vault(vault), within: patience).map(payload) {
+            case .success(let value?): return value
             case .success: reasons.append("the vault returned an unexpected response")
             case .failure(let failure): reasons.append(failure.detail)
             }
@@ -109,13 +110,12 @@ extension KeyUse {
     ) async throws(ManagementError) -> DerivedKey {
         let key = usable.key
         try key.demandMechanisms(for: derivation)
-        let reply = try await use(
+        let derived = try await use(
             key.label, of: Set(key.verifiedEndpoints),
             .diversify(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, reveals: reveals),
-            vault: usable.vault { .diversify($0, $1, derivation, reveals: reveals) }, node, within: patience
-        ) { reply in if case .derived = reply { true } else { false } }
-        guard case .derived(let derived) = reply else { throw unexpected(nil) }
+            vault: usable.vault { .diversify($0, $1, derivation, reveals: reveals) }, node, within: patience,
+            for: \.derived)
         handle.activity.recordAPIUse(of: key.operation)
         return derived
     }
@@ -125,24 +125,20 @@ extension KeyUse {
         _ computation: CardComputation, with source: CardKeySource, _ kind: CardKeyKind
     ) async throws(ManagementError) -> [UInt8] {
         let node = await onLoop { $0.snapshot }
-        func isComputed(_ reply: EndpointReply) -> Bool {
-            if case .computed = reply { true } else { false }
-        }
-        let reply: EndpointReply
         switch source {
         case .factory(let factory):
-            reply = try await use(
+            return try await use(
                 "the factory key", of: Set(reachable(node)),
                 .computeForCard(.factory(factory, kind), computation),
-                vault: .computeForCard(.factory(factory, kind), computation), node, accepts: isComputed)
+                vault: .computeForCard(.factory(factory, kind), computation), node, for: \.computed)
         case .kept(let operation):
             let usable = try await masterKey(operation, node)
             let key = usable.key
-            reply = try await use(
+            return try await use(
                 key.label, of: Set(key.verifiedEndpoints),
                 .computeForCard(.kept(identity: try identity(of: key), kind), computation),
                 vault: usable.vault { .computeForCard(.kept($0, $1, kind), computation) }, node,
-                accepts: isComputed)
+                for: \.computed)
         case .derived(let operation, let derivation):
             let usable = try await masterKey(operation, node)
             let key = usable.key
@@ -150,13 +146,11 @@ extension KeyUse {
             handle.activity.recordAPIUse(of: key.operation)
             let card = CardKey.derived(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, kind)
-            reply = try await use(
+            return try await use(
                 key.label, of: Set(key.verifiedEndpoints), .computeForCard(card, computation),
                 vault: usable.vault { .computeForCard(.derived($0, $1, derivation, kind), computation) },
-                node, accepts: isComputed)
+                node, for: \.computed)
         }
-        guard case .computed(let bytes) = reply else { throw unexpected(nil) }
-        return bytes
     }
 
     /// The master key that a card's key comes from.

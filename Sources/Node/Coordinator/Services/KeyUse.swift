@@ -33,9 +33,7 @@ struct KeyUse: KeyService, ServicePart {
                 .data(.sign, key: $0, request.mechanism.wire, input: request.data, signature: [])
             }
         }
-        guard case .bytes(let signature) = try Self.reply(outcome, "sign with \(request.key)").body else {
-            throw unexpected(nil)
-        }
+        let signature = try bytes(of: outcome, "sign with \(request.key)")
         return MadeSignature(key: request.key, mechanism: request.mechanism.name, signature: signature)
     }
 
@@ -87,10 +85,7 @@ struct KeyUse: KeyService, ServicePart {
         let outcome = await handle.calls.perform(in: view, eligible: view.usable, within: patience) { _ in
             .randomBytes(count: UInt32(clamping: request.bytes))
         }
-        guard case .bytes(let bytes) = try Self.reply(outcome, "generate random bytes").body else {
-            throw unexpected(nil)
-        }
-        return MadeRandom(bytes)
+        return MadeRandom(try bytes(of: outcome, "generate random bytes"))
     }
 
     /// What is left for the long way when the short one has used the time up.
@@ -178,7 +173,7 @@ struct KeyUse: KeyService, ServicePart {
             throw ManagementError(
                 .keyUnknown,
                 detail:
-                    "No key that \(may == .sign ? "signs" : "checks signatures") is labelled '\(label.quotable)'."
+                    "No \(may == .sign ? "signing" : "verification") key is labelled '\(label.quotable)'."
             )
         }
         guard found.count == 1 else {
@@ -216,6 +211,13 @@ struct KeyUse: KeyService, ServicePart {
                     .operationFailed, detail: "No endpoint of this node could \(what.quotable).\(why)")
             }
         }
+    }
+
+    private func bytes(of outcome: EndpointCalls.Outcome<OperationReply>, _ what: String)
+        throws(ManagementError) -> [UInt8]
+    {
+        guard case .bytes(let bytes) = try Self.reply(outcome, what).body else { throw unexpected(nil) }
+        return bytes
     }
 }
 

@@ -20,7 +20,7 @@ extension ManagementError {
                 whatToDo: "Existing keys remain usable. See 'hsmcluster controlplane status'.",
                 requestID: requestID)
         case .migrationBlocked(let reason):
-            self.init(.migrationBlocked, detail: "Migration refused: \(reason).", requestID: requestID)
+            self.init(.migrationBlocked, detail: "Migration rejected: \(reason).", requestID: requestID)
         case .noLeader:
             self.init(.noLeader, detail: "No leader was elected in time.", requestID: requestID)
         case .pending(let id):

@@ -43,16 +43,7 @@ extension ServicePart {
     }
 
     func catalogView() async throws(ManagementError) -> CatalogView {
-        guard case .catalog(let view) = try await ask(.readCatalog, requestID: nil) else {
-            throw unexpected(nil)
-        }
-        return view
-    }
-
-    func unexpected(_ requestID: RequestID?) -> ManagementError {
-        ManagementError(
-            .internalError, detail: "The leader returned an unexpected response.",
-            requestID: requestID)
+        try await ask(.readCatalog, requestID: nil, for: \.catalog)
     }
 
     func ask(

@@ -1,5 +1,3 @@
-import ClusterConfiguration
-
 // The `importMasterKeys` rule. The API and PKCS#11 both ask here, before any key material leaves the node.
 
 extension NodeConfiguration {

@@ -49,11 +49,7 @@ struct CompareCommand: AsyncParsableCommand {
         }
         guard (1...100).contains(rounds) else { throw ValidationError("--rounds must be 1 to 100.") }
         guard (0.1...3_600).contains(seconds) else { throw ValidationError("--seconds must be 0.1 to 3600.") }
-        let folder = URL(filePath: html).deletingLastPathComponent().path
-        guard access(access(html, F_OK) == 0 ? html : folder, W_OK) == 0, access(html + "/.", F_OK) != 0
-        else {
-            throw ValidationError("Cannot write \(html). Choose another file with --html.")
-        }
+        try validateOutputFile(html, option: "--html")
     }
 
     func run() async throws {

@@ -115,10 +115,7 @@ struct DriveCommand: AsyncParsableCommand {
             (!trace || record != nil, "--trace needs --record."),
         ]
         if let broken = rules.first(where: { !$0.holds }) { throw ValidationError(broken.text) }
-        guard let record else { return }
-        guard access(URL(filePath: record).deletingLastPathComponent().path, W_OK) == 0 else {
-            throw ValidationError("--record \(record) must be in a writable directory.")
-        }
+        if let record { try validateOutputFile(record, option: "--record") }
     }
 
     func run() async throws {
@@ -222,20 +219,20 @@ struct DriveCommand: AsyncParsableCommand {
     private static func run(_ load: ThreadLoad, _ token: Token, _ shared: Shared) -> LatencyRecord {
         var record = LatencyRecord()
         var isReady = false
+        defer { if !isReady { shared.ready.add(1, ordering: .releasing) } }
         do throws(PKCS11Error) {
             var session = try token.openSession(readWrite: false)
             var keys: [KeyOperation: ObjectHandle] = [:]
             var expected: [KeyOperation: [UInt8]] = [:]
             for kind in load.operations.kinds {
                 guard kind.keyKind != nil else { continue }
+                let label = load.key ?? load.labelPrefix + kind.keyLabel
                 let wanted = Template {
                     $0[.objectClass] = kind.keyClass
-                    $0[.label] = load.key ?? load.labelPrefix + kind.keyLabel
+                    $0[.label] = label
                 }
                 guard let key = try session.findObjects(matching: wanted, limit: 1).first else {
-                    let label = load.key ?? load.labelPrefix + kind.keyLabel
                     record.failures["no key is labelled '\(label)'; run 'make-keys' first"] = 1
-                    shared.ready.add(1, ordering: .releasing)
                     return record
                 }
                 keys[kind] = key
@@ -252,7 +249,6 @@ struct DriveCommand: AsyncParsableCommand {
         } catch {
             record.failures["\(error)", default: 0] += 1
         }
-        if !isReady { shared.ready.add(1, ordering: .releasing) }
         return record
     }
 }

@@ -9,7 +9,7 @@ enum CardSearchBenchmark {
     private static let cards = 1_000_000
     private static let rounds = 5
 
-    static func main() {
+    static func main() throws {
         let catalog = filledCatalog()
         let searches: [(holder: String?, serial: String?)] = [
             ("muller 999999", nil), ("nobody", nil), (nil, "4f:00:00:0f:42:3f"), (nil, "ABCDEF"),
@@ -17,7 +17,7 @@ enum CardSearchBenchmark {
         for search in searches {
             var query = CredentialListQuery()
             (query.holder, query.serial) = search
-            let runs = (0..<rounds).map { _ in run(query, in: catalog) }.sorted {
+            let runs = try (0..<rounds).map { _ in try run(query, in: catalog) }.sorted {
                 $0.milliseconds < $1.milliseconds
             }
             let median = runs[rounds / 2]
@@ -27,15 +27,16 @@ enum CardSearchBenchmark {
         }
     }
 
-    private static func run(_ query: CredentialListQuery, in catalog: Catalog) -> (
+    private struct SearchRejected: Error { let answer: CredentialAnswer }
+
+    private static func run(_ query: CredentialListQuery, in catalog: Catalog) throws -> (
         found: Int, milliseconds: Int
     ) {
         var (query, found) = (query, 0)
         let start = clock()
         repeat {
-            guard case .page(let page) = catalog.answer(.page(query)) else {
-                fatalError("the search was rejected")
-            }
+            let answer = catalog.answer(.page(query))
+            guard case .page(let page) = answer else { throw SearchRejected(answer: answer) }
             found += page.credentials.count
             query.after = page.next
         } while query.after != nil

@@ -6,11 +6,11 @@ set -euo pipefail
 
 # Lines of "package|how we see that it is there|why". '=' means: ask dpkg; else a command or a file.
 readonly RUN_PACKAGES='
-softhsm2|/usr/lib/softhsm/libsofthsm2.so|software HSM tokens to play the endpoints
+softhsm2|/usr/lib/softhsm/libsofthsm2.so|software tokens that serve as HSMs
 opensc|pkcs11-tool|initializes the tokens, with the PIN from the environment
-openssl|openssl|makes random PINs and password hashes
+openssl|openssl|generates random PINs and password hashes
 jq|jq|reads the JSON that hsmcluster prints
-iproute2|ss|finds out who holds a port'
+iproute2|ss|identifies the process that uses a port'
 readonly ETCD_PACKAGES='
 etcd-server|etcd|stores the catalog with --control-plane etcd'
 readonly BUILD_PACKAGES='
@@ -21,76 +21,76 @@ libcrypt-dev|=|hashes for the record of failed logins
 libgfshare-dev|=|shares of a recovery key
 libsqlite3-dev|=|the durable log and catalog
 libzip-dev|=|unpacks .xlsx card lists
-libexpat1-dev|=|parses their XML
-pkg-config|pkg-config|tells the build where these libraries are'
+libexpat1-dev|=|parses the XML in .xlsx card lists
+pkg-config|pkg-config|locates libraries for the build'
 readonly PACKAGE_PACKAGES='
-debhelper|=|makes Debian packages by their rules
-dpkg-dev|dpkg-buildpackage|finds the libraries that programs need
-chrpath|chrpath|removes paths of the machine that built them from programs
-jq|jq|reads the description of the command line'
+debhelper|=|builds Debian packages
+dpkg-dev|dpkg-buildpackage|computes shared library dependencies
+chrpath|chrpath|removes build paths (RPATH) from programs
+jq|jq|generates the manual pages'
 readonly MACHINE_PACKAGES='
-debootstrap|debootstrap|installs a small Debian into a folder
-systemd-container|systemd-nspawn|boots it as a machine
-iproute2|ip|connects such machines
-lintian|lintian|finds mistakes in Debian packages
-jq|jq|reads answers'
+debootstrap|debootstrap|installs a minimal Debian system for the test machines
+systemd-container|systemd-nspawn|boots the test machines
+iproute2|ip|configures the network of the test machines
+lintian|lintian|checks Debian packages
+jq|jq|parses JSON responses'
 readonly WINDOWS_PACKAGES='
 gcc-mingw-w64-x86-64|x86_64-w64-mingw32-gcc|compiles for Windows
 dpkg-dev|dpkg-source|unpacks the source of OpenSSL
-make|make|builds it
+make|make|builds OpenSSL
 zip|zip|packs the library with its installer
-wine|wine|runs programs for Windows
-wine64|=|runs those of 64 bits'
+wine|wine|runs Windows programs
+wine64|=|runs 64-bit Windows programs'
 readonly TEST_PACKAGES='
 etcd-server|etcd|the external control plane
-etcd-client|etcdctl|compacts and restores it
+etcd-client|etcdctl|compacts and restores etcd
 python3-pip|pip3|fetches the published test vectors of key derivation
-python3-pykcs11|=|looks at the tokens independently of our own code
+python3-pykcs11|=|inspects tokens independently
 python3-cryptography|=|checks derived keys independently
 python3-openpyxl|=|writes and reads workbooks independently
 python3-yaml|=|edits the configuration of test clusters
 gcc|cc|compiles the PKCS#11 module that injects faults
 opencryptoki|pkcsslotd|tokens that encrypt instead of deriving
-libnss3|=|tokens that list less than they do
+libnss3|=|NSS tokens, which support more mechanisms than they list
 swtpm|swtpm|a TPM, whose keys never leave it
-libtpm2-pkcs11-1|=|PKCS#11 for it
-libtss2-tcti-swtpm0|=|connects the two
+libtpm2-pkcs11-1|=|the PKCS#11 module for the TPM
+libtss2-tcti-swtpm0|=|connects the PKCS#11 module to the software TPM
 shellcheck|shellcheck|checks the shell scripts
 curl|curl|calls the API as any client would
-pcscd|pcscd|speaks with cards in readers
-vsmartcard-vpcd|=|has virtual readers
-yubico-piv-tool|yubico-piv-tool|says whether virtual PIV cards have the right key
+pcscd|pcscd|the PC/SC service for card readers
+vsmartcard-vpcd|=|provides virtual card readers
+yubico-piv-tool|yubico-piv-tool|verifies the keys of virtual PIV cards
 haproxy|haproxy|balances front ends over the nodes
-wrk|wrk|plays many front ends
+wrk|wrk|generates HTTP load
 prometheus|promtool|checks metrics and alert rules
 chromium|chromium|uses the web console as an operator would
-libnss3-tools|certutil|has that browser trust the authority of the cluster; takes keys from files into it
+libnss3-tools|certutil|adds the cluster CA to the browser; imports key files into the cluster
 gnutls-bin|p11tool|an application with keys in the cluster
 p11-kit|p11-kit|finds the provider by its .module file
 libengine-pkcs11-openssl|=|OpenSSL with keys in the cluster
 default-jdk-headless|jarsigner|Java with keys in the cluster
 knot|/usr/sbin/keymgr|a name server with keys in the cluster
-knot-dnssecutils|kzonesign|signs a zone with them
-bind9-utils|dnssec-verify|checks such a zone
-dpkg-dev|dpkg-source|unpacks the source of another one, BIND
-libuv1-dev|=|builds it
-libhsm-bin|ods-hsmutil|makes and tests such keys
+knot-dnssecutils|kzonesign|signs a DNS zone with cluster keys
+bind9-utils|dnssec-verify|verifies signed DNS zones
+dpkg-dev|dpkg-source|unpacks the BIND source package
+libuv1-dev|=|needed to build BIND
+libhsm-bin|ods-hsmutil|generates and tests DNSSEC keys
 nginx-light|nginx|a web server with its key in the cluster
-stunnel4|stunnel4|TLS for others, with its key in the cluster
-openvpn|openvpn|makes a connection with a key of the cluster
+stunnel4|stunnel4|a TLS proxy with its key in the cluster
+openvpn|openvpn|opens a VPN connection with a cluster key
 strongswan-pki|pki|certificates with keys of the cluster
-libstrongswan-extra-plugins|=|its way to PKCS#11
-libstrongswan-standard-plugins|=|its way to OpenSSL
+libstrongswan-extra-plugins|=|the PKCS#11 plugin for strongSwan
+libstrongswan-standard-plugins|=|the OpenSSL plugin for strongSwan
 gpgsm|gpgsm|signs with a key of the cluster
-gnupg-pkcs11-scd|gnupg-pkcs11-scd|its way to PKCS#11
+gnupg-pkcs11-scd|gnupg-pkcs11-scd|PKCS#11 support for GnuPG
 openssh-client|ssh|logs in with a key of the cluster
-openssh-server|/usr/sbin/sshd|is logged in to with it'
+openssh-server|/usr/sbin/sshd|the server for the SSH login test'
 
 readonly BENCHMARK_PACKAGES='
-etcd-server|etcd|what people use today to agree on small facts
-haproxy|haproxy|what people put before two daemons today
-p11-kit|p11-kit|what people use today to reach a token of another process
-p11-kit-modules|=|its client'
+etcd-server|etcd|the baseline for the catalog benchmarks
+haproxy|haproxy|the baseline for load balancing over two p11-kit servers
+p11-kit|p11-kit|the baseline for access to a token in another process
+p11-kit-modules|=|the client for the p11-kit server'
 
 is_installed() {
     case $2 in

@@ -96,11 +96,11 @@ package enum EndpointRequest: Hashable, Sendable, Codable {
         case .combine: "combine components"
         case .signObject: "sign"
         case .vault: "software key store"
-        case .computeForCard: "compute for a card"
+        case .computeForCard: "card computation"
         case .examine: "examine"
         case .adoptKey: "adopt"
         case .importWrapped: "import wrapped"
-        case .packageObject: "take over an object"
+        case .packageObject: "wrap an application object"
         case .packageForgotten: "recover"
         case .claim: "claim"
         case .asOwner(_, let request): request.name

@@ -345,7 +345,8 @@ extension ManagementError.Code {
         case .unauthorized:
             Facts(
                 httpStatus: 401, retryable: false, title: "Not authorised",
-                whatToDo: "Use a client certificate that was issued for this cluster, or a token.")
+                whatToDo:
+                    "Use a client certificate for this cluster, or ask an administrator for a new token.")
         case .notFound:
             Facts(
                 httpStatus: 404, retryable: false, title: "No such resource",

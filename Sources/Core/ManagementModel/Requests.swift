@@ -172,7 +172,7 @@ struct AnyKey: CodingKey {
         guard let unknown = names.filter({ !known.contains($0) }).min() else { return }
         throw ManagementError.invalid(
             "unknown field '\(unknown.quotable)'",
-            "Remove it. Valid names: \(known.sorted().joined(separator: ", ")).")
+            "Correct or remove it. Valid names: \(known.sorted().joined(separator: ", ")).")
     }
 }
 

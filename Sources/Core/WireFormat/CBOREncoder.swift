@@ -13,7 +13,7 @@ package enum CBOREncoder {
         guard !output.isCrossed else {
             throw EncodingError.invalidValue(
                 value,
-                .init(codingPath: [], debugDescription: "a container grew after its parent had gone on"))
+                .init(codingPath: [], debugDescription: "a closed nested container was modified"))
         }
         return output.writer.encoded
     }

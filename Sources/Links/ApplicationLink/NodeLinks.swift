@@ -131,7 +131,13 @@ package final class NodeLinks: Sendable {
     /// Why each configured node is unreachable.
     package var troubles: String {
         links.filter { !$0.dialer.isLocal }.map { link in
-            "\(link.dialer.name): " + (link.lastFailure.map { $0.description } ?? "no response yet")
+            let remedy = "check that the node is running and that this is its listen.applications address"
+            return switch link.lastFailure {
+            case .closedByPeer: "\(link.dialer.name): the connection was closed: \(remedy)"
+            case .connectFailed(let number):
+                "\(link.dialer.name): cannot connect (\(SystemCalls.text(ofErrno: number))): \(remedy)"
+            case let failure: "\(link.dialer.name): \(failure?.description ?? "no response yet")"
+            }
         }.sorted().joined(separator: "; ")
     }
 

@@ -119,7 +119,7 @@ struct MappingReader {
         guard let first = unknown.first else { return }
         throw failure(
             quoted(first.key), at: first.value.line, "unknown key",
-            "Remove it. Valid names: \(asked.sorted().joined(separator: ", ")).")
+            "Correct or remove it. Valid names: \(asked.sorted().joined(separator: ", ")).")
     }
 
     /// An error about the member `name` of this mapping.

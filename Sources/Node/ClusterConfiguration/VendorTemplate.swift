@@ -66,7 +66,7 @@ package struct VendorTemplate: Hashable, Sendable {
             directories: ["/opt/utimaco/p11", "/opt/utimaco/lib"],
             configurationVariable: "CS_PKCS11_R3_CFG",
             note: "The older library reads CS_PKCS11_R2_CFG instead.",
-            source: "names only; its table of mechanisms could not be read"),
+            source: "file names only; the mechanism list was not available"),
         VendorTemplate(
             name: "nethsm", title: "Nitrokey NetHSM", fileNames: ["libnethsm_pkcs11.so"],
             configurationVariable: "P11NETHSM_CONFIG_FILE",

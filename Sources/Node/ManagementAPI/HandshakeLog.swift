@@ -30,7 +30,7 @@ final class HandshakeLog: Sendable {
         }
         guard let leftOut else { return }
         logger.notice(
-            "TLS connection refused",
+            "TLS connection rejected",
             metadata: ["address": "\(address)", "reason": "\(reason)", "left-out": "\(leftOut)"])
     }
 }

@@ -33,7 +33,7 @@ struct LogState: Codable, Sendable {
     private mutating func truncate(from index: LogIndex, _ db: Database, _ path: String) throws {
         guard index > hardState.commitIndex, index > base.index else {
             throw StorageError.invalidRequest(
-                "truncating from \(index) would cut off committed entries "
+                "truncating from \(index) would remove committed entries "
                     + "(committed \(hardState.commitIndex), snapshot \(base.index))")
         }
         guard index <= last.index else { return }

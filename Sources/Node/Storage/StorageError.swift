@@ -82,7 +82,7 @@ extension StorageError: CustomStringConvertible {
         case .unsupportedFormat(let path, let found, let supported):
             "\(path) has format \(found), but this version supports \(supported): run the version that wrote it"
         case .notEmpty(let path):
-            "\(path) already exists: this directory contains a node's state. Specify an empty stateDirectory"
+            "\(path) already exists: this directory contains a node's state. Move its contents elsewhere, or specify an empty stateDirectory"
         case .diskFull(let path):
             "no space left for \(path): free space on its file system, then start the node if it has stopped"
         case .readOnly(let path):

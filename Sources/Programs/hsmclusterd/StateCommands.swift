@@ -36,7 +36,7 @@ struct StoppedNodeOptions: ParsableArguments {
 extension StoppedNode.Outcome {
     /// What is there now, and how the others come back.
     fileprivate func report(_ start: String) {
-        print("\(start): \(masterKeys) master keys, up to log entry \(index). Start it.")
+        print("\(start) up to log entry \(index). Master keys: \(masterKeys). Start the node now.")
         if let rollback {
             print("Every change after \(rollback.to) is rolled back. Review the following:")
             for finding in rollback.findings {

@@ -119,10 +119,10 @@ package enum TokenLookupError: Error, Hashable, Sendable, CustomStringConvertibl
         switch self {
         case .failed(let error): "\(error)"
         case .notFound(let present):
-            "no token matches the selector; present: "
+            "no token matches the URI's label, serial number or slot; present: "
                 + (present.isEmpty ? "none" : present.map { "'\($0)'" }.joined(separator: ", "))
         case .ambiguous(let matching):
-            "several tokens match the selector, add the serial number: " + matching.joined(separator: ", ")
+            "several tokens match the URI, add the serial number: " + matching.joined(separator: ", ")
         }
     }
 }

@@ -140,7 +140,7 @@ enum Cipher {
         let isEncryption = if case .encrypt = computation { true } else { false }
         return try transform(
             computation.data, key, cipher, vector: [UInt8](repeating: 0, count: kind.blockBytes),
-            encrypts: isEncryption, what: "computing for a card")
+            encrypts: isEncryption, what: "card computation")
     }
 
     private static func transform(

@@ -67,7 +67,8 @@ struct CredentialKeeper {
         let accepted = record.accepted.flatMap { PasswordHash.matches(pin, $0) ? $0 : nil }
         guard accepted != nil || !onlyAccepted else {
             throw EndpointFailure(
-                .notLoggedIn, detail: "the login was lost, and \(reader.name) holds another PIN now: log in")
+                .notLoggedIn,
+                detail: "the login was lost, and the PIN in \(reader.name) has changed: log in again")
         }
         guard let hash = accepted ?? PasswordHash.make(pin) else {
             throw EndpointFailure(.pinUnavailable, detail: "the PIN in \(reader.name) can't be recorded")

@@ -262,7 +262,7 @@ final class Custodian: Sendable {
                 log.line("an operator allowed the PIN to be tried again")
                 result = .success(.done)
             default:
-                result = .failure(EndpointFailure(.invalidRequest, detail: "not a request to the token"))
+                result = .failure(EndpointFailure(.invalidRequest, detail: "not a token operation"))
             }
         } catch {
             if job.request == .forgetRejectedPIN { log.line(error.detail) }
@@ -348,7 +348,7 @@ final class Custodian: Sendable {
         }
         guard watch.keeper.state() != .rejected else {
             throw EndpointFailure(
-                .credentialRejected, detail: "the login was lost, and the token has rejected the PIN since")
+                .credentialRejected, detail: "the login was lost, and the token then rejected the PIN")
         }
         let present = try refreshed(&watch)
         if present.isLoggedIn {

@@ -22,13 +22,13 @@ extension TokenOperator {
             do {
                 plan = try DiversificationPlan(request, master: algorithm)
             } catch {
-                throw EndpointFailure(.invalidRequest, detail: "compute for a card: \(error)")
+                throw EndpointFailure(.invalidRequest, detail: "card computation: \(error)")
             }
             guard plan.kind == kind.cipher, plan.keyBytes == kind.keyBytes else {
                 throw EndpointFailure(
                     .invalidRequest,
                     detail:
-                        "compute for a card: the derivation does not produce a key of type \(kind.rawValue)")
+                        "card computation: the derivation does not produce a key of type \(kind.rawValue)")
             }
             let master = try existingKey(identity: identity, algorithm: algorithm)
             return try compute(computation, plan, from: master, algorithm, kind)

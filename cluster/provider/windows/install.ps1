@@ -1,6 +1,6 @@
 <#
 .SYNOPSIS
-Puts the PKCS#11 provider of HSMCluster into the system path.
+Installs the HSMCluster PKCS#11 provider in the system path.
 .DESCRIPTION
 Run it in this folder, in a 64-bit PowerShell as an administrator:
     powershell -ExecutionPolicy Bypass -File install.ps1 -Name cryptoki.dll
@@ -11,7 +11,7 @@ The installed file name, for applications that expect a specific vendor's librar
 Where to install the library, for applications that expect a vendor's directory. The default is the system directory.
 .PARAMETER Account
 The account of the application's service, which may then read the folder with the configuration and the private key.
-SYSTEM and administrators may anyway.
+SYSTEM and administrators always have access.
 .PARAMETER Remove
 Removes the library. The configuration stays.
 #>

@@ -179,7 +179,7 @@ extension Certificates {
                         "The directory \(to.printable) cannot be created: \(String(cString: strerror(errno)))."
                     )
                 }
-                return [try Made(issued, named: "the CA of \(cluster)", to: to + "/ca")]
+                return [try Made(issued, named: "CA for cluster \(cluster)", to: to + "/ca")]
             }
         }
     }

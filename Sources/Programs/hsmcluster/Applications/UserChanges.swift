@@ -10,7 +10,7 @@ extension ApplicationUser.Role: ExpressibleByArgument {}
 extension Users {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the users in the catalog and in the answering node's node.yaml.",
+            abstract: "List the users in the catalog and in the responding node's node.yaml.",
             discussion: """
                 Example:
                   hsmcluster users list --partition web
@@ -50,7 +50,7 @@ extension Users {
         @Option(help: "The partition; required if there is more than one.")
         var partition: String?
 
-        @Option(help: "What the user may do.")
+        @Option(help: "The user's role.")
         var role = ApplicationUser.Role.user
 
         @Option(help: "Accept logins only over TLS with the client certificate of this name.")
@@ -119,7 +119,7 @@ extension Users {
         @Argument(help: "The name of the user.")
         var name: String
 
-        @Option(help: "What the user may do.")
+        @Option(help: "The user's role.")
         var role: ApplicationUser.Role?
 
         @Option(help: "The new partition. Keys do not move with the user.")
@@ -206,7 +206,7 @@ extension Users {
 
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Copy the users in the answering node's node.yaml to the catalog.",
+            abstract: "Copy the users in the responding node's node.yaml to the catalog.",
             discussion: """
                 They keep their passwords, roles and sessions. Users that the catalog has, or has removed, \
                 are skipped. Afterwards, applications.users can be deleted from node.yaml.
@@ -235,7 +235,8 @@ extension Users {
     private static func row(_ user: ApplicationUserInfo) -> String { table([user]) }
 
     private static func table(_ users: [ApplicationUserInfo]) -> String {
-        var table = Table("NAME", "PARTITION", "ROLE", "STATE", "SOURCE", "CERTIFICATE", "OLD PASSWORD UNTIL")
+        var table = Table(
+            "NAME", "PARTITION", "ROLE", "STATE", "SOURCE", "CERTIFICATE", "OLD PASSWORD EXPIRES")
         for user in users {
             table.add(
                 user.name, user.partition, user.role.rawValue, user.state, user.source,

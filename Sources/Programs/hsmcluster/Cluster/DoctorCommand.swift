@@ -161,8 +161,8 @@ struct Doctor: AsyncParsableCommand {
             let age = backups.max().map { "the last backup is \((now - $0) / 86_400) days old" }
             findings.append(
                 Finding(
-                    "backup", age ?? "no backup has been taken yet",
-                    "Run 'hsmcluster backup FOLDER --keep 14' every day."))
+                    "backup", age ?? "the nodes have no record of a backup",
+                    "Run 'hsmcluster backup FILE' now, and keep hsmcluster-backup.timer enabled."))
         }
         return findings
     }

@@ -168,7 +168,7 @@ struct DefinitionOptions: ParsableArguments {
             serialNumber: serialNumber)
         if let abilities = slot.abilities {
             Terminal.note(
-                "According to its mechanism list, \(name) \(abilities). "
+                "Profile of \(name), from its mechanism list: \(abilities). "
                     + "Further capabilities are detected after login.")
         }
         return slot.uri
@@ -188,8 +188,9 @@ struct DefinitionOptions: ParsableArguments {
         }
         guard let token = tokens.first else {
             throw CommandFailure.usage(
-                "The module has no initialized token with this label and serial number.",
-                whatToDo: "List its tokens with 'hsmcluster endpoints scan'.")
+                "The module finds no matching initialized token on this machine.",
+                whatToDo: "Run the command on a node that opens the HSM, or use --token. "
+                    + "'hsmcluster endpoints scan' lists the tokens.")
         }
         guard Set(tokens.map(\.uri)).count == 1 else {
             throw CommandFailure.usage(

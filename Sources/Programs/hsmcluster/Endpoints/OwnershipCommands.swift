@@ -30,7 +30,8 @@ struct RefillEndpoints: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "refill", abstract: "Enrol a zeroized or swapped HSM and copy all keys to it.",
         discussion: """
-            First initialize the token with the label and PIN that the endpoint is configured for.
+            First initialize the token with the label and PIN that the endpoint is configured for. If the \
+            endpoint's token URI includes a serial number, remove the endpoint and add the new token instead.
 
             Example:
               hsmcluster endpoints refill hsm-b
@@ -74,6 +75,13 @@ struct OwnershipOptions: ParsableArguments {
             all
             ? tokens.filter { conditions.contains($0.condition) }.map(\.endpoint)
             : names.map { EndpointName($0) }
+        if all {
+            let skipped = tokens.filter { $0.condition != "owned" && !chosen.contains($0.endpoint) }
+            for token in skipped {
+                Terminal.note(
+                    "Skipping \(token.endpoint); see 'hsmcluster endpoints check \(token.endpoint)'.")
+            }
+        }
         if !chosen.isEmpty {
             try options.confirm(
                 yes, "\(effect): \(chosen.map(\.rawValue).joined(separator: ", ").printable).", question)

@@ -299,7 +299,7 @@ extension KeyRecovery {
 
 extension Discovery {
     var text: String {
-        var table = Table("LABEL", "ENDPOINT", "CKA_ID", "ALGORITHM", "KCV", "MAY BE COPIED", "READING")
+        var table = Table("LABEL", "ENDPOINT", "CKA_ID", "ALGORITHM", "KCV", "EXTRACTABLE", "READING")
         for key in keys {
             table.add(
                 key.label, key.endpoint.rawValue, key.id.isEmpty ? "-" : key.id, key.algorithm ?? "-",

@@ -41,7 +41,8 @@ struct CommandFailure: Error, Encodable {
         code: "configuration", title: "There is no client configuration",
         detail:
             "Neither --config nor $HSMCLUSTER_CONFIG is set, and no file exists in the default locations.",
-        whatToDo: "Create ~/.config/hsmcluster/client.yaml, or use --node, --ca, --cert and --key.",
+        whatToDo:
+            "Create ~/.config/hsmcluster/client.yaml, or use --node and --ca with --token-file or --cert and --key.",
         retryable: false, exitStatus: ExitStatus.usage)
 
     /// Answered 'no' at the question.

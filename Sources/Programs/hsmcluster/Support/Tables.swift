@@ -8,7 +8,7 @@ enum Tables {
         var table = Table("NODE", "ROLE", "MEMBER", "STATE", "TERM", "MATCH", "ADDRESS")
         for node in nodes {
             table.add(
-                node.isLocal ? "\(node.id) (answers)" : "\(node.id)", node.role.rawValue,
+                node.isLocal ? "\(node.id) (queried)" : "\(node.id)", node.role.rawValue,
                 (node.membership?.rawValue ?? "-") + (node.witness == true ? " (witness)" : ""),
                 node.state.rawValue, node.term.map(\.description) ?? "-",
                 node.matchIndex.map(\.description) ?? "-", node.address)
@@ -49,7 +49,7 @@ enum Tables {
     }
 
     static func keyStores(_ keyStores: [KeyStoreStatus]) -> String {
-        var table = Table("KEY STORE", "KIND", "STATE", "MINIMUM REPLICAS", "MASTER KEYS", "LACKS")
+        var table = Table("KEY STORE", "KIND", "STATE", "MINIMUM REPLICAS", "MASTER KEYS", "MISSING")
         for store in keyStores {
             table.add(
                 store.active ? "\(store.name) *" : store.name, store.kind?.rawValue ?? "-",

@@ -35,7 +35,7 @@ import Testing
         let error = refusal(GenerateMasterKey.self, #"{"algorithm":"aes256","coment":"x"}"#)
         #expect(error?.code == .invalidRequest)
         #expect(error?.detail.contains("'coment'") == true)
-        #expect(error?.whatToDo == "Remove it. Valid names: algorithm, comment, kind, use.")
+        #expect(error?.whatToDo == "Correct or remove it. Valid names: algorithm, comment, kind, use.")
     }
 
     @Test func hostileMemberNamesAreMadeHarmless() {

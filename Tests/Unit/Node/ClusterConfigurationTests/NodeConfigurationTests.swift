@@ -36,6 +36,16 @@ import Testing
         #expect(node.logLevel == .debug)
     }
 
+    @Test func masterKeyImportIsOpenWithoutAListAndOtherwiseLimitedToItsNames() throws {
+        var node = try NodeConfiguration.parse(Samples.node, file: "/c/node-1/node.yaml")
+        let callers = ["alice", "bob", "carol", nil]
+        #expect(callers.map(node.mayImportMasterKeys) == [true, true, true, true])
+        node.importers = ["alice", "bob"]
+        #expect(callers.map(node.mayImportMasterKeys) == [true, true, false, false])
+        node.importers = []
+        #expect(callers.map(node.mayImportMasterKeys) == [false, false, false, false])
+    }
+
     @Test func optionalPartsHaveTheDocumentedDefaults() throws {
         let text = Samples.node.split(separator: "\n").filter {
             !$0.hasPrefix("replicas") && !$0.hasPrefix("deadlines") && !$0.hasPrefix("log")
@@ -152,7 +162,7 @@ import Testing
         let error = try #require(try Samples.nodeError("weight: 2", "wieght: 2"))
         #expect(
             error.description
-                == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Remove it. Valid "
+                == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Correct or remove it. Valid "
                 + "names: environment, module, name, nodes, pin, priority, sessions, site, token, weight.")
     }
 

@@ -18,7 +18,7 @@ import Testing
                     Cluster local: quorum, leader node 2, term 7, commit index 42, applied 41
 
                     NODE         ROLE      MEMBER  STATE  TERM  MATCH  ADDRESS
-                    1 (answers)  follower  -       alive  7     -      127.0.0.1:7101
+                    1 (queried)  follower  -       alive  7     -      127.0.0.1:7101
                     2            leader    -       alive  7     42     127.0.0.1:7102
 
                     ENDPOINT  STATE             PROFILE  TOKEN  SERIAL NUMBER  OBSERVED BY            VERIFIED  ERROR
@@ -26,7 +26,7 @@ import Testing
                     hsm-b     credential error  -        -      -              -                      -         \
                     the token rejected the PIN
 
-                    KEY STORE       KIND  STATE  MINIMUM REPLICAS  MASTER KEYS  LACKS
+                    KEY STORE       KIND  STATE  MINIMUM REPLICAS  MASTER KEYS  MISSING
                     HSM Keystore *  hsm   -      2                 0            -
 
                     MASTER KEY     KEY ID  ALGORITHM  KCV     STATE   SOURCE  CREDENTIALS  KEY STORE     \

@@ -23,7 +23,7 @@ export const connections = {
         ? explained(endpoint.tokenLabel, 'serial number ', h('code', {}, endpoint.serialNumber)) : '–' },
       { title: 'Profile', cell: (endpoint) => endpoint.profile ? explained(endpoint.profile, endpoint.abilities) : '–' },
       { title: 'Nodes', cell: (endpoint) => explained(endpoint.nodes?.join(', ') || '–', endpoint.site && `site ${endpoint.site}`) },
-      { title: 'Source', cell: (endpoint) => endpoint.addedAtRunTime ? 'added here' : 'node.yaml' },
+      { title: 'Source', cell: (endpoint) => endpoint.addedAtRunTime ? 'added at run time' : 'node.yaml' },
       { title: 'Actions', kind: 'actions', cell: actions },
     ], state.status.endpoints, { key: (endpoint) => endpoint.name, empty: 'No connections yet. Add the first one.' })),
   ],

@@ -31,6 +31,7 @@ def run(site):
     site.await_endpoints("in service", HSMS)
     site.await_ownership("read-only")
     site.refused("endpoint-read-only", "masterkey", "generate", "--algorithm", "aes256", "--yes")
+    hide_the_owner_of_an_unreachable_hsm(site, HSMS[0])
     lost = ["CMS MK 4100", "CMS MK 4101", newer]
     wait_for(
         "the quarantine", lambda: [key["label"] for key in site.ask("masterkey", "recover", "--check")["left"]] == lost
@@ -51,6 +52,16 @@ def run(site):
         application.destroy(newer)
     wait_for("the destruction", lambda: all(newer not in dict(site.replicas(name)) for name in HSMS))
     share_hsms_with_another_cluster(site, shares)
+
+
+def hide_the_owner_of_an_unreachable_hsm(site, name):
+    """Taking it over cannot work, so the status must show why it is unreachable."""
+    assert site.warns(f"take-over {name}")
+    site.script("kill", "endpoint", name)
+    wait_for("the connection error", lambda: not site.warns(f"take-over {name}"))
+    site.script("start", "endpoint", name)
+    wait_for("the owner", lambda: site.warns(f"take-over {name}"))
+    site.await_endpoints("in service", HSMS)
 
 
 def find_card_keys(site, unchanged, middle, newest):

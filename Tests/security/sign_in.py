@@ -94,16 +94,22 @@ def test_only_named_callers_compute_card_keys(c):
     assert (c.folder / "card.key").read_bytes() == bytes.fromhex(revealed)
 
 
-def test_token_hosts_are_not_dumpable(c):
+def test_no_program_is_dumpable(c):
+    assert_not_dumpable(c.bin / "hsmtokend", "--configuration")
+    assert_not_dumpable(c.bin / "hsmclusterd", "--config")
+    assert_not_dumpable(c.bin / "hsmcluster", "status", "--config")
+
+
+def assert_not_dumpable(program, *arguments):
     """The kernel then gives the files in /proc to root:root (proc(5)), so the process runs in another group."""
     group = ["setpriv", "--regid=65534", "--clear-groups"] if os.geteuid() == 0 else []
     # A full pipe keeps the process from reporting the missing file and exiting.
     reader, writer = os.pipe()
     os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
-    with subprocess.Popen([*group, c.bin / "hsmtokend", "--configuration", "/nonexistent"], stderr=writer) as host:
+    with subprocess.Popen([*group, program, *arguments, "/nonexistent"], stderr=writer) as host:
         process = Path(f"/proc/{host.pid}")
         try:
-            wait_for(lambda: (process / "comm").read_text() == "hsmtokend\n")
+            wait_for(lambda: (process / "comm").read_text() == f"{program.name}\n")
             wait_for(lambda: (status := (process / "environ").stat()).st_uid == status.st_gid == 0)
             assert host.poll() is None
         finally:

@@ -51,6 +51,8 @@ struct NodeProgram: AsyncParsableCommand {
     @OptionGroup(title: "Initial configuration") var first: InitialOptions
 
     func run() async throws {
+        // A node holds key components, card keys and passwords.
+        if CProcess_forbid_dumps() != 0 { throw Self.fail("cannot disable core dumps", code: EX_OSERR) }
         if first.initialize { return try first.write(to: configurationFile) }
         let configuration: NodeConfiguration
         do {
@@ -71,8 +73,7 @@ struct NodeProgram: AsyncParsableCommand {
         }
         // Half of the processors are left to consensus, disks and token hosts.
         NIOSingletons.groupLoopCountSuggestion = max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))) / 2)
-        // Keys and PINs never belong into a core dump, nor state into others' hands.
-        if CProcess_forbid_dumps() != 0 { throw Self.fail("cannot disable core dumps", code: EX_OSERR) }
+        // Other users must not read the state.
         umask(0o077)
         Self.raiseDescriptorLimit()
         Self.limitRetainedMemory()

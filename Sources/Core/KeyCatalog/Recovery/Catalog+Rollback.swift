@@ -95,7 +95,7 @@ extension Catalog {
                 accounts.map(\.name), "Accounts have their earlier roles, even if changed or removed later"),
             finding(
                 accounts.flatMap { account in account.tokens.map { "\(account.name)/\($0.id)" } },
-                "Bearer tokens are valid until they expire, even if revoked later"),
+                "Tokens are valid until they expire, even if revoked later"),
             "Policy is rolled back: dual control is " + (rules.isEmpty ? "off" : "required for \(rules)"),
             "Later certificate revocations, approvals, application user changes and audit records are lost",
             finding(recovery.recoveryKeys.map(\.name), "Recovery keys are enrolled, even if removed later"),

@@ -132,7 +132,8 @@ struct RecoveryReport {
             about(keys.filter(catalog.isOneFailureFromStranded)) {
                 "one more HSM failure would prevent replication of \($0), "
                     + "because fewer than two sources are available: "
-                    + "bring the failed HSM back, or remove it so that another replica becomes a source"
+                    + "bring a failed HSM back or remove it; after a removal, other replicas become sources "
+                    + "automatically"
             })
         warnings.append(
             about(stranded) {

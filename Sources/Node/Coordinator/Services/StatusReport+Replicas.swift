@@ -33,7 +33,7 @@ extension StatusReport {
             guard canArrive || !key.isInternal || key.minimumReplicas > 1 else { return nil }
             return "\(key.label) lacks a replica on \(missing.map(\.rawValue).joined(separator: ", ")); "
                 + (canArrive
-                    ? "it will be copied when they are in service"
+                    ? "it is copied automatically to each reachable endpoint"
                     : "no HSM can export it"
                         + (key.shape.isImported && key.application == nil
                             ? ", so import it again with 'hsmcluster masterkey import'" : ""))

@@ -25,7 +25,8 @@ export const overview = {
 
 /** HSMs that cannot be used: said until they are back or somebody has taken them out. */
 function alarms() {
-  return state.status.endpoints.filter((each) => ['unreachable', 'credential error', 'out of service'].includes(each.state))
+  const unusable = ['unreachable', 'credential error', 'out of service', 'zeroized', 'swapped']
+  return state.status.endpoints.filter((each) => unusable.includes(each.state))
     .map((endpoint) => h('div', { class: 'notice bad', role: 'alert', key: `lost-${endpoint.name}` },
       h('p', {}, h('strong', {}, endpoint.name), endpoint.state === 'credential error'
         ? ': its token rejected the PIN. Logins are suspended until the PIN is corrected.'

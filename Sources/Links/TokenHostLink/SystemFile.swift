@@ -54,12 +54,12 @@ package enum SystemFile {
         try write(pieces: [bytes], to: path, mode: mode, durably: durably)
     }
 
-    /// Replaces a file that other processes read and that need not survive a power failure.
-    package static func replace(_ path: String, with pieces: [[UInt8]], mode: mode_t = 0o600)
-        throws(SystemCallError)
-    {
-        try write(pieces: pieces, to: path + ".new", mode: mode, durably: false)
-        try rename(path + ".new", to: path, durably: false)
+    /// Replaces a file in one step, so that no reader sees a part of it.
+    package static func replace(
+        _ path: String, with pieces: [[UInt8]], mode: mode_t = 0o600, durably: Bool = false
+    ) throws(SystemCallError) {
+        try write(pieces: pieces, to: path + ".new", mode: mode, durably: durably)
+        try rename(path + ".new", to: path, durably: durably)
     }
 
     private static func write(pieces: [[UInt8]], to path: String, mode: mode_t, durably: Bool)

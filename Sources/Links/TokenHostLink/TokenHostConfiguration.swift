@@ -160,10 +160,8 @@ extension TokenHostConfiguration {
     /// Writes the file with mode 0600, replacing an older one in one step. Blocks for one small write.
     /// - Throws: `TokenHostConfigurationError` when the file can't be written.
     package func write(toFile path: String) throws {
-        let temporary = path + ".new"
         do {
-            try SystemFile.write(try encoded(), to: temporary, durably: false)
-            try SystemFile.rename(temporary, to: path, durably: false)
+            try SystemFile.replace(path, with: [try encoded()])
         } catch let error as SystemCallError {
             throw TokenHostConfigurationError("cannot write \(path): \(error)")
         }

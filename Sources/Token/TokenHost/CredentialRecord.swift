@@ -91,8 +91,7 @@ struct CredentialRecordFile: Sendable {
     /// - Throws: `.pinUnavailable` when that failed.
     func save(_ record: CredentialRecord) throws(EndpointFailure) {
         do {
-            try SystemFile.write(try CBOREncoder.encode(record), to: path + ".new", durably: true)
-            try SystemFile.rename(path + ".new", to: path, durably: true)
+            try SystemFile.replace(path, with: [try CBOREncoder.encode(record)], durably: true)
         } catch {
             throw EndpointFailure(
                 .pinUnavailable,

@@ -7,6 +7,8 @@
 //   FAULTY_MODULE_SHARED   a file of 4,096 bytes that is mapped: processes that name the same one stand before the
 //                          same modelled HSM and share its capacity
 //   FAULTY_MODULE_COMBINES when set, there are the XOR and concatenation derivations, which SoftHSM 2.6 lacks
+//   FAULTY_MODULE_GMAC     when set, C_Sign has CKM_AES_GMAC
+//   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -14,6 +16,7 @@
 #include <fcntl.h>
 #include <p11-kit/pkcs11.h>
 #include <pthread.h>
+#include <search.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,10 +35,15 @@
 
 #include "VendorRules.h"
 #include "MemoryToken.h"
+#include "GMAC.h"
+#include "ReusedHandles.h"
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
-typedef enum { NOTHING, HANG, FREEZE, CRASH, LEAK, LOGOUT, DROP, VECTOR, DELAY, BLOCK, ANSWER } action_t;
+typedef enum {
+    NOTHING, HANG, FREEZE, CRASH, CRASH_THREAD, EXIT, LEAK, LOGOUT, DROP, RENUMBER, EXPIRE, VECTOR, DELAY, BLOCK,
+    ANSWER,
+} action_t;
 
 typedef struct {
     char function[64];
@@ -121,9 +129,13 @@ static int understand(const char *line, plan_t *plan) {
     if (strcmp(action, "hang") == 0) order->action = HANG;
     else if (strcmp(action, "freeze") == 0) order->action = FREEZE;
     else if (strcmp(action, "crash") == 0) order->action = CRASH;
+    else if (strcmp(action, "crash-thread") == 0) order->action = CRASH_THREAD;
+    else if (strcmp(action, "exit") == 0) order->action = EXIT;
     else if (strcmp(action, "leak") == 0) order->action = LEAK;
     else if (strcmp(action, "logout") == 0) order->action = LOGOUT;
     else if (strcmp(action, "drop") == 0) order->action = DROP;
+    else if (strcmp(action, "renumber") == 0) order->action = RENUMBER;
+    else if (strcmp(action, "expire") == 0) order->action = EXPIRE;
     else if (strcmp(action, "vector") == 0) order->action = VECTOR;
     else if (strcmp(action, "busy") == 0) { order->action = ANSWER; order->value = CKR_DEVICE_MEMORY; }
     else if (strncmp(action, "delay=", 6) == 0) {
@@ -225,6 +237,11 @@ static void drop(CK_SESSION_HANDLE session) {
     if (real.C_GetSessionInfo(session, &info) == CKR_OK) real.C_CloseAllSessions(info.slotID);
 }
 
+static void *crash(void *unused) {
+    (void)unused;
+    abort();
+}
+
 // True when the call under way is to write an initialization vector of the HSM's own, as AWS CloudHSM does for AES-GCM.
 static _Thread_local int makes_vector;
 
@@ -258,6 +275,12 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         case HANG: for (;;) pause();
         case FREEZE: freeze(); return 0;
         case CRASH: abort();
+        case CRASH_THREAD: {
+            pthread_t thread;
+            if (pthread_create(&thread, NULL, crash, NULL) != 0) abort();
+            for (;;) pause();
+        }
+        case EXIT: exit(5);
         case LEAK: {
             char *lost = malloc(LEAK_BYTES);
             if (lost != NULL) memset(lost, 1, LEAK_BYTES);
@@ -267,6 +290,8 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         }
         case LOGOUT: real.C_Logout(session); return 0;
         case DROP: drop(session); return 0;
+        case RENUMBER: renumber(); return 0;
+        case EXPIRE: expire(session); return 0;
         case VECTOR: makes_vector = 1; return 0;
         case DELAY: sleep_until(now() + (long)value); return 0;
         case BLOCK:
@@ -362,6 +387,16 @@ static CK_RV faulty_C_EncryptInit(S, MECHANISM, KEY) {
 }
 ENDING(C_Encrypt, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length),
        (session, data, data_length, scratch, &scratch_length))
+static CK_RV faulty_C_EncryptUpdate(S, IN(data), OUT(output)) {
+    CK_RV result;
+    if (!misbehave("C_EncryptUpdate", 0, session, &result)) {
+        return real.C_EncryptUpdate(session, data, data_length, output, output_length);
+    }
+    CK_BYTE scratch[SCRATCH_BYTES];
+    CK_ULONG scratch_length = sizeof scratch;
+    if (result != CKR_BUFFER_TOO_SMALL) real.C_EncryptFinal(session, scratch, &scratch_length);
+    return result;
+}
 FAULTY(C_DecryptInit, 0, session, (S, MECHANISM, KEY), (session, mechanism, key))
 ENDING(C_Decrypt, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length),
        (session, data, data_length, scratch, &scratch_length))
@@ -401,7 +436,7 @@ static CK_RV combining_C_CreateObject(S, TEMPLATE, CK_OBJECT_HANDLE *object) {
         if (template[index].type != CKA_VALUE || template[index].ulValueLen > VALUE_BYTES) continue;
         pthread_mutex_lock(&listing);
         int place = next_remembered++ % REMEMBERED;
-        remembered[place].handle = *object;
+        remembered[place].handle = object_identity(*object);
         remembered[place].length = template[index].ulValueLen;
         memcpy(remembered[place].value, template[index].pValue, template[index].ulValueLen);
         pthread_mutex_unlock(&listing);
@@ -424,6 +459,7 @@ static int is_combination(CK_MECHANISM_TYPE type) {
 // Copies the remembered value of a key and returns its length, or 0 if it is unknown.
 static CK_ULONG recall(KEY, CK_BYTE *value) {
     CK_ULONG length = 0;
+    key = object_identity(key);
     pthread_mutex_lock(&listing);
     for (int place = 0; place < REMEMBERED; place++) {
         if (remembered[place].handle != key || remembered[place].length == 0) continue;
@@ -493,6 +529,8 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     real = *found;
     if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
     add_vendor_rules(&real);
+    if (getenv("FAULTY_MODULE_GMAC") != NULL) add_gmac(&real);
+    if (getenv("FAULTY_MODULE_REUSES_HANDLES") != NULL) reuse_handles(&real);
     faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;
 #define STAND_BEFORE(NAME) faulty.NAME = faulty_##NAME
@@ -517,6 +555,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     STAND_BEFORE(C_CopyObject);
     STAND_BEFORE(C_EncryptInit);
     STAND_BEFORE(C_Encrypt);
+    STAND_BEFORE(C_EncryptUpdate);
     STAND_BEFORE(C_DecryptInit);
     STAND_BEFORE(C_Decrypt);
     STAND_BEFORE(C_DigestInit);

@@ -1,6 +1,7 @@
 // A token for benchmarks with many keys. SoftHSM decrypts every object for each search, so this layer keeps token
 // objects as session objects of a private session and answers searches for them from its own index. They last as long
-// as the process. The caller holds the listing lock for all calls but C_FindObjects and C_FindObjectsFinal.
+// as the process. The caller holds the listing lock for all calls but C_FindObjects, C_FindObjectsFinal and
+// C_GetAttributeValue.
 
 enum { STORED_OBJECTS = 32768, NAME_BYTES = 64, INDEXED = 3 };
 static const CK_ATTRIBUTE_TYPE indexed_types[INDEXED] = {CKA_ID, CKA_LABEL, CKA_CLASS};
@@ -15,8 +16,15 @@ static CK_FUNCTION_LIST backing;
 static CK_SESSION_HANDLE keeper;
 static stored_t stored[STORED_OBJECTS];
 static CK_ULONG stored_count;
+// The same handles as a search tree with its own lock, because C_GetAttributeValue follows every use of a key.
+static void *stored_handles;
+static pthread_rwlock_t stored_handles_lock = PTHREAD_RWLOCK_INITIALIZER;
 // The thread's search in the index; no handles if the real module is searching.
 static _Thread_local struct { CK_OBJECT_HANDLE *handles; CK_ULONG count, next; } matches;
+
+static int compare_handles(const void *one, const void *other) {
+    return ((CK_OBJECT_HANDLE)one > (CK_OBJECT_HANDLE)other) - ((CK_OBJECT_HANDLE)one < (CK_OBJECT_HANDLE)other);
+}
 
 // Turns the template of a token object into that of a session object, and returns the session to create it in.
 static CK_SESSION_HANDLE divert(S, TEMPLATE) {
@@ -35,6 +43,9 @@ static CK_RV add_to_index(S, CK_RV result, const CK_OBJECT_HANDLE *object) {
     if (stored_count == STORED_OBJECTS) return CKR_DEVICE_MEMORY;
     stored_t *entry = &stored[stored_count++];
     entry->handle = *object;
+    pthread_rwlock_wrlock(&stored_handles_lock);
+    tsearch((void *)*object, &stored_handles, compare_handles);
+    pthread_rwlock_unlock(&stored_handles_lock);
     for (int index = 0; index < INDEXED; index++) {
         CK_ATTRIBUTE query = {indexed_types[index], entry->values[index], NAME_BYTES};
         backing.C_GetAttributeValue(session, *object, &query, 1);
@@ -70,7 +81,23 @@ static CK_RV memory_C_DestroyObject(S, KEY) {
     for (CK_ULONG index = 0; index < stored_count; index++) {
         if (stored[index].handle == key) stored[index] = stored[--stored_count];
     }
-    return backing.C_DestroyObject(session, key);
+    CK_RV result = backing.C_DestroyObject(session, key);
+    pthread_rwlock_wrlock(&stored_handles_lock);
+    tdelete((void *)key, &stored_handles, compare_handles);
+    pthread_rwlock_unlock(&stored_handles_lock);
+    return result;
+}
+
+static CK_RV memory_C_GetAttributeValue(S, KEY, TEMPLATE) {
+    CK_RV result = backing.C_GetAttributeValue(session, key, template, count);
+    int has_values = result == CKR_OK || result == CKR_ATTRIBUTE_SENSITIVE || result == CKR_ATTRIBUTE_TYPE_INVALID
+        || result == CKR_BUFFER_TOO_SMALL;
+    CK_ATTRIBUTE *flag = has_values ? attribute_in(template, count, CKA_TOKEN) : NULL;
+    if (flag == NULL || flag->pValue == NULL || flag->ulValueLen != sizeof(CK_BBOOL)) return result;
+    pthread_rwlock_rdlock(&stored_handles_lock);
+    if (tfind((void *)key, &stored_handles, compare_handles) != NULL) *(CK_BBOOL *)flag->pValue = CK_TRUE;
+    pthread_rwlock_unlock(&stored_handles_lock);
+    return result;
 }
 
 static int is_match(const stored_t *entry, int index, const CK_ATTRIBUTE *wanted) {
@@ -132,6 +159,7 @@ static void keep_objects_in_memory(CK_FUNCTION_LIST *list) {
     list->C_GenerateKeyPair = memory_C_GenerateKeyPair;
     list->C_UnwrapKey = memory_C_UnwrapKey;
     list->C_DestroyObject = memory_C_DestroyObject;
+    list->C_GetAttributeValue = memory_C_GetAttributeValue;
     list->C_FindObjectsInit = memory_C_FindObjectsInit;
     list->C_FindObjects = memory_C_FindObjects;
     list->C_FindObjectsFinal = memory_C_FindObjectsFinal;

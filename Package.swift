@@ -421,10 +421,12 @@ let package = Package(
         .testTarget(
             name: "ReleasedTests",
             dependencies: [
-                "ClusterConfiguration", "ClusterModel", "KeyCatalog", "ManagementAPI", "ManagementFixture",
-                "OperationWire", "PKCS11", "PKCS11Provider", "Raft", "SoftwareVault", "Storage", "TokenHost",
-                "TokenHostLink", "WireFormat", "hsmcluster",
-            ], exclude: ["0fe2e40", "2e65126", "record", "README.md", "api.jq", "command-line.jq"]),
+                "ClusterConfiguration", "ClusterModel", "EtcdLog", "KeyCatalog", "ManagementAPI",
+                "ManagementFixture", "ManagementModel", "OperationWire", "PKCS11", "PKCS11Provider", "Raft",
+                "RecoveryKit", "RingLink", "SoftwareVault", "Storage", "TokenHost", "TokenHostLink",
+                "WireFormat", "hsmcluster", "hsmtokend",
+            ],
+            exclude: ["0fe2e40", "2e65126", "6117ce2", "record", "README.md", "api.jq", "command-line.jq"]),
         .testTarget(
             name: "ReferenceTests",
             dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider", "Repository"],

@@ -12,6 +12,13 @@ import TokenHostLink
 // was, and those that the programs leave for each other.
 
 @Suite struct NodeFileTests {
+    private func tlsFiles(_ name: String, of release: Release) -> NodeConfiguration.TLSFiles {
+        var files = NodeConfiguration.TLSFiles(
+            authority: "/etc/hsm/ca.pem", certificate: "/etc/hsm/\(name).pem", key: "/etc/hsm/\(name).key")
+        if release.isSinceThird { files.passphraseFile = "/etc/hsm/\(name).passphrase" }
+        return files
+    }
+
     @Test(arguments: Release.all)
     func aNodesConfigurationMeansWhatItDid(release: Release) throws {
         let read = try NodeConfiguration.parse(try release.text("node.yaml"), file: "/etc/hsm/node.yaml")
@@ -19,10 +26,7 @@ import TokenHostLink
         #expect(read.stateDirectory == "/var/lib/hsmcluster")
         #expect("\(read.peerListener) \(read.apiListener)" == "10.0.0.1:7100 10.0.0.1:7200")
         #expect(read.applicationListener?.description == "10.0.0.1:7300")
-        #expect(
-            read.tls
-                == NodeConfiguration.TLSFiles(
-                    authority: "/etc/hsm/ca.pem", certificate: "/etc/hsm/node.pem", key: "/etc/hsm/node.key"))
+        #expect(read.tls == tlsFiles("node", of: release))
         #expect(
             read.nodes.map { "\($0.id) \($0.address) \($0.api)" } == [
                 "1 10.0.0.1:7100 https://10.0.0.1:7200", "2 10.0.0.2:7100 https://10.0.0.2:7200",
@@ -58,16 +62,36 @@ import TokenHostLink
         #expect(routing.overrides == "CKR_FUNCTION_FAILED = capacity\n")
     }
 
+    @Test(arguments: Release.sinceThird)
+    func siteProtectionAndEtcdSettingsKeepTheirMeaning(release: Release) throws {
+        let read = try NodeConfiguration.parse(try release.text("node.yaml"), file: "/etc/hsm/node.yaml")
+        #expect(read.site == "east" && !read.isWitness && read.allowsTLS12)
+        #expect(read.applicationConnections == 100 && read.connectionsPerClient == 10)
+        let endpoint = try #require(read.endpoints.dropFirst().first)
+        #expect(endpoint.nodes == [NodeID(1), NodeID(2)])
+        #expect(endpoint.site == "west" && endpoint.sessions == 16)
+        #expect(read.keyProtection.allowedDerivations == [0x393])
+        #expect(read.keyProtection.ignoredAttributes == [0x8000_1234])
+        #expect(!read.keyProtection.sessionKeyFailover && read.keyProtection.restrictsMasterKeys)
+        let etcd = try #require(read.etcd)
+        #expect(etcd.endpoints == ["https://10.0.1.1:2379", "https://10.0.1.2:2379"])
+        #expect(etcd.prefix == "/hsm/production/")
+        #expect(
+            etcd.tls
+                == NodeConfiguration.TLSFiles(
+                    authority: "/etc/hsm/etcd-ca.pem", certificate: "/etc/hsm/node-etcd.pem",
+                    key: "/etc/hsm/node-etcd.key"))
+        #expect(etcd.user?.name == "hsmcluster")
+        #expect(etcd.user?.password == .file("/etc/hsm/node-etcd.password"))
+    }
+
     @Test(arguments: Release.all)
     func aClientsConfigurationMeansWhatItDid(release: Release) throws {
         let read = try ClientConfiguration.parse(
             try release.text("client.yaml"), file: "/etc/hsm/client.yaml")
         #expect(read.cluster == "production" && read.tokenFile == "/etc/hsm/cms.token")
         #expect(read.nodes.map(\.description) == ["https://10.0.0.1:7200", "https://10.0.0.2:7200"])
-        #expect(
-            read.tls
-                == NodeConfiguration.TLSFiles(
-                    authority: "/etc/hsm/ca.pem", certificate: "/etc/hsm/cms.pem", key: "/etc/hsm/cms.key"))
+        #expect(read.tls == tlsFiles("cms", of: release))
     }
 
     @Test(arguments: Release.all)
@@ -75,6 +99,10 @@ import TokenHostLink
         let read = try ProviderConfiguration(text: try release.text("provider.conf"))
         #expect(read.logFile == (release.commit == Release.first.commit ? nil : "/var/log/cms/provider.log"))
         #expect(read.runDirectory == "/run/cms")
+        #expect(read.site == (release.isSinceThird ? "east" : nil))
+        #expect(
+            read.nodes?.identity.passphrase
+                == (release.isSinceThird ? .file("/etc/hsm/payments.passphrase") : nil))
         #expect(read.nodes?.nodes.map(\.description) == ["10.0.0.1:7300", "10.0.0.2:7300"])
         #expect(read.nodes?.identity.authorityPath == "/etc/hsm/ca.pem")
         #expect(read.nodes?.identity.certificateChainPath == "/etc/hsm/payments.pem")
@@ -105,9 +133,28 @@ import TokenHostLink
             let bytes = try Data(contentsOf: folder.appending(path: "run/directory"))
             let directory = try Directory(decoding: Array(bytes))
             #expect(directory.clusterName == "local" && directory.endpoints.count == 3)
-            let labels = Set(directory.keys.map(\.label))
+            var labels = Set(directory.keys.map(\.label))
+            // Once there are partitions, the private objects of slot 1 are only in its object list.
+            if release.isSinceThird { labels.formUnion(try objectLabels(of: 1, in: folder)) }
             #expect(
                 labels.isSuperset(of: ["CMS MK 4105", "CMS MK 4109", "web", "small", "store", "own", "note"]))
+        }
+    }
+
+    private func objectLabels(of slot: SlotNumber, in folder: URL) throws -> Set<String> {
+        let list = try Data(contentsOf: folder.appending(path: "run/\(ObjectListHeader.fileName(slot))"))
+        return Set(try Directory(decoding: Array(list.dropFirst(ObjectListHeader.bytes))).keys.map(\.label))
+    }
+
+    @Test(arguments: Release.sinceThird)
+    func objectListsOfPartitionsAreRead(release: Release) async throws {
+        try await release.withNode("whole-log") { folder in
+            let bytes = try Data(contentsOf: folder.appending(path: "run/directory"))
+            let slots = try Directory(decoding: Array(bytes)).slots.map { "\($0.number) \($0.tokenLabel)" }
+            #expect(slots == ["1 local", "2 Web Servers", "3 mail"])
+            let (web, mail) = (try objectLabels(of: 2, in: folder), try objectLabels(of: 3, in: folder))
+            #expect(web == ["tls", "web-secret", "moved-secret"])
+            #expect(mail == ["suspended", "deactivated", "compromised"])
         }
     }
 }

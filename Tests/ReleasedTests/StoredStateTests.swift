@@ -6,7 +6,6 @@ import Raft
 import SoftwareVault
 import Storage
 import Testing
-import WireFormat
 
 // What a node of the release has on its disk, opened as a node of this version opens it.
 
@@ -14,21 +13,9 @@ import WireFormat
     /// CKA_LABEL.
     private let label: UInt64 = 3
 
-    private func withStores<Result>(
-        of archive: String, in release: Release, _ body: (NodeStores) throws -> Result
-    ) async throws -> Result {
-        try await release.withNode(archive) { folder in
-            let stores = try NodeStores(
-                directory: folder.path, cluster: "local", node: NodeID(1),
-                initialConfiguration: VoterConfiguration(voters: [1, 2, 3].map { NodeID($0) }))
-            #expect(stores.findings == [] && !stores.completedInstallation)
-            return try body(stores)
-        }
-    }
-
     @Test(arguments: Release.all)
     func keysOfEveryKindAreThere(release: Release) async throws {
-        try await withStores(of: "whole-log", in: release) { stores in
+        try await release.withStores("whole-log") { stores in
             let catalog = stores.catalog
             let masters = catalog.masterKeysInOrder
             #expect(
@@ -42,6 +29,8 @@ import WireFormat
             #expect(masters.allSatisfy { $0.state == .usable && $0.verifiedEndpoints.count == 3 })
             #expect(catalog.activeMasterKey?.label == "CMS MK 4109")
             #expect(catalog.activeKeyStore?.name == "HSM Keystore" && catalog.keyStores.count == 2)
+            // PartitionAndUserTests checks the keys and objects of later recordings.
+            guard !release.isSinceThird else { return }
             let slots = Set(catalog.keysInOrder.map(\.partition) + catalog.objectsInOrder.map(\.partition))
             #expect(slots == [Partition.defaultSlot])
             #expect(!catalog.partitions.requiresLogin && !catalog.partitions.hidesDefaultPartition)
@@ -66,7 +55,7 @@ import WireFormat
     func sealedKeysAreOpened(release: Release) async throws {
         let vault = SoftwareVault(
             SoftwareVault.Source(fingerprint: { nil }, read: passphrase, readStored: passphrase))
-        try await withStores(of: "whole-log", in: release) { stores in
+        try await release.withStores("whole-log") { stores in
             let software = stores.catalog.keyStores["System Keystore"]?.software
             let parameters = try #require(software)
             let sealed = stores.catalog.masterKeysInOrder.filter { $0.sealed != nil }
@@ -81,7 +70,7 @@ import WireFormat
 
     @Test(arguments: Release.all)
     func cardsAccountsAndWhatWasDecidedAreThere(release: Release) async throws {
-        try await withStores(of: "whole-log", in: release) { stores in
+        try await release.withStores("whole-log") { stores in
             let catalog = stores.catalog
             let card = try catalog.credentialView(CredentialName(type: "staff", serial: "0A1B2C3D"))
             #expect(card.holder == "A. Example" && card.masterKey == "CMS MK 4108" && card.isUpdateNeeded)
@@ -93,7 +82,9 @@ import WireFormat
             #expect(catalog.access.accounts["cms"]?.tokens.map(\.comment) == ["front end 2"])
             #expect(catalog.access.rules.approvals == [.generate] && catalog.access.approvals.count == 1)
             #expect(catalog.audit.count == release.auditRecords)
-            #expect(catalog.orphans.values.map(\.state) == [.destroyed])
+            // The three replicas of the purged key are removed as orphans too.
+            #expect(catalog.orphans.count == (release.isSinceThird ? 4 : 1))
+            #expect(catalog.orphans.values.allSatisfy { $0.state == .destroyed })
             #expect(catalog.membership?.former == [NodeID(4)])
         }
     }
@@ -106,39 +97,29 @@ import WireFormat
         let restored = try Catalog(rows: backup.rows)
         #expect(backup.cluster == "local" && restored.credentials.directory.count == 46)
         #expect(restored.masterKeysInOrder.map { $0.generated?.proof.keyCheckValue } == release.checkValues)
-        try await withStores(of: "whole-log", in: release) { stores in
+        try await release.withStores("whole-log") { stores in
             #expect(restored.keys == stores.catalog.keys)
             #expect(restored.objectsInOrder == stores.catalog.objectsInOrder)
             #expect(restored.access.accounts == stores.catalog.access.accounts)
+            #expect(restored.partitions == stores.catalog.partitions)
+            #expect(restored.recovery == stores.catalog.recovery)
         }
     }
 
     /// Nodes of both versions apply the same entries while a cluster is being upgraded.
     @Test(arguments: Release.all)
     func theWholeLogGivesTheCatalogThatWasStored(release: Release) async throws {
-        try await withStores(of: "whole-log", in: release) { stores in
+        try await release.withStores("whole-log") { stores in
             var catalog = Catalog()
-            var changes: [RowChange] = []
             #expect(stores.recovered.snapshot == nil && stores.recovered.entries.count == release.logEntries)
-            for entry in stores.recovered.entries where entry.index <= stores.appliedIndex {
-                switch entry.payload {
-                case .command(let bytes):
-                    let command = try CBORDecoder.decode(CatalogCommand.self, from: bytes)
-                    _ = catalog.apply(command, term: entry.term, index: entry.index, changes: &changes)
-                case .configuration(let members):
-                    let membership = Membership(
-                        voters: members.voters, learners: members.learners, index: entry.index)
-                    catalog.apply(membership, changes: &changes)
-                default: break
-                }
-            }
+            try catalog.replay(stores.recovered.entries.filter { $0.index <= stores.appliedIndex })
             #expect(catalog.allRows == stores.catalog.allRows)
         }
     }
 
     @Test(arguments: Release.all)
     func aLogBehindASnapshotGoesOn(release: Release) async throws {
-        try await withStores(of: "with-snapshot", in: release) { stores in
+        try await release.withStores("with-snapshot") { stores in
             let snapshot = try #require(stores.recovered.snapshot)
             #expect(
                 snapshot.lastIndex == LogIndex(release.snapshotIndex)

@@ -41,7 +41,10 @@ extension Library {
             return FlatMechanism(
                 mechanism: WireMechanism(type), key: try source(CK_OBJECT_HANDLE(clamping: handle), in: view))
         }
-        return FlatMechanism(mechanism: WireMechanism(type, try parameter(layout, memory)))
+        let mechanism = WireMechanism(type, try parameter(layout, memory))
+        // A token host of an earlier version would pass a parameter of any length to its module.
+        guard mechanism.hasExpectedLayout else { throw .parameter }
+        return FlatMechanism(mechanism: mechanism)
     }
 }
 
@@ -96,6 +99,9 @@ private func parameter(
 ) throws(Refusal) -> WireMechanism.Parameter {
     switch layout {
     case .plain: return .bytes(Array(memory))
+    case .gmac:
+        return memory.count == ParameterLayout.gmacIVBytes
+            ? .bytes(Array(memory)) : try parameter(.gcm, memory)
     case .numbers:
         guard memory.count.isMultiple(of: MemoryLayout<CK_ULONG>.size) else { throw .parameter }
         return .bytes(wideNumbers(memory))

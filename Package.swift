@@ -135,7 +135,8 @@ let package = Package(
             name: "CardLists", dependencies: ["CSpreadsheet", "ClusterModel", "ManagementModel"],
             path: "Sources/Node/CardLists"),
         .target(name: "RingLink", dependencies: ["CSharedMemory"], path: "Sources/Links/RingLink"),
-        .target(name: "PKCS11", dependencies: ["CP11Kit", "Failover"], path: "Sources/Token/PKCS11"),
+        .target(
+            name: "PKCS11", dependencies: ["CP11Kit", "Failover", "RingLink"], path: "Sources/Token/PKCS11"),
         .target(
             name: "PasswordHash", dependencies: ["CCrypt", "PKCS11"], path: "Sources/Token/PasswordHash"),
         .target(

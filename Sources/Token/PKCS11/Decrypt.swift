@@ -9,14 +9,16 @@ extension Session {
     ) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var data = data
-        try module.call(.decryptInit, module.functions.pointee.C_DecryptInit) { entry in
-            mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
-        }
-        let limit = data.count + Limits.outputBytes
-        let entry = module.functions.pointee.C_Decrypt
-        return try module.output(.decrypt, entry, expecting: max(data.count, 512), limit: limit) {
-            entry, bytes, length in
-            entry(handle, &data, CK_ULONG(data.count), bytes, length)
+        return try using([key] + mechanism.objects, discard: { $0.wipe() }) { () throws(PKCS11Error) in
+            try call(.decryptInit, module.functions.pointee.C_DecryptInit) { entry in
+                mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
+            }
+            let limit = data.count + Limits.outputBytes
+            let entry = module.functions.pointee.C_Decrypt
+            return try output(.decrypt, entry, expecting: max(data.count, 512), limit: limit) {
+                entry, bytes, length in
+                entry(handle, &data, CK_ULONG(data.count), bytes, length)
+            }
         }
     }
 }

@@ -8,13 +8,13 @@ extension Session {
         from baseKey: ObjectHandle, using mechanism: Mechanism, template: Template
     ) throws(PKCS11Error) -> ObjectHandle {
         let handle = handle
-        var key: CK_OBJECT_HANDLE = 0
-        try module.call(.deriveKey, module.functions.pointee.C_DeriveKey, isListing: template[.token] == true)
-        { entry in
-            mechanism.withCKMechanism { mechanism in
-                template.withCKAttributes { entry(handle, mechanism, baseKey.rawValue, $0, $1, &key) }
+        return try creating(template, from: [baseKey] + mechanism.objects) { key throws(PKCS11Error) in
+            try call(.deriveKey, module.functions.pointee.C_DeriveKey, isListing: template[.token] == true) {
+                entry in
+                mechanism.withCKMechanism { mechanism in
+                    template.withCKAttributes { entry(handle, mechanism, baseKey.rawValue, $0, $1, &key) }
+                }
             }
         }
-        return ObjectHandle(key)
     }
 }

@@ -6,11 +6,11 @@ extension Session {
     package mutating func digest(_ data: [UInt8], using mechanism: Mechanism) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var data = data
-        try module.call(.digestInit, module.functions.pointee.C_DigestInit) { entry in
+        try call(.digestInit, module.functions.pointee.C_DigestInit) { entry in
             mechanism.withCKMechanism { entry(handle, $0) }
         }
         let entry = module.functions.pointee.C_Digest
-        return try module.output(.digest, entry, expecting: 64, limit: Limits.outputBytes) {
+        return try output(.digest, entry, expecting: 64, limit: Limits.outputBytes) {
             entry, bytes, length in
             entry(handle, &data, CK_ULONG(data.count), bytes, length)
         }

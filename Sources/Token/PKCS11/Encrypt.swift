@@ -10,16 +10,18 @@ extension Session {
         let handle = handle
         var data = data
         let memory = ParameterMemory()
-        try module.call(.encryptInit, module.functions.pointee.C_EncryptInit) { entry in
-            mechanism.withCKMechanism(in: memory) { entry(handle, $0, key.rawValue) }
+        return try using([key] + mechanism.objects, discard: { $0.wipe() }) { () throws(PKCS11Error) in
+            try call(.encryptInit, module.functions.pointee.C_EncryptInit) { entry in
+                mechanism.withCKMechanism(in: memory) { entry(handle, $0, key.rawValue) }
+            }
+            let limit = data.count + Limits.outputBytes
+            let entry = module.functions.pointee.C_Encrypt
+            let encrypted = try output(.encrypt, entry, expecting: data.count + 512, limit: limit) {
+                entry, bytes, length in
+                entry(handle, &data, CK_ULONG(data.count), bytes, length)
+            }
+            try memory.expectUnchanged(after: .encrypt)
+            return encrypted
         }
-        let limit = data.count + Limits.outputBytes
-        let entry = module.functions.pointee.C_Encrypt
-        let encrypted = try module.output(.encrypt, entry, expecting: data.count + 512, limit: limit) {
-            entry, bytes, length in
-            entry(handle, &data, CK_ULONG(data.count), bytes, length)
-        }
-        try memory.expectUnchanged(after: .encrypt)
-        return encrypted
     }
 }

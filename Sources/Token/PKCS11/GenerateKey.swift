@@ -9,15 +9,15 @@ extension Session {
         _ mechanism: Mechanism, template: Template
     ) throws(PKCS11Error) -> ObjectHandle {
         let handle = handle
-        var key: CK_OBJECT_HANDLE = 0
-        try module.call(
-            .generateKey, module.functions.pointee.C_GenerateKey, isListing: template[.token] == true
-        ) { entry in
-            mechanism.withCKMechanism { mechanism in
-                template.withCKAttributes { entry(handle, mechanism, $0, $1, &key) }
+        return try creating(template) { key throws(PKCS11Error) in
+            try call(
+                .generateKey, module.functions.pointee.C_GenerateKey, isListing: template[.token] == true
+            ) { entry in
+                mechanism.withCKMechanism { mechanism in
+                    template.withCKAttributes { entry(handle, mechanism, $0, $1, &key) }
+                }
             }
         }
-        return ObjectHandle(key)
     }
 
     package mutating func generateKeyPair(
@@ -26,7 +26,8 @@ extension Session {
         let handle = handle
         var publicKey: CK_OBJECT_HANDLE = 0
         var privateKey: CK_OBJECT_HANDLE = 0
-        try module.call(
+        let login = registry.login
+        try call(
             .generateKeyPair, module.functions.pointee.C_GenerateKeyPair,
             isListing: publicTemplate[.token] == true || privateTemplate[.token] == true,
             allowance: publicTemplate[.modulusBits] ?? 0 > 2_048 ? ModuleCalls.primeSearchMilliseconds : 0
@@ -41,6 +42,9 @@ extension Session {
                 }
             }
         }
-        return (ObjectHandle(publicKey), ObjectHandle(privateKey))
+        return (
+            created(publicKey, publicTemplate, login: login),
+            created(privateKey, privateTemplate, login: login)
+        )
     }
 }

@@ -11,7 +11,7 @@ extension Session {
         guard count > 0 else { return [] }
         let handle = handle
         var bytes = [UInt8](repeating: 0, count: count)
-        try module.call(.generateRandom, module.functions.pointee.C_GenerateRandom) { entry in
+        try call(.generateRandom, module.functions.pointee.C_GenerateRandom) { entry in
             bytes.withUnsafeMutableBufferPointer { entry(handle, $0.baseAddress, CK_ULONG($0.count)) }
         }
         return bytes

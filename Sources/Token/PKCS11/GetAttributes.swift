@@ -3,20 +3,30 @@
 
 internal import CP11Kit
 
+/// An attribute and the most bytes of its value.
+package typealias SizedAttribute = (type: AttributeType, length: Int)
+
 extension Session {
     /// The attributes of `object` out of `types` that it has and reveals.
     package mutating func attributes(
         of object: ObjectHandle, _ types: [AttributeType]
     ) throws(PKCS11Error) -> Template {
-        try readValues(object, lengths(of: types, in: object))
+        try requireValid(object)
+        let known: [SizedAttribute]
+        do {
+            known = try lengths(of: types, in: object)
+        } catch {
+            return try using([object]) { () throws(PKCS11Error) in throw error }
+        }
+        return try readVerified(object, known)
     }
 
     /// The same in one call instead of two, if no value is longer than stated.
     package mutating func attributes(
-        of object: ObjectHandle, sized types: [(type: AttributeType, length: Int)]
+        of object: ObjectHandle, sized types: [SizedAttribute]
     ) throws(PKCS11Error) -> Template {
         do {
-            return try readValues(object, types)
+            return try readVerified(object, types)
         } catch  where [.bufferTooSmall, .answerOutOfBounds].contains(error.returnValue) {
             return try attributes(of: object, types.map(\.type))
         }
@@ -26,17 +36,17 @@ extension Session {
     package mutating func length(
         of type: AttributeType, in object: ObjectHandle
     ) throws(PKCS11Error) -> Int? {
-        try lengths(of: [type], in: object).first?.length
+        try using([object]) { () throws(PKCS11Error) in try lengths(of: [type], in: object).first?.length }
     }
 
-    private mutating func lengths(
+    private func lengths(
         of types: [AttributeType], in object: ObjectHandle
-    ) throws(PKCS11Error) -> [(type: AttributeType, length: Int)] {
+    ) throws(PKCS11Error) -> [SizedAttribute] {
         var query = types.map { CK_ATTRIBUTE(type: $0.rawValue, pValue: nil, ulValueLen: 0) }
         try getValues(object) { get in
             query.withUnsafeMutableBufferPointer { get($0.baseAddress, CK_ULONG($0.count)) }
         }
-        var known: [(type: AttributeType, length: Int)] = []
+        var known: [SizedAttribute] = []
         for (type, answer) in zip(types, query)
         where answer.ulValueLen != hsmcluster_unavailable_information {
             guard answer.ulValueLen <= Limits.attributeBytes else {
@@ -54,8 +64,8 @@ extension Session {
         try attributes(of: object, [key.type])[key]
     }
 
-    private mutating func readValues(
-        _ object: ObjectHandle, _ known: [(type: AttributeType, length: Int)]
+    func readValues(
+        _ object: ObjectHandle, _ known: [SizedAttribute]
     ) throws(PKCS11Error) -> Template {
         guard !known.isEmpty else { return Template() }
         var template = Template()
@@ -84,13 +94,13 @@ extension Session {
     }
 
     /// Calls C_GetAttributeValue; the two results that mean "some of them only" count as success.
-    private mutating func getValues(
+    private func getValues(
         _ object: ObjectHandle,
         _ body: ((UnsafeMutablePointer<CK_ATTRIBUTE>?, CK_ULONG) -> CK_RV) -> CK_RV
     ) throws(PKCS11Error) {
         let handle = handle
         do {
-            try module.call(.getAttributeValue, module.functions.pointee.C_GetAttributeValue) { entry in
+            try call(.getAttributeValue, module.functions.pointee.C_GetAttributeValue) { entry in
                 body { entry(handle, object.rawValue, $0, $1) }
             }
         } catch  where [.attributeSensitive, .attributeTypeInvalid].contains(error.returnValue) {

@@ -27,7 +27,7 @@ extension Session {
     /// Sets the user's first PIN (C_InitPIN); the security officer must be logged in.
     package mutating func initializeUserPIN(_ pin: borrowing SecretBytes) throws(PKCS11Error) {
         let handle = handle
-        try module.call(.initPIN, module.functions.pointee.C_InitPIN) { entry in
+        try call(.initPIN, module.functions.pointee.C_InitPIN) { entry in
             pin.withUnsafeBytes { bytes in
                 let start = UnsafeMutablePointer(
                     mutating: bytes.baseAddress?.assumingMemoryBound(to: UInt8.self))

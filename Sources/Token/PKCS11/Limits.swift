@@ -11,6 +11,10 @@ package enum Limits {
     package static let foundObjects = 10_000
     /// The most handles taken by one C_FindObjects.
     package static let findBatch = 256
+    /// How often a search is made while its objects disappear before they can be read.
+    static let searchAttempts = 4
+    /// The most lost sessions whose handles one attempt to open a session gives up.
+    static let reusedSessions = 4_096
     /// The most bytes of one attribute.
     package static let attributeBytes = 65_536
     /// The most bytes that one operation (wrap, encrypt, decrypt, sign, digest) returns beyond its input.

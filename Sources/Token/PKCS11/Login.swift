@@ -27,7 +27,11 @@ extension Token {
     ) throws(PKCS11Error) {
         guard session.slotID == slotID else { throw PKCS11Error(.login, .sessionHandleInvalid) }
         let handle = session.handle
-        try module.call(.login, module.functions.pointee.C_Login) { entry in
+        // Before the call, because other threads create objects as soon as it takes effect.
+        if session.registry.verifiesObjects, (try? session.info())?.loggedIn != user {
+            session.registry.invalidateObjects()
+        }
+        try session.call(.login, module.functions.pointee.C_Login) { entry in
             pin.withUnsafeBytes { bytes in
                 // C_Login takes a pointer to mutable memory by convention only.
                 let start = UnsafeMutablePointer(
@@ -41,6 +45,6 @@ extension Token {
     package func logOut(through session: inout Session) throws(PKCS11Error) {
         guard session.slotID == slotID else { throw PKCS11Error(.logout, .sessionHandleInvalid) }
         let handle = session.handle
-        try module.call(.logout, module.functions.pointee.C_Logout) { $0(handle) }
+        try session.call(.logout, module.functions.pointee.C_Logout) { $0(handle) }
     }
 }

@@ -102,6 +102,12 @@ package struct Mechanism: Hashable, Sendable {
     /// The plain digest by `hash`.
     package static func digest(_ hash: HashFunction) -> Mechanism { Mechanism(hash.mechanism) }
 
+    /// The objects that its parameter names.
+    var objects: [ObjectHandle] {
+        guard case .structure(let fields) = parameters else { return [] }
+        return fields.flatMap(\.objects)
+    }
+
     /// Lends the C form for the length of a call; what a structure points to lives as long as `memory`.
     func withCKMechanism<Result>(
         in memory: ParameterMemory = ParameterMemory(), _ body: (UnsafeMutablePointer<CK_MECHANISM>) -> Result

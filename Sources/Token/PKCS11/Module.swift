@@ -5,6 +5,7 @@
 
 internal import CP11Kit
 import Glibc
+import Synchronization
 
 /// A loaded and initialized module. It may be used from any thread; it is finalized and unloaded when the last
 /// reference (every `Slot`, `Token` and `Session` holds one) goes away.
@@ -17,10 +18,15 @@ package final class Module: Sendable {
     // CKF_OS_LOCKING_OK allows its functions to be called from several threads at once.
     nonisolated(unsafe) let functions: UnsafeMutablePointer<CK_FUNCTION_LIST>
     let objectStore: ObjectStoreTurn
+    private let verifiesHandles: Bool
+    private let registries = Mutex<[UInt: HandleRegistry]>([:])
 
     /// Loads the library at the absolute path `path` and initializes it. This runs vendor code and may take
     /// long or crash: do it in a process that may die. Initialize modules one after another, not in parallel.
-    package init(path: String) throws(ModuleLoadError) {
+    /// - Parameter verifiesHandles: Checks at each use that an object handle still names its object. Without it, each
+    ///   method makes only the calls that an ordinary application would.
+    package init(path: String, verifiesHandles: Bool = false) throws(ModuleLoadError) {
+        self.verifiesHandles = verifiesHandles
         // p11-kit also prints what it reports; the error carries it, and stderr is the log's.
         p11_kit_be_quiet()
         guard path.hasPrefix("/"), !path.utf8.contains(0) else {
@@ -70,6 +76,14 @@ package final class Module: Sendable {
     // p11-kit keeps the message per thread, so it is the one of the call just made.
     private static func lastMessage() -> String {
         p11_kit_message().map { String(cString: $0) } ?? "no message"
+    }
+
+    func registry(ofSlot slot: UInt) -> HandleRegistry {
+        registries.withLock { registries in
+            let registry = registries[slot] ?? HandleRegistry(verifiesObjects: verifiesHandles)
+            registries[slot] = registry
+            return registry
+        }
     }
 
     /// What the library says of itself (C_GetInfo).

@@ -23,30 +23,40 @@ extension Session {
     package mutating func begin(
         _ function: MultiPartFunction, with key: ObjectHandle?, using mechanism: Mechanism
     ) throws(PKCS11Error) {
+        let keys = (key.map { [$0] } ?? []) + mechanism.objects
+        let memory = ParameterMemory()
+        if function == .encrypt { encryptionMemory = memory }
+        try using(keys) { () throws(PKCS11Error) in
+            try callInit(function, key?.rawValue ?? 0, mechanism, memory)
+        }
+        operationKeys[function] = keys
+    }
+
+    private func callInit(
+        _ function: MultiPartFunction, _ key: CK_OBJECT_HANDLE, _ mechanism: Mechanism,
+        _ memory: ParameterMemory
+    ) throws(PKCS11Error) {
         let handle = handle
-        let key = key?.rawValue ?? 0
         let list = module.functions.pointee
         switch function {
         case .digest:
-            try module.call(.digestInit, list.C_DigestInit) { entry in
+            try call(.digestInit, list.C_DigestInit) { entry in
                 mechanism.withCKMechanism { entry(handle, $0) }
             }
         case .encrypt:
-            let memory = ParameterMemory()
-            encryptionMemory = memory
-            try module.call(.encryptInit, list.C_EncryptInit) { entry in
+            try call(.encryptInit, list.C_EncryptInit) { entry in
                 mechanism.withCKMechanism(in: memory) { entry(handle, $0, key) }
             }
         case .decrypt:
-            try module.call(.decryptInit, list.C_DecryptInit) { entry in
+            try call(.decryptInit, list.C_DecryptInit) { entry in
                 mechanism.withCKMechanism { entry(handle, $0, key) }
             }
         case .sign:
-            try module.call(.signInit, list.C_SignInit) { entry in
+            try call(.signInit, list.C_SignInit) { entry in
                 mechanism.withCKMechanism { entry(handle, $0, key) }
             }
         case .verify:
-            try module.call(.verifyInit, list.C_VerifyInit) { entry in
+            try call(.verifyInit, list.C_VerifyInit) { entry in
                 mechanism.withCKMechanism { entry(handle, $0, key) }
             }
         }
@@ -56,6 +66,12 @@ extension Session {
     package mutating func update(
         _ function: MultiPartFunction, _ piece: [UInt8]
     ) throws(PKCS11Error) -> [UInt8] {
+        try using(operationKeys[function] ?? [], mayBeDestroyed: true, discard: { $0.wipe() }) {
+            () throws(PKCS11Error) in try callUpdate(function, piece)
+        }
+    }
+
+    private func callUpdate(_ function: MultiPartFunction, _ piece: [UInt8]) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var piece = piece
         let count = CK_ULONG(piece.count)
@@ -63,16 +79,16 @@ extension Session {
         let limit = piece.count + Limits.outputBytes
         switch function {
         case .encrypt:
-            return try module.output(
+            return try output(
                 .encryptUpdate, list.C_EncryptUpdate, expecting: piece.count + Self.blockRoom, limit: limit
             ) { entry, bytes, length in entry(handle, &piece, count, bytes, length) }
         case .decrypt:
-            return try module.output(
+            return try output(
                 .decryptUpdate, list.C_DecryptUpdate, expecting: piece.count + Self.blockRoom, limit: limit
             ) { entry, bytes, length in entry(handle, &piece, count, bytes, length) }
-        case .sign: try module.call(.signUpdate, list.C_SignUpdate) { $0(handle, &piece, count) }
-        case .verify: try module.call(.verifyUpdate, list.C_VerifyUpdate) { $0(handle, &piece, count) }
-        case .digest: try module.call(.digestUpdate, list.C_DigestUpdate) { $0(handle, &piece, count) }
+        case .sign: try call(.signUpdate, list.C_SignUpdate) { $0(handle, &piece, count) }
+        case .verify: try call(.verifyUpdate, list.C_VerifyUpdate) { $0(handle, &piece, count) }
+        case .digest: try call(.digestUpdate, list.C_DigestUpdate) { $0(handle, &piece, count) }
         }
         return []
     }
@@ -80,7 +96,9 @@ extension Session {
     /// The value of a secret key as the next piece of a digest (C_DigestKey).
     package mutating func updateDigest(withKey key: ObjectHandle) throws(PKCS11Error) {
         let handle = handle
-        try module.call(.digestKey, module.functions.pointee.C_DigestKey) { $0(handle, key.rawValue) }
+        try using([key]) { () throws(PKCS11Error) in
+            try call(.digestKey, module.functions.pointee.C_DigestKey) { $0(handle, key.rawValue) }
+        }
     }
 
     /// The end: the rest of the output, the signature or the digest. For verify, `signature` is checked; a wrong one
@@ -88,32 +106,40 @@ extension Session {
     package mutating func finish(
         _ function: MultiPartFunction, signature: [UInt8] = []
     ) throws(PKCS11Error) -> [UInt8] {
+        let keys = operationKeys.removeValue(forKey: function) ?? []
+        let rest = try using(keys, mayBeDestroyed: true, discard: { $0.wipe() }) { () throws(PKCS11Error) in
+            try callFinal(function, signature)
+        }
+        if function == .encrypt { try encryptionMemory.take()?.expectUnchanged(after: .encryptFinal) }
+        return rest
+    }
+
+    private func callFinal(_ function: MultiPartFunction, _ signature: [UInt8]) throws(PKCS11Error) -> [UInt8]
+    {
         let handle = handle
         let list = module.functions.pointee
         let limit = Limits.outputBytes
         switch function {
         case .encrypt:
-            let rest = try module.output(
+            return try output(
                 .encryptFinal, list.C_EncryptFinal, expecting: Self.blockRoom, limit: limit
             ) { entry, bytes, length in entry(handle, bytes, length) }
-            try encryptionMemory.take()?.expectUnchanged(after: .encryptFinal)
-            return rest
         case .decrypt:
-            return try module.output(
+            return try output(
                 .decryptFinal, list.C_DecryptFinal, expecting: Self.heldBackRoom, limit: Limits.heldBackBytes
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .sign:
-            return try module.output(
+            return try output(
                 .signFinal, list.C_SignFinal, expecting: Self.signatureRoom, limit: limit
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .digest:
-            return try module.output(
+            return try output(
                 .digestFinal, list.C_DigestFinal, expecting: Self.signatureRoom, limit: limit
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .verify:
             var signature = signature
             let count = CK_ULONG(signature.count)
-            try module.call(.verifyFinal, list.C_VerifyFinal) { $0(handle, &signature, count) }
+            try call(.verifyFinal, list.C_VerifyFinal) { $0(handle, &signature, count) }
             return []
         }
     }

@@ -19,6 +19,14 @@ package enum ParameterField: Hashable, Sendable {
     /// A pointer to another structure, or to an array of them laid out one after the other; null for no
     /// field.
     indirect case structure([ParameterField])
+
+    var objects: [ObjectHandle] {
+        switch self {
+        case .object(let object): [object]
+        case .structure(let fields): fields.flatMap(\.objects)
+        case .number, .inline, .pointer: []
+        }
+    }
 }
 
 /// What a parameter's pointers point to.

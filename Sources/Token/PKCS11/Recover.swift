@@ -9,13 +9,15 @@ extension Session {
     ) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var data = data
-        try module.call(.signRecoverInit, module.functions.pointee.C_SignRecoverInit) { entry in
-            mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
-        }
-        let entry = module.functions.pointee.C_SignRecover
-        return try module.output(.signRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
-            entry, bytes, length in
-            entry(handle, &data, CK_ULONG(data.count), bytes, length)
+        return try using([key] + mechanism.objects) { () throws(PKCS11Error) in
+            try call(.signRecoverInit, module.functions.pointee.C_SignRecoverInit) { entry in
+                mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
+            }
+            let entry = module.functions.pointee.C_SignRecover
+            return try output(.signRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
+                entry, bytes, length in
+                entry(handle, &data, CK_ULONG(data.count), bytes, length)
+            }
         }
     }
 
@@ -25,13 +27,15 @@ extension Session {
     ) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var signature = signature
-        try module.call(.verifyRecoverInit, module.functions.pointee.C_VerifyRecoverInit) { entry in
-            mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
-        }
-        let entry = module.functions.pointee.C_VerifyRecover
-        return try module.output(.verifyRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
-            entry, bytes, length in
-            entry(handle, &signature, CK_ULONG(signature.count), bytes, length)
+        return try using([key] + mechanism.objects) { () throws(PKCS11Error) in
+            try call(.verifyRecoverInit, module.functions.pointee.C_VerifyRecoverInit) { entry in
+                mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
+            }
+            let entry = module.functions.pointee.C_VerifyRecover
+            return try output(.verifyRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
+                entry, bytes, length in
+                entry(handle, &signature, CK_ULONG(signature.count), bytes, length)
+            }
         }
     }
 
@@ -40,7 +44,7 @@ extension Session {
     package mutating func seedRandom(_ seed: [UInt8]) throws(PKCS11Error) {
         let handle = handle
         var seed = seed
-        try module.call(.seedRandom, module.functions.pointee.C_SeedRandom) {
+        try call(.seedRandom, module.functions.pointee.C_SeedRandom) {
             $0(handle, &seed, CK_ULONG(seed.count))
         }
     }
@@ -49,8 +53,10 @@ extension Session {
     package mutating func size(of object: ObjectHandle) throws(PKCS11Error) -> UInt {
         let handle = handle
         var size: CK_ULONG = 0
-        try module.call(.getObjectSize, module.functions.pointee.C_GetObjectSize) {
-            $0(handle, object.rawValue, &size)
+        try using([object]) { () throws(PKCS11Error) in
+            try call(.getObjectSize, module.functions.pointee.C_GetObjectSize) {
+                $0(handle, object.rawValue, &size)
+            }
         }
         return UInt(size)
     }

@@ -10,37 +10,66 @@ package struct Session: ~Copyable, Sendable {
     package let module: Module
     /// The slot of its token.
     package let slotID: UInt
-    private var openHandle: CK_SESSION_HANDLE?
+    /// The handles of its token.
+    package let registry: HandleRegistry
+    let state: SessionState
     /// What the encryption in pieces that is under way has lent to the module.
     var encryptionMemory: ParameterMemory?
+    /// The keys of the multi-part operations in progress.
+    var operationKeys: [MultiPartFunction: [ObjectHandle]] = [:]
 
-    init(module: Module, slotID: UInt, handle: CK_SESSION_HANDLE) {
-        self.module = module
-        self.slotID = slotID
-        openHandle = handle
+    fileprivate init(_ token: Token, _ registry: HandleRegistry, _ state: SessionState) {
+        module = token.module
+        slotID = token.slotID
+        self.registry = registry
+        self.state = state
     }
 
-    /// The module's handle; invalid once closed.
-    var handle: CK_SESSION_HANDLE { openHandle ?? CK_SESSION_HANDLE(CK_INVALID_HANDLE) }
+    /// The module's handle. Use it only inside `call` and `output`.
+    var handle: CK_SESSION_HANDLE { state.handle }
 
     /// Closes the session and destroys its session objects (C_CloseSession).
-    package consuming func close() throws(PKCS11Error) {
-        guard let open = openHandle.take() else { return }
-        try module.call(.closeSession, module.functions.pointee.C_CloseSession) { $0(open) }
-    }
+    package consuming func close() throws(PKCS11Error) { try end() }
 
     deinit {
         // An error has no one to go to here, and nothing can be done about it.
-        guard let openHandle else { return }
-        try? module.call(.closeSession, module.functions.pointee.C_CloseSession) { $0(openHandle) }
+        try? end()
+    }
+
+    private func end() throws(PKCS11Error) {
+        defer { registry.remove(state) }
+        let handle = handle
+        try call(.closeSession, module.functions.pointee.C_CloseSession) { $0(handle) }
     }
 
     /// The state of the session, and through it whether the token is logged in (C_GetSessionInfo).
     package mutating func info() throws(PKCS11Error) -> SessionInfo {
         var info = CK_SESSION_INFO()
         let handle = handle
-        try module.call(.getSessionInfo, module.functions.pointee.C_GetSessionInfo) { $0(handle, &info) }
+        try call(.getSessionInfo, module.functions.pointee.C_GetSessionInfo) { $0(handle, &info) }
         return SessionInfo(info)
+    }
+
+    /// `Module.call` in this session.
+    func call<Entry>(
+        _ function: Function, _ entry: Entry?, isListing: Bool = false, allowance: Int64 = 0,
+        _ body: (Entry) -> CK_RV
+    ) throws(PKCS11Error) {
+        let module = module
+        try state.perform(function) { () throws(PKCS11Error) in
+            try module.call(function, entry, isListing: isListing, allowance: allowance, body)
+        }
+    }
+
+    /// `Module.output` in this session.
+    func output<Entry>(
+        _ function: Function, _ entry: Entry?, expecting expected: Int, limit: Int,
+        _ body: (Entry, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<CK_ULONG>) -> CK_RV
+    ) throws(PKCS11Error) -> [UInt8] {
+        let module = module
+        return try state.perform(function) { () throws(PKCS11Error) in
+            try module.output(function, entry, expecting: expected, limit: limit, body)
+        }
     }
 }
 
@@ -64,24 +93,16 @@ package struct SessionInfo: Hashable, Sendable {
 extension Token {
     /// Opens a session (C_OpenSession), without notifications from the module.
     package func openSession(readWrite: Bool) throws(PKCS11Error) -> Session {
-        var handle: CK_SESSION_HANDLE = 0
+        let registry = module.registry(ofSlot: slotID)
         let flags = CKF_SERIAL_SESSION | (readWrite ? CKF_RW_SESSION : 0)
-        try module.call(.openSession, module.functions.pointee.C_OpenSession) {
-            $0(slotID, flags, nil, nil, &handle)
+        for _ in 0..<Limits.reusedSessions {
+            var handle: CK_SESSION_HANDLE = 0
+            try module.call(.openSession, module.functions.pointee.C_OpenSession) {
+                $0(slotID, flags, nil, nil, &handle)
+            }
+            let session = Session(self, registry, SessionState(handle))
+            if registry.add(session.state) { return session }
         }
-        return Session(module: module, slotID: slotID, handle: handle)
+        throw PKCS11Error(.openSession, .sessionCount)
     }
-}
-
-/// The module's number for an object, valid in this process until the object or (for session objects) its
-/// session goes away. Not an identity: two nodes, or two runs, see different handles for the same key.
-package struct ObjectHandle: Hashable, Sendable {
-    let rawValue: CK_OBJECT_HANDLE
-
-    init(_ rawValue: CK_OBJECT_HANDLE) { self.rawValue = rawValue }
-
-    /// The handle as a number, and back.
-    package var number: UInt { rawValue }
-    /// Takes a number that was a handle of this very process.
-    package init(number: UInt) { rawValue = number }
 }

@@ -9,7 +9,9 @@ extension Session {
         _ template: Template, of object: ObjectHandle
     ) throws(PKCS11Error) {
         let handle = handle
-        try module.call(.setAttributeValue, module.functions.pointee.C_SetAttributeValue) { entry in
+        try verifyBeforeChange(object)
+        defer { registry.noteChange(of: object) }
+        try call(.setAttributeValue, module.functions.pointee.C_SetAttributeValue) { entry in
             template.withCKAttributes { entry(handle, object.rawValue, $0, $1) }
         }
     }

@@ -9,13 +9,15 @@ extension Session {
     ) throws(PKCS11Error) -> [UInt8] {
         let handle = handle
         var data = data
-        try module.call(.signInit, module.functions.pointee.C_SignInit) { entry in
-            mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
-        }
-        let limit = Limits.outputBytes
-        let entry = module.functions.pointee.C_Sign
-        return try module.output(.sign, entry, expecting: 512, limit: limit) { entry, bytes, length in
-            entry(handle, &data, CK_ULONG(data.count), bytes, length)
+        return try using([key] + mechanism.objects, discard: { $0.wipe() }) { () throws(PKCS11Error) in
+            try call(.signInit, module.functions.pointee.C_SignInit) { entry in
+                mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
+            }
+            let limit = Limits.outputBytes
+            let entry = module.functions.pointee.C_Sign
+            return try output(.sign, entry, expecting: 512, limit: limit) { entry, bytes, length in
+                entry(handle, &data, CK_ULONG(data.count), bytes, length)
+            }
         }
     }
 }

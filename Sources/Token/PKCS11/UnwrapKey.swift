@@ -9,18 +9,18 @@ extension Session {
     ) throws(PKCS11Error) -> ObjectHandle {
         let handle = handle
         var wrapped = wrapped
-        var key: CK_OBJECT_HANDLE = 0
-        try module.call(.unwrapKey, module.functions.pointee.C_UnwrapKey, isListing: template[.token] == true)
-        { entry in
-            mechanism.withCKMechanism { mechanism in
-                template.withCKAttributes { attributes, count in
-                    entry(
-                        handle, mechanism, unwrappingKey.rawValue, &wrapped, CK_ULONG(wrapped.count),
-                        attributes,
-                        count, &key)
+        return try creating(template, from: [unwrappingKey] + mechanism.objects) { key throws(PKCS11Error) in
+            try call(.unwrapKey, module.functions.pointee.C_UnwrapKey, isListing: template[.token] == true) {
+                entry in
+                mechanism.withCKMechanism { mechanism in
+                    template.withCKAttributes { attributes, count in
+                        entry(
+                            handle, mechanism, unwrappingKey.rawValue, &wrapped, CK_ULONG(wrapped.count),
+                            attributes,
+                            count, &key)
+                    }
                 }
             }
         }
-        return ObjectHandle(key)
     }
 }

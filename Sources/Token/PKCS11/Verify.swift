@@ -21,11 +21,13 @@ extension Session {
     ) throws(PKCS11Error) {
         let handle = handle
         var (data, signature) = (data, signature)
-        try module.call(.verifyInit, module.functions.pointee.C_VerifyInit) { entry in
-            mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
-        }
-        try module.call(.verify, module.functions.pointee.C_Verify) { entry in
-            entry(handle, &data, CK_ULONG(data.count), &signature, CK_ULONG(signature.count))
+        try using([key] + mechanism.objects) { () throws(PKCS11Error) in
+            try call(.verifyInit, module.functions.pointee.C_VerifyInit) { entry in
+                mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
+            }
+            try call(.verify, module.functions.pointee.C_Verify) { entry in
+                entry(handle, &data, CK_ULONG(data.count), &signature, CK_ULONG(signature.count))
+            }
         }
     }
 }

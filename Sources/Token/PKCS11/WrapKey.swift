@@ -10,14 +10,16 @@ extension Session {
         let handle = handle
         let memory = ParameterMemory()
         let entry = module.functions.pointee.C_WrapKey
-        // Longer than any private key: NSS asks for a longer buffer without saying how long.
-        let wrapped = try module.output(.wrapKey, entry, expecting: 8_192, limit: Limits.outputBytes) {
-            entry, bytes, length in
-            mechanism.withCKMechanism(in: memory) {
-                entry(handle, $0, wrappingKey.rawValue, key.rawValue, bytes, length)
+        return try using([wrappingKey, key] + mechanism.objects) { () throws(PKCS11Error) in
+            // Longer than any private key: NSS asks for a longer buffer without saying how long.
+            let wrapped = try output(.wrapKey, entry, expecting: 8_192, limit: Limits.outputBytes) {
+                entry, bytes, length in
+                mechanism.withCKMechanism(in: memory) {
+                    entry(handle, $0, wrappingKey.rawValue, key.rawValue, bytes, length)
+                }
             }
+            try memory.expectUnchanged(after: .wrapKey)
+            return wrapped
         }
-        try memory.expectUnchanged(after: .wrapKey)
-        return wrapped
     }
 }

@@ -102,7 +102,7 @@ package final class PKCS11Backend: EndpointBackend {
             throw EndpointFailure(.moduleUnavailable, detail: objection)
         }
         do {
-            let module = try Module(path: modulePath)
+            let module = try Module(path: modulePath, verifiesHandles: true)
             shared.change { $0.module = module }
             return module
         } catch {

@@ -123,8 +123,7 @@ extension DataWorker {
         contents[last].history.append(ObjectAttribute(Number.neverExtractable, !isExtractable))
         contents[last].publicHalf = contents[0].template.filter { $0.type == Number.ecPoint }
         contents[last].wrapped = try tokenOperator().wrapSessionKey(
-            handles[last], secretBytes: contents[last].secretBytes, for: destinations,
-            login: service.custodian.login().number)
+            handles[last], secretBytes: contents[last].secretBytes, for: destinations)
         let sealed = try contents.map { try seal($0) }
 
         let isLocked = contents.contains { content in

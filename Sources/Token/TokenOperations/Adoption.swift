@@ -114,7 +114,6 @@ extension TokenOperator {
             changes[.label] = label
         }
         guard !changes.types.isEmpty else { return }
-        defer { noteModified(replica) }
         guard try unlessPolicyRefuses({ try session.setAttributes(changes, of: replica) }) == nil else {
             return
         }

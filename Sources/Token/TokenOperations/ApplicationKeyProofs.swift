@@ -90,12 +90,7 @@ extension TokenOperator {
     private func publicAttributes(
         _ specification: ObjectSpecification, _ kind: ApplicationKey.Kind
     ) throws -> [ObjectAttribute] {
-        let template = Template {
-            $0[.objectClass] = .publicKey
-            $0[.token] = true
-            $0[.id] = specification.identity
-        }
-        guard let key = try session.findObjects(matching: template, limit: 1).first else {
+        guard let key = try keys(.publicKey, identity: specification.identity).first else {
             throw EndpointFailure(
                 .keyNotFound, detail: "the public key of \(specification.label) is missing from the token")
         }

@@ -17,7 +17,6 @@ extension TokenOperator {
     /// The same for one object.
     func restrict(_ key: ObjectHandle) throws {
         guard try session.attribute(.extractable, of: key) != false else { return }
-        defer { noteModified(key) }
         try session.setAttributes(Template { $0[.extractable] = false }, of: key)
         guard try session.attribute(.extractable, of: key) == false else {
             throw EndpointFailure(
@@ -31,23 +30,13 @@ extension TokenOperator {
         var count = 0
         var keys = try keys(identity: identity)
         if label.hasPrefix(ObjectLabel.prefix) {
-            for objectClass in [ObjectClass.privateKey, .publicKey] {
-                let template = Template {
-                    $0[.objectClass] = objectClass
-                    $0[.token] = true
-                    $0[.id] = identity
-                }
-                keys += try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-                    try session.attribute(.id, of: $0) == identity
-                }
-            }
+            keys += try self.keys(.privateKey, identity: identity) + self.keys(.publicKey, identity: identity)
         }
         for key in keys {
-            guard let found = try session.attribute(.label, of: key),
+            guard let found = key.identity[.label],
                 DecoratedLabel.plain(ReplicaLabel.original(found)) == DecoratedLabel.plain(label)
             else { continue }
             try session.destroyObject(key)
-            noteModified(key)
             count += 1
         }
         return count

@@ -24,12 +24,10 @@ extension TokenOperator {
                 throw EndpointFailure(.invalidRequest, detail: "diversify: \(error)")
             }
         }
-        if let known = masters[identity], known.algorithm == algorithm {
+        if let known = masters[identity], known.algorithm == algorithm, known.handle.isValid {
             do {
                 return try derive(plans, from: known, reveals: reveals)
-            } catch let error as PKCS11Error
-                where [.keyHandleInvalid, .objectHandleInvalid].contains(error.returnValue)
-            {
+            } catch let error as PKCS11Error where error.isInvalidHandle {
                 // It was made anew meanwhile.
                 masters[identity] = nil
             }

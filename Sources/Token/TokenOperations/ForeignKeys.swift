@@ -52,8 +52,9 @@ extension TokenOperator {
             }
             if !foreign.identity.isEmpty { $0[.id] = foreign.identity }
         }
-        let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            try isForeign($0, foreign)
+        let found = try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates).filter {
+            ReplicaLabel.original($0.identity[.label] ?? "") == foreign.label
+                && $0.identity[.id] ?? [] == foreign.identity
         }
         guard let object = found.first else {
             throw EndpointFailure(.keyNotFound, detail: "no key labelled '\(foreign.label)' with that CKA_ID")
@@ -64,19 +65,6 @@ extension TokenOperator {
                 detail: "\(found.count) keys have the label '\(foreign.label)' and the same CKA_ID")
         }
         return object
-    }
-
-    private func isForeign(_ object: ObjectHandle, _ foreign: ForeignKey) throws -> Bool {
-        let attributes = try session.attributes(of: object, ObjectLimits.described)
-        guard ReplicaLabel.original(attributes[.label] ?? "") == foreign.label else { return false }
-        return attributes[.id] ?? [] == foreign.identity
-    }
-
-    private func mayUnwrap(_ object: ObjectHandle, labelled label: String) throws -> Bool {
-        let types = [AttributeKey<String>.label.type, AttributeKey<Bool>.unwrap.type]
-        let attributes = try session.attributes(of: object, types)
-        guard let found = attributes[.label], found == label else { return false }
-        return attributes[.unwrap] == true
     }
 
     // MARK: Wrapped keys
@@ -186,8 +174,8 @@ extension TokenOperator {
             $0[.token] = true
             $0[.label] = label
         }
-        let found = try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            try mayUnwrap($0, labelled: label)
+        let found = try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates).filter {
+            try $0.identity[.label] == label && session.attribute(.unwrap, of: $0) == true
         }
         guard let key = found.first else {
             throw EndpointFailure(

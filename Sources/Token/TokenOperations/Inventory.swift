@@ -5,7 +5,8 @@
 import ClusterModel
 import PKCS11
 
-/// The token objects by handle.
+/// The token objects by handle. An entry is dropped when `HandleRegistry` reports a change. The handles are never used
+/// to compute with an object or to change it.
 struct Inventory {
     struct Entry {
         var objectClass: ObjectClass?
@@ -117,11 +118,6 @@ extension TokenOperator {
         }
     }
 
-    /// Makes the next scan read the object again.
-    func noteModified(_ handle: ObjectHandle) {
-        cache.modified.withLock { if $0.count < ObjectLimits.scanned { $0.insert(handle.number) } }
-    }
-
     private func list(_ inventory: inout Inventory) throws {
         let handles = Set(
             try session.findObjects(
@@ -132,12 +128,10 @@ extension TokenOperator {
             throw EndpointFailure(
                 .invalidRequest, detail: "scan: the token has more than \(ObjectLimits.scanned) objects")
         }
-        let modified = cache.modified.withLock { numbers in
-            defer { numbers = [] }
-            return numbers
-        }
+        let modified = session.registry.takeChanges()
+        if modified == nil { inventory = Inventory() }
         inventory.entries = inventory.entries.filter {
-            handles.contains($0.key) && !modified.contains($0.key.number)
+            handles.contains($0.key) && modified?.contains($0.key.number) != true
         }
         inventory.backlog.formIntersection(handles)
         inventory.recent = handles.subtracting(inventory.entries.keys).subtracting(inventory.backlog)

@@ -9,13 +9,9 @@ extension TokenOperator {
     func keys(_ objectClass: ObjectClass = .secretKey, identity: [UInt8]) throws -> [ObjectHandle] {
         let template = Template {
             $0[.objectClass] = objectClass
-            $0[.token] = true
             $0[.id] = identity
         }
-        // A module that matches loosely must not lead us to a foreign key.
-        return try session.findObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            try session.attribute(.id, of: $0) == identity
-        }
+        return try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates)
     }
 
     /// The secret key with this CKA_ID, which must be of `algorithm`. Nil when there is none.

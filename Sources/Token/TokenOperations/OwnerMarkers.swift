@@ -48,10 +48,17 @@ extension TokenOperator {
             $0[.token] = true
             $0[.label] = OwnerMarker.label
         }
-        return try session.findObjects(matching: template, limit: Self.markerLimit).compactMap { object in
-            let value = try session.attribute(.value, of: object).flatMap { OwnerMarker(bytes: $0) }
-            let marker = try value ?? session.attribute(.id, of: object).flatMap { OwnerMarker(bytes: $0) }
-            return marker.map { (object: object, marker: $0) }
+        let found = try session.findTokenObjects(matching: template, limit: Self.markerLimit) {
+            session, object throws(PKCS11Error) in
+            // One at a time, because some modules reject a call for an attribute that the object lacks.
+            let token = AttributeKey<Bool>.token.type
+            let data = try session.attributes(of: object, [token, AttributeKey<[UInt8]>.value.type])
+            guard data[.value].flatMap({ OwnerMarker(bytes: $0) }) == nil else { return data }
+            return try session.attributes(of: object, [token, AttributeKey<[UInt8]>.id.type])
+        }
+        return found.compactMap { object in
+            (object.identity[.value] ?? object.identity[.id]).flatMap { OwnerMarker(bytes: $0) }
+                .map { (object: object, marker: $0) }
         }.sorted { $0.marker.bytes.lexicographicallyPrecedes($1.marker.bytes) }
     }
 

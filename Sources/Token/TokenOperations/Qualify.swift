@@ -203,13 +203,13 @@ final class TrialRun {
             }
         }
         // Keys of earlier runs go first, so that a token that destroys nothing does not collect more of them.
-        let leftovers = try hsm.session.findObjects(
+        let leftovers = try hsm.session.findTokenObjects(
             matching: Template {
                 $0[.objectClass] = .secretKey
                 $0[.token] = true
                 $0[.label] = Self.label
             }, limit: ObjectLimits.duplicates
-        ).filter { (try? hsm.session.attribute(.label, of: $0)).map(DecoratedLabel.plain) == Self.label }
+        ).filter { $0.identity[.label].map(DecoratedLabel.plain) == Self.label }
         if !leftovers.isEmpty,
             try !storageTrial(
                 "destroy the key of an earlier trial", .noDestroy, { try leftovers.forEach(destroy) }),

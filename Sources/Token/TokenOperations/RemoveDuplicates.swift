@@ -12,7 +12,7 @@ extension TokenOperator {
         _ specification: KeySpecification, challenge: [UInt8], proof expected: KeyProof
     ) throws -> Int {
         let keys = try keys(identity: specification.identity).filter { key in
-            guard let label = try session.attribute(.label, of: key) else { return false }
+            guard let label = key.identity[.label] else { return false }
             return DecoratedLabel.plain(ReplicaLabel.original(label))
                 == DecoratedLabel.plain(specification.label)
         }

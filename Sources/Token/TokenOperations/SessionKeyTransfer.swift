@@ -7,24 +7,20 @@ import PKCS11
 /// An AES session key that wraps other keys, and its own wrapped form for each transport key.
 struct IntermediateKey {
     var handle: ObjectHandle
-    /// The login under which the handle is valid.
-    var login: Int
     var wrapped: [TransportPublicKey: [UInt8]] = [:]
 }
 
 extension TokenOperator {
     /// Wraps an extractable session key for each destination that has a key wrap in common with this token.
-    /// - Parameters:
-    ///   - secretBytes: The length of a secret key; nil for a private key.
-    ///   - login: Changes whenever the token may have lost its session objects.
+    /// - Parameter secretBytes: The length of a secret key; nil for a private key.
     package func wrapSessionKey(
-        _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey], login: Int
+        _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey]
     ) throws -> [String: WrappedKey] {
         // Unlike a replica, a restored key is not compared with the original, so padding would go unnoticed.
         if let bytes = secretBytes, bytes == 0 || bytes > Self.directWrapBytes && !bytes.isMultiple(of: 8) {
             return [:]
         }
-        if intermediateKey?.login != login { intermediateKey = nil }
+        if intermediateKey?.handle.isValid == false { intermediateKey = nil }
         var encrypted: [KeyWrap: [UInt8]] = [:]
         return try destinations.compactMapValues { destination in
             try EndpointRequest.transportKey.validate(destination)
@@ -40,7 +36,7 @@ extension TokenOperator {
                     return nil
                 }
             }
-            let (handle, wrappedIntermediate) = try intermediate(for: destination, login: login)
+            let (handle, wrappedIntermediate) = try intermediate(for: destination)
             let bytes = try encrypted[way] ?? session.wrapKey(key, under: handle, using: mechanism)
             encrypted[way] = bytes
             return WrappedKey(
@@ -59,14 +55,11 @@ extension TokenOperator {
         return try unwrap(wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf)
     }
 
-    private func intermediate(for destination: TransportPublicKey, login: Int) throws -> (
-        ObjectHandle, [UInt8]
-    ) {
+    private func intermediate(for destination: TransportPublicKey) throws -> (ObjectHandle, [UInt8]) {
         let key =
             try intermediateKey
             ?? IntermediateKey(
-                handle: session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source),
-                login: login)
+                handle: session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source))
         intermediateKey = key
         let wrapped = try key.wrapped[destination] ?? encrypt(key.handle, for: destination)
         intermediateKey?.wrapped[destination] = wrapped

@@ -11,8 +11,6 @@ package final class TokenCache: Sendable {
     let wrapsWithSHA256 = Mutex<Bool?>(nil)
     /// Held for a whole scan, so that scans do not mix their listings.
     let inventory = Mutex(Inventory())
-    /// The handles of objects that this process has modified since the last scan.
-    let modified = Mutex<Set<UInt>>([])
 
     package init() {}
 }

@@ -16,7 +16,7 @@ package final class TokenOperator {
     let cache: TokenCache
     private var lastInfo: TokenInfo?
     private var checksLogin = false
-    /// Master keys that cards' keys were derived from, by CKA_ID: they need not be looked for each time.
+    /// Master keys that cards' keys were derived from, by CKA_ID. An entry is replaced when its handle is invalid.
     var masters: [[UInt8]: MasterObject] = [:]
     private var lastDetails: (mechanisms: [MechanismType], details: [MechanismDescription])?
     /// What wraps a key in each way, as far as it was asked for; nil for what the token cannot do.

@@ -32,8 +32,10 @@ extension TokenOperator {
             $0[.label] = Self.transportLabel
         }
         // A key of that label which can be taken out or decrypts is none of ours, whoever planted it there.
-        return try session.findObjects(matching: template, limit: TransportKeyLimits.keysPerToken).filter {
+        return try session.findTokenObjects(matching: template, limit: TransportKeyLimits.keysPerToken).filter
+        {
             key in
+            guard key.identity[.label].map(DecoratedLabel.plain) == Self.transportLabel else { return false }
             let attributes = try session.attributes(
                 of: key,
                 [
@@ -65,12 +67,7 @@ extension TokenOperator {
     }
 
     private func publicExponent(identity: [UInt8]) throws -> [UInt8]? {
-        let template = Template {
-            $0[.objectClass] = .publicKey
-            $0[.token] = true
-            $0[.id] = identity
-        }
-        guard let key = try session.findObjects(matching: template, limit: 1).first else { return nil }
+        guard let key = try keys(.publicKey, identity: identity).first else { return nil }
         return try session.attribute(.publicExponent, of: key)
     }
 

@@ -16,7 +16,8 @@ extension TokenOperator {
     /// Errors that say nothing about what a token allows, including the connection errors of Primus.
     static let transient: Set<ReturnValue> = [
         .hostMemory, .deviceError, .deviceMemory, .deviceRemoved, .sessionClosed, .sessionHandleInvalid,
-        .tokenNotPresent, .userNotLoggedIn, ReturnValue(0x8000_000C), ReturnValue(0x8000_0018),
+        .objectHandleInvalid, .tokenNotPresent, .userNotLoggedIn, ReturnValue(0x8000_000C),
+        ReturnValue(0x8000_0018),
         ReturnValue(0x8000_003B), ReturnValue(0x8000_5015),
     ]
 

@@ -47,7 +47,7 @@ package final class SoftHSMFixture: Sendable {
         }
         modulePath = path
         folder = try Self.makeFolder()
-        module = try Module(path: path)
+        module = try Module(path: path, verifiesHandles: true)
         // All tokens are made before any test runs: the slot list then never changes under a test's feet.
         tokens = try (0..<Self.tokenCount).map { [module] in
             try Self.makeToken(module, label: "fixture-\($0)")

@@ -1,0 +1,159 @@
+// Another process can destroy an object, and a module can reconnect, without this process being told. The handle may
+// then name another key, and the module computes with it and returns CKR_OK. So a result counts only if the handle
+// still has its object's identity after the call. A check before the call would leave a gap, and some modules look the
+// key up again at each step. Calls that cannot be undone are checked before instead.
+
+internal import CP11Kit
+
+extension Session {
+    /// Errors after which the session cannot verify anything, and which say nothing about a key or an input.
+    private static let inconclusive: Set<ReturnValue> = [
+        .sessionHandleInvalid, .sessionClosed, .deviceRemoved, .tokenNotPresent, .userNotLoggedIn,
+        .bufferTooSmall, .answerOutOfBounds,
+    ]
+
+    private static var stale: PKCS11Error { PKCS11Error(.getAttributeValue, .objectHandleInvalid) }
+
+    /// Runs calls that compute with `objects`. Throws CKR_OBJECT_HANDLE_INVALID in place of their result or error if
+    /// one of the handles no longer names its object.
+    /// - Parameters:
+    ///   - mayBeDestroyed: Accepts a handle that names no object. Most modules complete an operation whose key is
+    ///     destroyed after it has begun.
+    ///   - discard: Undoes a result that does not count.
+    func using<Value>(
+        _ objects: [ObjectHandle], mayBeDestroyed: Bool = false, discard: (inout Value) -> Void = { _ in },
+        _ body: () throws(PKCS11Error) -> Value
+    ) throws(PKCS11Error) -> Value {
+        for object in objects { try requireValid(object, mayBeDestroyed: mayBeDestroyed) }
+        var value: Value
+        do {
+            value = try body()
+        } catch {
+            guard !Self.inconclusive.contains(error.returnValue) else { throw error }
+            let failure = error
+            do throws(PKCS11Error) {
+                for object in objects { try verify(object, mayBeDestroyed: mayBeDestroyed) }
+            } catch {
+                throw failure.isInvalidHandle ? failure : error
+            }
+            throw failure
+        }
+        do {
+            for object in objects { try verify(object, mayBeDestroyed: mayBeDestroyed) }
+        } catch {
+            discard(&value)
+            throw error
+        }
+        return value
+    }
+
+    /// Runs a call that creates an object from `sources` and enters its handle.
+    /// - Parameter isTokenObject: The default for a template without CKA_TOKEN.
+    func creating(
+        _ template: Template, from sources: [ObjectHandle] = [], isTokenObject: Bool = false,
+        _ body: (inout CK_OBJECT_HANDLE) throws(PKCS11Error) -> Void
+    ) throws(PKCS11Error) -> ObjectHandle {
+        try using(sources, discard: { try? destroy($0) }) { () throws(PKCS11Error) in
+            let login = registry.login
+            var handle: CK_OBJECT_HANDLE = 0
+            try body(&handle)
+            return created(handle, template, isTokenObject: isTokenObject, login: login)
+        }
+    }
+
+    func created(
+        _ handle: CK_OBJECT_HANDLE, _ template: Template, isTokenObject: Bool = false, login: LoginPeriod
+    ) -> ObjectHandle {
+        guard registry.verifiesObjects else { return ObjectHandle(handle) }
+        let isTokenObject = template[.token] ?? isTokenObject
+        // Only this process has its session objects, so the registry tells them apart.
+        let identity = Template {
+            $0[.token] = isTokenObject
+            if isTokenObject { $0[.id] = template[.id] }
+        }
+        return registry.add(
+            created: handle, identity: identity,
+            record: ObjectRecord(login: login, owner: isTokenObject ? nil : state))
+    }
+
+    /// Call before changing or destroying an object.
+    func verifyBeforeChange(_ object: ObjectHandle) throws(PKCS11Error) {
+        try requireValid(object)
+        guard let record = object.record, !state.hasJustVerified(record) else { return }
+        try verify(object)
+    }
+
+    /// Reads attributes together with the object's identity, which costs no further call.
+    func readVerified(_ object: ObjectHandle, _ wanted: [SizedAttribute]) throws(PKCS11Error) -> Template {
+        guard object.record != nil else { return try readValues(object, wanted) }
+        try requireValid(object)
+        let identity = object.identity.sized
+        var values: Template
+        do {
+            // The identity comes first, because some modules stop at an attribute that they do not reveal.
+            values = try readValues(
+                object, identity + wanted.filter { one in !identity.contains { $0.type == one.type } })
+        } catch {
+            try verify(object)
+            throw error
+        }
+        do {
+            try compare(values, with: object)
+        } catch {
+            values.wipe()
+            throw error
+        }
+        values.attributes.removeAll { one in !wanted.contains { $0.type == one.type } }
+        return values
+    }
+
+    func requireValid(_ object: ObjectHandle, mayBeDestroyed: Bool = false) throws(PKCS11Error) {
+        guard let record = object.record else { return }
+        guard mayBeDestroyed ? !record.mayBeReassigned : record.isPresent else { throw Self.stale }
+    }
+
+    private func verify(_ object: ObjectHandle, mayBeDestroyed: Bool = false) throws(PKCS11Error) {
+        guard let record = object.record else { return }
+        let values: Template
+        do {
+            values = try readValues(object, object.identity.sized)
+        } catch {
+            if error.isInvalidHandle {
+                record.markAbsent()
+                return try requireValid(object, mayBeDestroyed: mayBeDestroyed)
+            }
+            if error.returnValue == .bufferTooSmall || error.returnValue == .answerOutOfBounds {
+                return try compare(Template(), with: object)
+            }
+            // Modules report a destroyed object in many ways, and a token object can be found again.
+            if record.owner == nil, !Self.inconclusive.contains(error.returnValue) { record.markAbsent() }
+            throw error
+        }
+        try compare(values, with: object, mayBeDestroyed: mayBeDestroyed)
+    }
+
+    private func compare(_ values: Template, with object: ObjectHandle, mayBeDestroyed: Bool = false)
+        throws(PKCS11Error)
+    {
+        guard let record = object.record else { return }
+        guard values.includes(object.identity) else {
+            record.markReassigned()
+            registry.noteChange(of: object)
+            throw Self.stale
+        }
+        // All session objects have the same identity, so whatever responds for a destroyed one is another.
+        try requireValid(object, mayBeDestroyed: mayBeDestroyed && record.owner == nil)
+        state.noteVerified(record)
+    }
+}
+
+extension PKCS11Error {
+    /// The handle of a key or another object names nothing, or no longer what it did.
+    package var isInvalidHandle: Bool {
+        returnValue == .objectHandleInvalid || returnValue == .keyHandleInvalid
+    }
+}
+
+extension Template {
+    fileprivate var sized: [SizedAttribute] { attributes.map { ($0.type, $0.bytes.count) } }
+}

@@ -1,0 +1,65 @@
+// A module that has lost a session may give its handle to the next one. Calls through the old handle would then
+// continue another thread's operation, or close its session. Every call in a session therefore passes through here.
+
+internal import CP11Kit
+internal import RingLink
+import Synchronization
+
+/// Whether a session handle still names its session.
+final class SessionState: Sendable {
+    /// An object whose handle the latest call has verified.
+    private struct Verification {
+        var record: ObjectRecord
+        var time: Int64
+    }
+
+    /// A verification counts as immediately preceding for this long, which excludes a thread that was suspended.
+    private static let recentNanoseconds: Int64 = 5_000_000
+
+    let handle: CK_SESSION_HANDLE
+    private let open = Atomic(true)
+    /// Locked during each call, so that the handle cannot change its holder meanwhile.
+    private let latest = UnfairMutex<Verification?>(nil)
+
+    init(_ handle: CK_SESSION_HANDLE) { self.handle = handle }
+
+    var isOpen: Bool { open.load(ordering: .sequentiallyConsistent) }
+
+    /// Makes a call, unless the session has ended.
+    func perform<Value>(_ function: Function, _ call: () throws(PKCS11Error) -> Value) throws(PKCS11Error)
+        -> Value
+    {
+        try latest.withLock { latest throws(PKCS11Error) in
+            latest = nil
+            guard isOpen else { throw PKCS11Error(function, .sessionHandleInvalid) }
+            // The session's objects must be invalid before the module can reuse their handles.
+            if function == .closeSession { open.store(false, ordering: .sequentiallyConsistent) }
+            do throws(PKCS11Error) {
+                return try call()
+            } catch {
+                if error.returnValue == .sessionHandleInvalid || error.returnValue == .sessionClosed {
+                    open.store(false, ordering: .sequentiallyConsistent)
+                }
+                throw error
+            }
+        }
+    }
+
+    /// Ends the session without a call, after any call in progress. True if it was open.
+    func invalidate() -> Bool {
+        latest.withLock { latest in
+            latest = nil
+            return open.exchange(false, ordering: .sequentiallyConsistent)
+        }
+    }
+
+    func noteVerified(_ record: ObjectRecord) {
+        latest.withLock { $0 = isOpen ? Verification(record: record, time: RingClock.now()) : nil }
+    }
+
+    func hasJustVerified(_ record: ObjectRecord) -> Bool {
+        latest.withLock { latest in
+            latest.map { $0.record === record && RingClock.now() - $0.time < Self.recentNanoseconds } ?? false
+        }
+    }
+}

@@ -24,6 +24,9 @@ package struct ApplicationUser: Hashable, Sendable, Codable {
     /// The previous password is accepted until `previousExpiresAt`, in seconds since 1970.
     package var previousHash: String?
     package var previousExpiresAt: Int64?
+    /// The registry revision at which a disabled or removed user was last admitted again. Logins and session keys from
+    /// earlier revisions stay invalid.
+    package var validSince: UInt64?
 
     package init(name: String, role: Role, passwordHash: String) {
         self.name = name
@@ -59,6 +62,8 @@ package struct ApplicationAccess: Hashable, Sendable, Codable {
     package var masterKeyUsers: [String]?
     /// The owners of private data objects that were moved, by `name(ofSealed:)`.
     package var movedData: [String: ObjectOwner] = [:]
+    /// The revision of the catalog's user registry; nil while that has no users.
+    package var revision: UInt64?
 
     package init() {}
 

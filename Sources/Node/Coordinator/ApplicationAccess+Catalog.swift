@@ -11,6 +11,7 @@ extension ApplicationAccess {
         let registry = catalog.partitions
         users = registry.users.values.sorted { $0.name < $1.name }
         removedUsers = registry.removedUsers
+        revision = users.isEmpty ? nil : registry.revision
         requiresLogin = registry.requiresLogin
         hidesDefaultPartition = registry.hidesDefaultPartition
         rejectsOlderProviders = registry.publicDirectory == false

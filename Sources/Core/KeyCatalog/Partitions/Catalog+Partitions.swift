@@ -21,6 +21,7 @@ extension Catalog {
             return .done
         }
         var next = partitions
+        let revision = partitions.revision &+ 1
         switch command {
         case .create(let name, let label, let settings):
             try next.create(name, label)
@@ -29,7 +30,8 @@ extension Catalog {
         case .delete(let name):
             try demandDeletable(try next.partition(name))
             next.all.removeAll { $0.name == name }
-        case .addUser(var user, let partition):
+        case .addUser(var user, let partition, _):
+            if command.revokes, next.removedUsers.contains(user.name) { user.validSince = revision }
             user.slot = try next.partition(partition).slot
             try next.add(user)
         case .importUsers(let users):
@@ -49,7 +51,11 @@ extension Catalog {
         case .disableUser(let name, let configured):
             if let configured { try next.addIfUnknown(configured) }
             try next.update(name) { $0.isDisabled = true }
-        case .enableUser(let name): try next.update(name) { $0.isDisabled = nil }
+        case .enableUser(let name, _):
+            try next.update(name) { user in
+                if command.revokes, user.isDisabled == true { user.validSince = revision }
+                user.isDisabled = nil
+            }
         case .removeUser(let name, let isConfigured):
             guard next.users.removeValue(forKey: name) != nil || isConfigured,
                 !next.removedUsers.contains(name)
@@ -64,7 +70,7 @@ extension Catalog {
             return .done
         }
         next.requests = next.requests.suffix(Self.rememberedRequests - 1) + [.init(id: id, digest: digest)]
-        next.revision &+= 1
+        next.revision = revision
         partitions = next
         changes.append(registryRow)
         return .done

@@ -6,7 +6,8 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     case create(name: String, tokenLabel: String, PartitionSettings)
     case change(name: String, PartitionSettings)
     case delete(name: String)
-    case addUser(ApplicationUser, partition: String)
+    /// With `revokes`, logins and session keys of an earlier user with this name stay invalid.
+    case addUser(ApplicationUser, partition: String, revokes: Bool? = nil)
     /// Adds users from node.yaml to the default partition, except those that the catalog has or has removed.
     case importUsers([ApplicationUser])
     case setPassword(user: String, hash: String, overlapSeconds: Int64, at: Int64)
@@ -14,7 +15,8 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     case changeUser(String, role: ApplicationUser.Role?, partition: String?, certificate: String?)
     /// `configured` is the user's entry in node.yaml, which is imported if the catalog has none.
     case disableUser(String, configured: ApplicationUser?)
-    case enableUser(String)
+    /// With `revokes`, logins and session keys from before the user was disabled stay invalid.
+    case enableUser(String, revokes: Bool? = nil)
     case removeUser(String, isConfigured: Bool)
     /// Moves keys, with both halves of a pair, and other objects.
     case move(numbers: [UInt64], to: String)
@@ -24,6 +26,15 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     case noteOlderProvider
 
     package static let version: UInt64 = 11
+    /// Older nodes would ignore `revokes`, and store another catalog.
+    package static let revocationVersion: UInt64 = 12
+
+    var revokes: Bool {
+        switch self {
+        case .addUser(_, _, let revokes), .enableUser(_, let revokes): revokes == true
+        default: false
+        }
+    }
 }
 
 /// Changes to a partition. Nil leaves a setting unchanged.
@@ -85,7 +96,7 @@ extension PartitionCommand {
             return ("partition.create", "\(name), token label \(label.quoted), \(settings.summary)")
         case .change(let name, let settings): return ("partition.change", "\(name): \(settings.summary)")
         case .delete(let name): return ("partition.delete", name)
-        case .addUser(let user, let partition):
+        case .addUser(let user, let partition, _):
             return ("user.add", "\(user.name): " + Self.summary(user.role, partition, user.certificate ?? ""))
         case .importUsers(let users):
             return ("user.import", users.map { "\($0.name) (\($0.role.rawValue))" }.joined(separator: ", "))
@@ -94,7 +105,7 @@ extension PartitionCommand {
         case .changeUser(let name, let role, let partition, let certificate):
             return ("user.change", "\(name): " + Self.summary(role, partition, certificate))
         case .disableUser(let name, _): return ("user.disable", name)
-        case .enableUser(let name): return ("user.enable", name)
+        case .enableUser(let name, _): return ("user.enable", name)
         case .removeUser(let name, _): return ("user.remove", name)
         case .move(let numbers, let target):
             return (
@@ -109,7 +120,7 @@ extension PartitionCommand {
     /// Empty unless the command sets a password. A repetition with another password must not appear to succeed.
     var passwordHash: String {
         switch self {
-        case .addUser(let user, _): user.passwordHash
+        case .addUser(let user, _, _): user.passwordHash
         case .setPassword(_, let hash, _, _): hash
         default: ""
         }

@@ -103,6 +103,12 @@ struct ClusterPartitions: PartitionService, ServicePart {
         try? await Task.sleep(for: Self.propagation)
     }
 
+    /// Nil during a rolling upgrade, which must not prevent changes to users.
+    private func revokes() async -> Bool? {
+        await onLoop { $0.snapshot.members(olderThan: PartitionCommand.revocationVersion).isEmpty }
+            ? true : nil
+    }
+
     private func command(for change: PartitionChange) async throws(ManagementError) -> PartitionCommand {
         switch change {
         case .create(let request):
@@ -140,7 +146,7 @@ struct ClusterPartitions: PartitionService, ServicePart {
             var user = ApplicationUser(
                 name: request.name, role: request.role ?? .user, passwordHash: request.passwordHash)
             user.certificate = request.certificate
-            return .addUser(user, partition: request.partition)
+            return .addUser(user, partition: request.partition, revokes: await revokes())
         case .importUsers:
             try await demandSupportForUsers()
             return .importUsers(configured)
@@ -154,7 +160,7 @@ struct ClusterPartitions: PartitionService, ServicePart {
         case .disableUser(let name):
             try await demandSupportForUsers()
             return .disableUser(name, configured: configured.first { $0.name == name })
-        case .enableUser(let name): return .enableUser(name)
+        case .enableUser(let name): return .enableUser(name, revokes: await revokes())
         case .removeUser(let name):
             try await demandSupportForUsers()
             return .removeUser(name, isConfigured: configured.contains { $0.name == name })

@@ -67,6 +67,27 @@ import Testing
         }
     }
 
+    @Test func onlyAUserWhoIsAdmittedAgainGetsANewValidity() throws {
+        var ledger = prepared()
+        let user = ApplicationUser(name: "web", role: .user, passwordHash: "$6$a")
+        let add = PartitionCommand.addUser(user, partition: "default", revokes: true)
+        let enable = PartitionCommand.enableUser("web", revokes: true)
+        let disable = PartitionCommand.disableUser("web", configured: nil)
+        let remove = PartitionCommand.removeUser("web", isConfigured: false)
+        let steps: [(command: PartitionCommand, validSince: UInt64?)] = [
+            (add, nil), (enable, nil), (disable, nil), (enable, 4), (enable, 4), (remove, nil), (add, 7),
+            // Entries of older leaders replay with the result that they had.
+            (disable, 7), (.enableUser("web"), 7), (remove, nil), (.addUser(user, partition: "default"), nil),
+        ]
+        #expect(CatalogCommand.partitions(enable, identifier(1)).version == 12)
+        for (index, step) in steps.enumerated() {
+            _ = ledger.apply(.partitions(step.command, identifier(50 + UInt64(index))))
+            #expect(ledger.catalog.partitions.revision == UInt64(index + 1))
+            #expect(ledger.catalog.partitions.users["web"]?.validSince == step.validSince)
+        }
+        #expect(try Catalog(rows: Array(ledger.rows.values)) == ledger.catalog)
+    }
+
     @Test func aRepeatedRequestIsRecordedAsOneAndCannotSetAnotherPassword() {
         var ledger = prepared()
         let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: identifier(50))

@@ -8,10 +8,28 @@ extension ObjectNumbers {
     package static let partitionRule: UInt64 = 0x8000_F001
     /// In a key's rules: it is a master key.
     package static let masterKeyRule: UInt64 = 0x8000_F002
+    /// In a key's rules: the name of its state, unless that is active.
+    package static let stateRule: UInt64 = 0x8000_F003
+    /// In a key's rules: it is destroyed, and listed only because session keys that were made from it stay restricted.
+    package static let destroyedRule: UInt64 = 0x8000_F004
+}
+
+extension [ObjectAttribute] {
+    /// The partition in a key's rules.
+    package var partition: SlotNumber {
+        number(ObjectNumbers.partitionRule).map { SlotNumber(clamping: $0) } ?? Partition.defaultSlot
+    }
+
+    /// The state in a key's rules. One that this version does not know permits nothing.
+    package var keyState: KeyState {
+        guard let name = value(ObjectNumbers.stateRule) else { return .active }
+        return KeyState(rawValue: String(decoding: name, as: UTF8.self)) ?? .suspended
+    }
 }
 
 extension KeyPolicy {
     private static let guardedPrefix = Array("key rules, version 2:".utf8)
+    private static let packagesIdentifier = Array("session key packages".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
     func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
@@ -23,9 +41,16 @@ extension KeyPolicy {
         return isGuarded ? Self.guardedPrefix + identifier : identifier
     }
 
-    /// `keys` and `access` as the file stores them.
+    /// `keys`, `packagesValidSince` and `access` as the file stores them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
         var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
+        if packagesValidSince > 0 {
+            entries.append(
+                (
+                    Self.packagesIdentifier,
+                    [ObjectAttribute(ObjectNumbers.stateRule, number: packagesValidSince)]
+                ))
+        }
         let size = ApplicationObjectLimits.objectBytes
         for start in stride(from: 0, to: access.count, by: size) {
             entries.append(
@@ -41,6 +66,8 @@ extension KeyPolicy {
     mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) {
         if let part = rules.value(ObjectNumbers.value) {
             access += part
+        } else if identifier == Self.packagesIdentifier {
+            packagesValidSince = rules.number(ObjectNumbers.stateRule) ?? .max
         } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {
             keys[Array(identifier.dropFirst(Self.guardedPrefix.count))] = rules
         } else {

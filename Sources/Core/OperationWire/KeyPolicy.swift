@@ -35,6 +35,9 @@ package struct KeyPolicy: Hashable, Sendable {
     package var allowedDerivations: [UInt64] = []
     /// The pinned transport keys for which generated session keys are wrapped, by endpoint name.
     package var transportKeys: [String: TransportPublicKey] = [:]
+    /// Session key packages from before this time, in seconds since 1970, are invalid. `.max` while session key
+    /// failover is off.
+    package var packagesValidSince: UInt64 = 0
     /// CKA_ID of the storage key, which encrypts private data objects and session key packages. Nil until first use.
     package var storageKey: [UInt8]?
     /// The request with which a token host asks its node to generate the storage key.

@@ -26,6 +26,7 @@ final class KeyPolicyPublisher: Sendable {
     private let queue: DispatchQueue
     /// The policy from before the node started. A restarted node's catalog can be behind it.
     private let previous: KeyPolicy
+    private let packagesValidSince: UInt64
     private let inputs = Mutex<Inputs?>(nil)
     private let content = Mutex(Content())
     /// Whether the policy has an access section, on which the form of every entry depends.
@@ -48,6 +49,10 @@ final class KeyPolicyPublisher: Sendable {
         self.configuration = configuration
         previous =
             (try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))) ?? KeyPolicy()
+        // Turning failover on again must not bring back the packages that turning it off has invalidated.
+        packagesValidSince =
+            configuration.keyProtection.sessionKeyFailover
+            ? min(previous.packagesValidSince, UInt64(clamping: Clock.wallClockSeconds)) : .max
     }
 
     /// - Parameter mayBeBehind: No quorum has confirmed the node's state since it started.
@@ -64,6 +69,7 @@ final class KeyPolicyPublisher: Sendable {
         let catalog = node.catalog
         var policy = KeyPolicy(catalog, configuration.keyProtection)
         policy.access = ApplicationAccess(catalog, configuration).encoded
+        policy.packagesValidSince = packagesValidSince
         guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)
@@ -121,12 +127,24 @@ extension KeyPolicy {
         ObjectNumbers.allowedMechanisms, ObjectNumbers.storedAlwaysAuthenticate, ObjectNumbers.unwrapTemplate,
     ])
 
-    /// Nil for a key that applications may not use.
+    /// Nil for a key that token hosts need not know.
     fileprivate static func rules(of key: ManagedKey, _ partitions: PartitionRegistry) -> [ObjectAttribute]? {
-        guard key.state == .usable && !key.isDeleted && !key.isInternal && key.isFactoryKey != true else {
-            return nil
-        }
+        guard !key.isInternal && key.isFactoryKey != true else { return nil }
         var rules = key.partitionRules(in: partitions)
+        let state = key.lifecycle?.state ?? .active
+        if state != .active {
+            rules.append(ObjectAttribute(ObjectNumbers.stateRule, Array(state.rawValue.utf8)))
+        }
+        guard key.state == .usable && !key.isDeleted else {
+            // Destroying a key must not lift a restriction from the session keys that were made from it.
+            guard key.application != nil, state != .active || key.owner?.firstPartition != nil else {
+                return nil
+            }
+            return rules + [
+                ObjectAttribute(ObjectNumbers.destroyedRule, true),
+                ObjectAttribute(ObjectNumbers.copyable, false),
+            ]
+        }
         // A copy of a master key would escape the master key list and its rules.
         if key.application == nil { rules.append(ObjectAttribute(ObjectNumbers.copyable, false)) }
         for attribute in key.requestedAttributes

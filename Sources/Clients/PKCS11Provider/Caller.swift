@@ -77,6 +77,7 @@ extension Library {
         guard case .reply(let bytes) = answer, let reply = try? OperationReply(decoding: bytes) else {
             throw .device
         }
+        guard !reply.isCrashNotice else { throw .crash }
         return reply
     }
 

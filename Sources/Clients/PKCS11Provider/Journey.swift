@@ -74,6 +74,7 @@ struct Journey {
                 if case .deadlineExceeded = failure {
                     Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
                 }
+                if failure == .crashedHosts { Notice.crashedHosts() }
                 let refusal = refusal(failure)
                 if refusal == .notLoggedIn, unsuitable == .notLoggedIn {
                     library.login.isRejected.store(true, ordering: .relaxed)
@@ -253,7 +254,8 @@ struct Journey {
         guard let reply, reply.number == flight.number else {
             library.noteTouch(endpoint, of: view, by: session)
             forgetPlacements(on: endpoint)
-            ended(endpoint, .failure(Classification(returnValue: nil, failureClass: .gone)))
+            let lost = AttemptOutcome.failure(Classification(returnValue: nil, failureClass: .gone))
+            ended(endpoint, reply?.isCrashNotice == true ? .crashed : lost)
             return nil
         }
         // C_GetAttributeValue succeeds in part.
@@ -313,6 +315,7 @@ struct Journey {
         case .busy: .busy
         case .unsuitable: unsuitable ?? .keyHandle
         case .noEndpoint: .device
+        case .crashedHosts: .crash
         }
     }
 

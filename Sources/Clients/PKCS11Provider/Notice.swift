@@ -24,6 +24,12 @@ enum Notice {
                 + "in provider.conf.")
     }
 
+    static func crashedHosts() {
+        failure(
+            "a call crashed the HSM's module in two token hosts and was not sent to another. Check the call's "
+                + "mechanism and parameters; the audit log has details under token-host.crash.")
+    }
+
     /// Says why something does not work. The text must hold no secrets.
     static func failure(_ text: String) {
         let line = "\(name): \(text)"

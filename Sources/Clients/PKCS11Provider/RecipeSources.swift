@@ -39,10 +39,15 @@ extension Library {
         }
         for object in dependents { object.hasLostSource.store(true, ordering: .relaxed) }
         let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
-        for route in view.router.ranked(view.usable.intersection(view.able(key))) {
+        var crashes = 0
+        for route in view.router.ranked(view.usable.intersection(view.able(key)))
+        where crashes < RoutedCall.crashLimit {
             for object in dependents {
                 let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
-                guard (try? reference(to: .session(object), on: route, of: view, until: until)) != nil else {
+                do throws(Refusal) {
+                    _ = try reference(to: .session(object), on: route, of: view, until: until)
+                } catch {
+                    if error.isCrash { crashes += 1 }
                     break
                 }
             }

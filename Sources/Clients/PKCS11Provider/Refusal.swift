@@ -6,6 +6,8 @@ internal import CCryptoki
 /// A return value other than CKR_OK.
 struct Refusal: Error, Hashable {
     let code: CK_RV
+    /// The request crashed a token host.
+    private(set) var isCrash = false
     init(_ code: CK_RV) { self.code = code }
 
     static let arguments = Refusal(CKR_ARGUMENTS_BAD)
@@ -20,6 +22,11 @@ struct Refusal: Error, Hashable {
     static let writeProtected = Refusal(CKR_TOKEN_WRITE_PROTECTED)
     static let readOnly = Refusal(CKR_SESSION_READ_ONLY)
     static let device = Refusal(CKR_DEVICE_ERROR)
+    static let crash = {
+        var refusal = Refusal.device
+        refusal.isCrash = true
+        return refusal
+    }()
     static let busy = Refusal(CKR_DEVICE_MEMORY)
     static let dataLength = Refusal(CKR_DATA_LEN_RANGE)
     static let unsupported = Refusal(CKR_FUNCTION_NOT_SUPPORTED)

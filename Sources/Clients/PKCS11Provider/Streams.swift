@@ -78,6 +78,7 @@ extension Library {
         _ make: (StreamNumber) -> Operation
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
+        var crashes = 0
         while true {
             if operation.stream == nil { try open(&operation, excluding: lost, with: [], &state, session) }
             guard let stream = operation.stream else { throw .device }
@@ -94,6 +95,19 @@ extension Library {
             else { throw .device }
             lost.insert(stream.endpoint)
             operation.stream = nil
+            if refusal.isCrash {
+                crashes += 1
+                guard crashes < RoutedCall.crashLimit else {
+                    Notice.crashedHosts()
+                    throw refusal
+                }
+                let view = stream.view
+                let able = operation.sources.reduce(view.usable.subtracting(lost)) {
+                    $0.intersection(view.able($1))
+                }
+                lost = lost.union(
+                    able.subtracting(view.router.candidates(able, afterCrashOn: stream.endpoint)))
+            }
             try reopen(&operation, after: stream, excluding: lost, &state, session)
         }
     }

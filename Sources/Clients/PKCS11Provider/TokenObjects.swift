@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -205,6 +206,19 @@ extension Library {
         var shown: Set<Int> = []
         var remade: Set<Int> = []
         var last = Refusal.device
+        var crashes = 0
+        func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
+            hosts.removeFirst()
+            guard refusal.isCrash else { return }
+            crashes += 1
+            guard crashes < RoutedCall.crashLimit else {
+                Notice.crashedHosts()
+                throw .device
+            }
+            let others = view.router.candidates(
+                hosts.reduce(EndpointSet()) { $0.union(EndpointSet($1)) }, afterCrashOn: host)
+            hosts.removeAll { !others.contains($0) }
+        }
         while let host = hosts.first {
             let now = network.now().nanoseconds
             guard now < end else { throw .device }
@@ -214,8 +228,8 @@ extension Library {
                 operation = try self.operation(id, request, value, on: host, of: view, until: until)
             } catch {
                 guard mayDoBetterElsewhere(error, than: host, of: view) else { throw error }
-                last = error
-                hosts.removeFirst()
+                last = Refusal(error.code)
+                try giveUp(on: host, after: error)
                 continue
             }
             let reply: OperationReply
@@ -223,7 +237,7 @@ extension Library {
                 reply = try exchange(operation, session: 0, with: host, of: view, until: until)
             } catch {
                 mayBeDone = true
-                hosts.removeFirst()
+                try giveUp(on: host, after: error)
                 continue
             }
             switch (CK_RV(clamping: reply.returnValue), reply.body) {

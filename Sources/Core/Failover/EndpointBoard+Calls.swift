@@ -32,7 +32,7 @@ extension EndpointBoard {
     private func afterNothing(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.roundStartsAt else { return wait(call, until: call.roundStartsAt) }
         let able = able(call)
-        let candidates = able.subtracting(call.failed)
+        let candidates = avoiding(call.crashedDevices, among: able.subtracting(call.failed))
         let age = now.nanoseconds - call.begunAt.nanoseconds
         for _ in 0..<Self.claimTries {
             switch preference(call, candidates, age, at: now) {
@@ -93,7 +93,8 @@ extension EndpointBoard {
     private func whileWaiting(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.hedgeAt else { return wait(call, until: call.hedgeAt) }
         holdAgainst(&call, at: now)
-        let candidates = able(call).subtracting(call.failed).subtracting(call.inFlight)
+        let candidates = avoiding(call.crashedDevices, among: able(call).subtracting(call.failed))
+            .subtracting(call.inFlight)
         guard !candidates.isEmpty else {
             guard call.hasPassingFailure, call.round + 1 < call.rounds else {
                 return wait(call, until: call.deadline.nanoseconds)
@@ -180,16 +181,24 @@ extension EndpointBoard {
             return .finished
         case .unsuitable:
             call.unsuitable.insert(attempt.endpoint)
-        case .notDelivered:
+        case .notDelivered, .crashed:
             call.failed.insert(attempt.endpoint)
             call.last = Classification(returnValue: nil, failureClass: .gone)
             call.hasPassingFailure = true
+            if outcome == .crashed { noteCrash(&call, on: attempt.endpoint) }
         case .failure(let classification):
             follow(&call, attempt, classification, hasRetried: hasRetried)
         }
         // What remains in flight is known to be stuck, so the next copy need not wait.
         if call.isWaiting, inFlightAreEjected(call) { call.hedgeAt = now.nanoseconds }
         return .goOn
+    }
+
+    private func noteCrash(_ call: inout RoutedCall, on position: Int) {
+        call.crashes += 1
+        call.crashedDevices = call.crashedDevices.union(endpoints[position].sameDevice).union(
+            EndpointSet(position))
+        if call.crashes >= RoutedCall.crashLimit { call.pending = .fail(.crashedHosts) }
     }
 
     private func follow(

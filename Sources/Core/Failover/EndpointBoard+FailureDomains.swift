@@ -20,6 +20,14 @@ extension EndpointBoard {
         return chosen.isEmpty ? candidates : chosen
     }
 
+    /// The candidates other than `routes`, if one of them is healthy. A module that crashes on one node is likely to
+    /// crash on the next, which would use up the request's last attempt.
+    func avoiding(_ routes: EndpointSet, among candidates: EndpointSet) -> EndpointSet {
+        guard !routes.isEmpty else { return candidates }
+        let others = candidates.subtracting(routes)
+        return others.contains(where: { score(of: $0).isWell }) ? others : candidates
+    }
+
     /// After a route has fallen silent, the node's other routes must pass a probe, unless they have answered meanwhile.
     /// Otherwise a silent node would delay one call for each of its HSMs.
     func suspectNode(of attempt: Attempt, at now: Instant) {

@@ -14,7 +14,7 @@ extension EndpointBoard {
             noteAnswer(attempt, isSuccess: true, at: now)
         case .unsuitable:
             noteAnswer(attempt, isSuccess: false, at: now)
-        case .notDelivered:
+        case .notDelivered, .crashed:
             noteFailure(position, isGone: true, answers: false, at: now)
         case .failure(let classification):
             switch classification.failureClass {

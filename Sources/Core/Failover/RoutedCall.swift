@@ -27,6 +27,8 @@ package enum AttemptOutcome: Hashable, Sendable {
     case notDelivered
     /// This endpoint lacks the key or the mechanism: another may have it. Nothing against the endpoint.
     case unsuitable
+    /// The token host crashed while serving the request. Counts as `gone`, and against the request.
+    case crashed
 }
 
 /// What the caller is to do next.
@@ -57,6 +59,8 @@ package enum CallFailure: Hashable, Sendable {
     case allFailed(last: Classification)
     /// No endpoint has what the request needs.
     case unsuitable
+    /// The request has crashed `RoutedCall.crashLimit` token hosts.
+    case crashedHosts
 }
 
 /// What an answer means for the call.
@@ -69,6 +73,9 @@ package enum CallProgress: Hashable, Sendable {
 
 /// One call on its way. Make it with `Router.begin`.
 package struct RoutedCall: Sendable {
+    /// One crash can be the fault of a module. After a second, the request would take down every token host.
+    package static let crashLimit = 2
+
     /// When it must have ended.
     package private(set) var deadline: Instant
     /// Which endpoints can do it at all, such as those with a verified replica of the key.
@@ -94,6 +101,9 @@ package struct RoutedCall: Sendable {
     var pending = Pending.nothing
     /// Failed for good in this round.
     var failed = EndpointSet()
+    /// How many token hosts the request has crashed, and all routes to their HSMs.
+    var crashes = 0
+    var crashedDevices = EndpointSet()
     /// Lack what is needed, whatever the round.
     var unsuitable = EndpointSet()
     /// Somebody failed in this round in a way that passes: gone, busy, or nobody knows.

@@ -86,6 +86,11 @@ package final class Router: Sendable {
         return costs.reduce(EndpointSet()) { $1.cost == lowest ? $0.union(EndpointSet($1.position)) : $0 }
     }
 
+    /// Where a request that is not routed as a call may go after it has crashed the token host at `position`.
+    package func candidates(_ candidates: EndpointSet, afterCrashOn position: Int) -> EndpointSet {
+        board.avoiding(endpoints[position].sameDevice, among: candidates.subtracting(EndpointSet(position)))
+    }
+
     private func cost(of position: Int) -> Int {
         let score = board.score(of: position)
         return (score.isWell ? 0 : score.isReady ? 1 : 2) << 16 + board.distance(of: position)

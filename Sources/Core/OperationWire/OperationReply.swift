@@ -82,6 +82,12 @@ package struct OperationReply: Hashable, Sendable {
         self.body = body
     }
 
+    /// The last reply of a token host that crashes while serving the request. Older clients read it as a lost device
+    /// (CKR_DEVICE_REMOVED).
+    package static let crashNotice = OperationReply(number: .max, returnValue: 0x32)
+
+    package var isCrashNotice: Bool { number == .max && self == Self.crashNotice }
+
     /// The reply as bytes.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
     package func encode() throws(WireError) -> [UInt8] {

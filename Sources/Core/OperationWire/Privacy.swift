@@ -55,6 +55,19 @@ extension Operation {
         }
     }
 
+    /// The mechanism that it names.
+    package var mechanism: WireMechanism? {
+        switch self {
+        case .data(_, _, let mechanism, _, _), .streamBegin(_, _, _, let mechanism),
+            .derive(_, let mechanism, _),
+            .deriveValue(_, let mechanism, _), .wrap(_, let mechanism, _), .unwrap(_, let mechanism, _, _),
+            .generateKey(let mechanism, _), .generateKeyPair(let mechanism, _, _):
+            mechanism
+        case .generatePackaged(let generation, _): generation.mechanism
+        default: nil
+        }
+    }
+
     /// Whether it includes C_SignInit, C_DecryptInit or the like, to which CKA_ALWAYS_AUTHENTICATE applies.
     package var startsDataFunction: Bool {
         switch self {

@@ -16,6 +16,8 @@ internal import Synchronization
 
 /// What carries requests out. Made on the worker's thread and used there only.
 package protocol RingWorker: AnyObject {
+    /// Called before each `serve`. The lane must not be kept beyond that.
+    func willServe(in lane: RingLane)
     /// Carries one request out.
     /// - Parameters:
     ///   - request: Private memory; wiped afterwards.
@@ -31,7 +33,20 @@ package protocol RingWorker: AnyObject {
     func rest()
 }
 
+/// The lane of a request, for a last reply from a process that crashes while serving it.
+package struct RingLane: Sendable {
+    fileprivate let connection: HostConnection
+    fileprivate let number: Int
+
+    /// Takes no lock and allocates no memory. `serve` must not return afterwards.
+    package func reply(_ bytes: UnsafeRawBufferPointer) {
+        connection.reply(number, status: ReplyStatus.served, bytes)
+    }
+}
+
 extension RingWorker {
+    /// The lane is not needed.
+    package func willServe(in lane: RingLane) {}
     /// Nothing is counted.
     package var lastDeed: RingDeed? { nil }
     /// Everything is done at once.
@@ -269,6 +284,7 @@ struct HostWorker {
         count(1)
         var reply: [UInt8] = []
         effort.begin()
+        worker.willServe(in: RingLane(connection: connection, number: claimed.lane))
         worker.serve(
             UnsafeRawBufferPointer(request), from: connection.number, deadline: deadline, into: &reply)
         let end = RingClock.now()

@@ -95,6 +95,9 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     /// The lock beside a socket.
     package static func lockPath(of socketPath: String) -> String { socketPath + ".lock" }
 
+    /// The file of `CrashRecord`: beside the socket.
+    package var crashRecordPath: String { socketPath + ".crash" }
+
     /// The socket of applications' data path: beside the node's.
     package var dataSocketPath: String { socketPath + Self.dataSocketSuffix }
 

@@ -50,6 +50,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     let queue: DispatchQueue
     private let onState: @Sendable (TokenHostState) -> Void
     private let onVitals: (@Sendable (TokenHostVitals) -> Void)?
+    private let onCrash: (@Sendable (CrashRecord) -> Void)?
     private let onObjects: ObjectHandler?
 
     /// Told what an application asks of the cluster, and as whom it has logged in; calls back once, from any thread.
@@ -115,13 +116,15 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     ///   - queue: a serial queue; it may be shared with other supervisors.
     ///   - onState: told of every change, beginning with `.starting`.
     ///   - onVitals: told how busy the token host is, with every answered ping.
+    ///   - onCrash: told of each request that a token host was serving when it crashed.
     ///   - onObjects: asked for what applications want of the cluster; without it they are refused.
     package init(
         configuration: TokenHostConfiguration, configurationPath: String, executablePath: String,
         requestSocket: String? = nil, log: TokenHostLog = .inherited,
         timing: TokenHostTiming = TokenHostTiming(), queue: DispatchQueue,
         onState: @escaping @Sendable (TokenHostState) -> Void,
-        onVitals: (@Sendable (TokenHostVitals) -> Void)? = nil, onObjects: ObjectHandler? = nil
+        onVitals: (@Sendable (TokenHostVitals) -> Void)? = nil,
+        onCrash: (@Sendable (CrashRecord) -> Void)? = nil, onObjects: ObjectHandler? = nil
     ) {
         self.configuration = configuration
         self.configurationPath = configurationPath
@@ -132,6 +135,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         self.queue = queue
         self.onState = onState
         self.onVitals = onVitals
+        self.onCrash = onCrash
         self.onObjects = onObjects
         calls = OutstandingCalls(endpoint: configuration.endpoint, queue: queue)
         stepTimer = DispatchSource.makeTimerSource(queue: queue)
@@ -173,6 +177,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     private func begin() {
         guard case .idle = phase else { return }
         publish(.starting)
+        _ = takeCrashRecords()
         do {
             digest = try configuration.digest()
             try configuration.write(toFile: configurationPath)
@@ -446,6 +451,12 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         let failure = EndpointFailure(
             .tokenHostLost, detail: "the token host of \(configuration.endpoint) was lost: \(reason)")
         publish(.failed(failure))
-        calls.failAll(failure)
+        calls.failAll(takeCrashRecords().contains(where: \.isFromSocket) ? failure.asCrash : failure)
+    }
+
+    private func takeCrashRecords() -> [CrashRecord] {
+        let records = CrashRecord.take(from: configuration.crashRecordPath)
+        for record in records { onCrash?(record) }
+        return records
     }
 }

@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import NodeCore
 import Synchronization
+import TokenHostLink
 
 // Passes what the token hosts have counted to the audit log and, in batches, to the catalog. Without a quorum the use
 // counts accumulate in memory.
@@ -58,6 +59,23 @@ final class ActivityRecorder: Sendable {
                         count: count))
             }
         }
+    }
+
+    /// Names the sender of a request that a token host was serving when it crashed.
+    func record(_ crash: CrashRecord, on endpoint: EndpointName) {
+        let mechanism = crash.mechanism.map { ", mechanism 0x" + String($0, radix: 16, uppercase: true) }
+        recordCrash(
+            "endpoint \(endpoint)\(mechanism ?? "")", by: crash.sender?.actor ?? "node",
+            from: crash.sender?.source,
+            isCertain: crash.isCertain)
+    }
+
+    func recordCrash(_ subject: String, by actor: String, from source: String?, isCertain: Bool = true) {
+        loop.audit.record(
+            AuditEvent(
+                .rejection, actor: actor, action: "token-host.crash", subject: subject,
+                outcome: isCertain ? "failed: crashed the module" : "failed: in progress at a crash",
+                source: source))
     }
 
     private func add(

@@ -140,7 +140,7 @@ package final class Coordinator: Sendable {
         }
         let handle = NodeHandle(
             configuration: configuration, loop: loop,
-            calls: EndpointCalls(rings: ownRings, gateway: gateway, logger: logger),
+            calls: EndpointCalls(rings: ownRings, gateway: gateway, activity: activity, logger: logger),
             keyBoard: publisher.board, activity: activity, logger: logger,
             validity: { transport.validity })
         cards = ClusterCards(handle: handle)

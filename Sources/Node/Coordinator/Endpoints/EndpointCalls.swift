@@ -16,11 +16,13 @@ import Synchronization
 final class EndpointCalls: Sendable {
     private let rings: OwnRings
     private let gateway: ApplicationGateway
+    private let activity: ActivityRecorder
     private let logger: Logger
     private let pump = RingPump()
     private let numbers = Atomic<UInt64>(0)
 
-    init(rings: OwnRings, gateway: ApplicationGateway, logger: Logger) {
+    init(rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder, logger: Logger) {
+        self.activity = activity
         self.gateway = gateway
         self.rings = rings
         self.logger = logger
@@ -76,7 +78,12 @@ final class EndpointCalls: Sendable {
                     way.ended(on: endpoint, outcome, at: Clock.moment.now)
                 }
             case .letGo: break
-            case .fail(let failure): return .failed(failure, reasons)
+            case .fail(let failure):
+                // A token host knows only that a node sent the request.
+                if failure == .crashedHosts, let origin = CallContext.origin {
+                    activity.recordCrash("an API request", by: origin.actor, from: origin.source)
+                }
+                return .failed(failure, reasons)
             }
         }
     }
@@ -268,6 +275,7 @@ private struct RingLine: EndpointLine {
         guard let reply = try? OperationReply(decoding: answer) else {
             return .failure("the token host returned an invalid response", .unsuitable)
         }
+        guard !reply.isCrashNotice else { return .failure("its token host crashed", .crashed) }
         guard reply.returnValue != 0, !answers.contains(reply.returnValue) else { return .answer(reply) }
         let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))

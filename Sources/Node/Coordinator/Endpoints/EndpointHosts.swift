@@ -199,6 +199,7 @@ final class EndpointHosts: @unchecked Sendable {
                 queue: DispatchQueue(label: "hsmcluster.tokenhost.\(endpoint.name)"),
                 onState: { state in queue.async { onState(endpoint, state) } },
                 onVitals: { [activity] in $0.activity.map(activity.record) },
+                onCrash: { [activity] in activity.record($0, on: endpoint.name) },
                 onObjects: onObjects(endpoint.name))
             var hasCopiedPIN = false
             if requestSocket != nil, case .credential = opening.pin { hasCopiedPIN = true }

@@ -2,6 +2,7 @@ import ClusterModel
 import Failover
 import OperationWire
 import RingLink
+import TokenHostLink
 
 // The ways on which a node's tasks reach its token hosts. `EndpointCalls` drives each of them alike.
 
@@ -91,6 +92,7 @@ struct SocketLine: EndpointLine {
         switch results[endpoint] {
         case .success(let reply) where accepts(reply): .answer(reply)
         case .success, nil: .failure("the token host returned an unexpected response", .unsuitable)
+        case .failure(let failure) where failure.isCrash: .failure(failure.detail, .crashed)
         case .failure(let failure):
             .failure(
                 failure.detail, AttemptOutcome(ofOwnCall: view.failureTables[endpoint].classify(failure)))

@@ -93,10 +93,15 @@ struct KeyUse: KeyService, ServicePart {
 
     /// Derives a card's key over the rings; nil when this node has to go another way about it: the key is sealed, new,
     /// or on no endpoint that answers.
-    func diversifyDirectly(_ request: DiversifyKey, within patience: Duration) async -> DiversifiedKey? {
+    func diversifyDirectly(_ request: DiversifyKey, within patience: Duration) async throws(ManagementError)
+        -> DiversifiedKey?
+    {
         guard let view = handle.keyBoard.view, let part = view.diversification([request]) else { return nil }
         let outcome = await handle.calls.perform(
             in: view, eligible: part.eligible, within: patience, part.operation)
+        if case .failed(.crashedHosts, let why) = outcome {
+            throw ManagementError(.derivationFailed, detail: why.joined(separator: "; ") + ".")
+        }
         guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
@@ -106,7 +111,7 @@ struct KeyUse: KeyService, ServicePart {
         _ request: DiversifyKey, within patience: Duration
     ) async throws(ManagementError) -> DiversifiedKey {
         let end = Clock.moment.now + patience
-        if let derived = await diversifyDirectly(request, within: patience) { return derived }
+        if let derived = try await diversifyDirectly(request, within: patience) { return derived }
         // The long way says why not, and knows keys that are sealed or new.
         let patience = max(end - Clock.moment.now, Self.leastTime)
         let node = await onLoop { $0.snapshot }

@@ -31,6 +31,7 @@ enum Hsmtokend {
         let server: TokenHostServer
         do {
             let configuration = try TokenHostConfiguration(readingFile: CommandLine.arguments[2])
+            CrashReporter.install(recordPath: configuration.crashRecordPath)
             let backend: any EndpointBackend =
                 configuration.isVault == true
                 ? VaultBackend(source: configuration.pinSource)

@@ -24,6 +24,8 @@ enum DataLimits {
     static let sessions = 1_024
     /// The most operations in pieces at once.
     static let streams = 256
+    /// The most keys in one digest.
+    static let digestedKeys = 1_024
     /// The most session objects.
     static let objects = 16_384
 }
@@ -55,6 +57,7 @@ final class DataClient: Sendable {
         /// Set for a carrier: the unwrapping key requires these attributes of the token key that it becomes.
         var requiredAttributes: [ObjectAttribute]?
         var supplied = SuppliedKey()
+        var provenance = KeyProvenance()
     }
 
     /// Clients name objects by numbers that are never reused. Modules reuse handles, so a stale handle could select
@@ -71,6 +74,8 @@ final class DataClient: Sendable {
         /// Set by the first login. A connection never changes its partition, so its session objects cannot either.
         var partition: SlotNumber?
         var counter: UseCounter?
+        /// Its name for a crash record. Reset whenever the login changes.
+        var sender: [UInt8]?
         /// The object list that it is reading.
         var objectList: [UInt8] = []
         /// Sessions whose request was rejected for lack of a login.
@@ -166,6 +171,7 @@ final class DataClient: Sendable {
 
     /// What the user may do who has logged in; nil for nobody.
     var role: ApplicationUser.Role? { shared.look { $0.login?.role } }
+    var grant: UserGrant? { shared.look { $0.login?.grant } }
     var partition: SlotNumber { shared.look { $0.partition } ?? Partition.defaultSlot }
     var usesOlderProvider: Bool { shared.look { $0.login?.claim.isOlderProvider == true } }
 
@@ -188,6 +194,15 @@ final class DataClient: Sendable {
         }
         let source = isRemote ? "\(account(among: nodes)) at \(address ?? "")" : "local user \(peer.user)"
         return ApplicationCaller(user: user, partition: partition, source: source)
+    }
+
+    /// Its name for a crash record; empty for a node.
+    func sender(among nodes: Monitor<[UInt64: Int32]>) -> [UInt8] {
+        if let known = shared.look({ $0.sender }) { return known }
+        let caller = caller(among: nodes)
+        let encoded = isNode(among: nodes) ? [] : CrashRecord.encode(caller)
+        shared.change { if $0.login?.claim.name == caller.user { $0.sender = encoded } }
+        return encoded
     }
 
     func counter(_ make: () -> UseCounter) -> UseCounter {
@@ -213,7 +228,9 @@ final class DataClient: Sendable {
         guard now >= nextLoginCheck.load(ordering: .acquiring), let login = shared.look({ $0.login }) else {
             return
         }
-        let current = users.candidates(for: login.claim).first { $0.passwordHash == login.passwordHash }
+        var current = users.candidates(for: login.claim).first { $0.passwordHash == login.passwordHash }
+        // The user may have been disabled and enabled again since the client's last request.
+        if let grant = login.grant, users.role(of: grant, in: login.claim.slot) == nil { current = nil }
         let hasEnded = shared.change { state in
             guard state.login?.passwordHash == login.passwordHash, state.login?.claim.name == login.claim.name
             else { return false }
@@ -232,7 +249,7 @@ final class DataClient: Sendable {
         defer { notes.join(group: Int(partition - Partition.defaultSlot)) }
         return shared.change { state in
             guard state.partition ?? login.claim.slot == login.claim.slot else { return false }
-            (state.login, state.partition, state.counter) = (login, login.claim.slot, nil)
+            (state.login, state.partition, state.counter, state.sender) = (login, login.claim.slot, nil, nil)
             if state.authenticated.count > DataLimits.sessions { state.authenticated = [] }
             state.authenticated.formUnion(state.awaitingAuthentication)
             state.awaitingAuthentication = []
@@ -260,7 +277,7 @@ final class DataClient: Sendable {
     /// destroys.
     func logOut() -> [Owned] {
         let (ended, streams) = shared.change { state in
-            (state.login, state.counter, state.objectList) = (nil, nil, [])
+            (state.login, state.counter, state.sender, state.objectList) = (nil, nil, nil, [])
             state.authenticated = []
             let ended = state.objects.filter(\.value.isPrivate)
             for number in ended.keys { state.objects[number] = nil }
@@ -287,6 +304,9 @@ final class DataClient: Sendable {
     }
 
     func owned(_ object: UInt) -> Owned? { shared.look { $0.objects[object] } }
+    func owned(_ reference: ObjectReference) -> Owned? {
+        if case .hostObject(let number, _) = reference { owned(UInt(number)) } else { nil }
+    }
     func forget(_ object: UInt) { shared.change { $0.objects[object] = nil } }
     func setPackage(_ sealed: [UInt8], of object: UInt) {
         shared.change { $0.objects[object]?.sealedPackage = sealed }

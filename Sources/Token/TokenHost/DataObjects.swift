@@ -14,6 +14,10 @@ extension DataWorker {
         guard case .hostObject(let number, service.incarnation) = reference,
             let owned = client.owned(UInt(number))
         else { throw .objectHandle }
+        guard owned.handle.isValid else {
+            client.forget(UInt(number))
+            throw .objectHandle
+        }
         guard owned.rulesOfOriginal == nil, owned.requiredAttributes == nil else {
             throw DataRefusal(.actionProhibited)
         }
@@ -47,9 +51,8 @@ extension DataWorker {
         }
     }
 
-    /// Runs `body` with a session that no other thread uses meanwhile. A session that the token no longer
-    /// knows was lost with all it held, and so were all others: nobody may use a handle that may soon be
-    /// somebody else's.
+    /// Runs `body` with a session that no other thread uses meanwhile. A token seldom loses only one session, so after
+    /// one loss all are given up at once.
     func run<Value>(
         _ owner: Monitor<DataSession>, _ body: (DataSession) throws -> Value
     ) throws -> Value {
@@ -72,6 +75,7 @@ extension DataWorker {
     {
         let maker = try maker(operation, client)
         let rules = try rulesOfOriginal(operation, client)
+        let provenance = try provenance(of: operation, client)
         let owner = try owner(session, client)
         var original: DataClient.Owned?
         if case .copyObject(let reference, _) = operation {
@@ -90,7 +94,8 @@ extension DataWorker {
                 packageOfOriginal: original?.sealedPackage ?? original?.packageOfOriginal,
                 unwrapTemplate: original?.unwrapTemplate ?? template.value(ObjectNumbers.unwrapTemplate),
                 requiredAttributes: required,
-                supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []))
+                supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []),
+                provenance: provenance)
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
     }

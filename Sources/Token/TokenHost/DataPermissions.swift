@@ -6,10 +6,10 @@ import OperationWire
 // private.
 
 extension DataClient {
-    /// Whether whoever has logged in, or nobody, may do something.
+    /// Whether whoever has logged in, or nobody, may do something that involves private objects.
     func checkPermission(for operation: OperationWire.Operation) throws(DataRefusal) {
         let role = role
-        guard role != .user, isAboutPrivateThings(operation) else { return }
+        guard role != .user else { return }
         guard role != nil else { throw DataRefusal(.userNotLoggedIn) }
         guard role == .observer else {
             if operation.managesTokenObjects { throw DataRefusal(.actionProhibited) }
@@ -23,7 +23,7 @@ extension DataClient {
         }
     }
 
-    private func isAboutPrivateThings(_ operation: OperationWire.Operation) -> Bool {
+    func isAboutPrivateThings(_ operation: OperationWire.Operation) -> Bool {
         switch operation {
         // What all applications see is changed by users only.
         case .objects, .keep: true

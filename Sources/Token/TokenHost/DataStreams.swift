@@ -12,6 +12,8 @@ final class DataStream {
     /// What the module is told in the end, where it takes everything in one part.
     let key: ObjectHandle?
     let mechanism: Mechanism
+    /// What its beginning was authorized for, and each key that it has digested.
+    var authorizations: [Authorization] = []
     /// The input so far, where the module takes everything in one part.
     var collected: [UInt8]?
     var hasBegun = false
@@ -68,7 +70,7 @@ final class DataStream {
 extension DataWorker {
     /// Serves the operations on streams.
     func stream(
-        _ request: OperationRequest, _ client: DataClient
+        _ request: OperationRequest, _ authorization: Authorization, _ client: DataClient
     ) throws -> OperationReply.Body {
         switch request.operation {
         case .streamBegin(let number, let function, let reference, let wire):
@@ -78,6 +80,7 @@ extension DataWorker {
             guard key != nil || function == .digest else { throw DataRefusal.keyHandle }
             let token = try service.custodian.dataToken()
             let stream = Monitor(try Self.begin(function, token, key, mechanism))
+            stream.look { $0.authorizations = [authorization] }
             guard client.add(stream, number, of: request.session) else { throw DataRefusal(.deviceMemory) }
             return .none
         case .streamUpdate(let number, let piece):
@@ -87,6 +90,10 @@ extension DataWorker {
             return .bytes(
                 try advance(number, client) { stream in
                     guard stream.function == .digest else { throw DataRefusal(.operationNotInitialized) }
+                    guard stream.authorizations.count < DataLimits.digestedKeys else {
+                        throw DataRefusal(.dataLengthRange)
+                    }
+                    stream.authorizations.append(authorization)
                     try stream.session.session.updateDigest(withKey: key)
                     return []
                 })
@@ -136,10 +143,12 @@ extension DataWorker {
     ) throws -> [UInt8] {
         guard let stream = client.stream(number) else { throw DataRefusal(.operationNotInitialized) }
         do {
+            for authorization in stream.look(\.authorizations) { try reauthorize(authorization, client) }
             return try stream.look { stream in Result { try step(stream) } }.get()
         } catch {
             client.removeStream(number)
             guard stream.look({ $0.function == .decrypt }), let failure = error as? PKCS11Error,
+                failure.function != .getAttributeValue,
                 service.custodian.meaning.isDeviceTrouble(failure.returnValue), stillWorks()
             else { throw error }
             throw PKCS11Error(failure.function, .encryptedDataInvalid)
@@ -170,6 +179,16 @@ extension DataFunction {
         case .encrypt: self = .encrypt
         case .decrypt: self = .decrypt
         case .digest: self = .digest
+        }
+    }
+}
+
+extension OperationWire.Operation {
+    /// A step that ends its stream if it fails, and so cannot be repeated.
+    var advancesStream: Bool {
+        switch self {
+        case .streamUpdate, .streamEnd, .streamRest: true
+        default: false
         }
     }
 }

@@ -108,6 +108,7 @@ struct DataRefusal: Error, Hashable {
     init(_ returnValue: ReturnValue) { self.returnValue = returnValue }
     static let parameter = DataRefusal(.mechanismParameterInvalid)
     static let attribute = DataRefusal(.attributeValueInvalid)
+    static let notPermitted = DataRefusal(.keyFunctionNotPermitted)
     static let keyHandle = DataRefusal(.keyHandleInvalid)
     static let objectHandle = DataRefusal(.objectHandleInvalid)
 }

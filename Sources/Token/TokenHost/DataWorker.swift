@@ -4,21 +4,24 @@ import PKCS11
 import RingLink
 import TokenOperations
 
-// One thread of the data path: its session, the handles of the cluster's keys that it has found, and what to
-// do when one of them has gone stale. A handle is found by CKA_CLASS and CKA_ID and kept; when the module no
-// longer knows it, it is found again, once. A lost session is reopened, a lost login restored, within the
-// caller's deadline.
+// One thread of the data path, with its own session. A key is found by CKA_CLASS and CKA_ID, and found again when its
+// handle turns out to be invalid. A lost session is reopened, a lost login restored, within the caller's deadline.
 
 /// Serves requests on one session. Confined to its thread.
 final class DataWorker: RingWorker {
     /// A session, a login and an object may be lost one after the other, and again while they are restored.
     private static let attempts = 6
+    /// How often the keys of one request may be replaced under it.
+    private static let replacedHandles = 3
     /// The most handles that are kept; then all are found anew.
     private static let keptHandles = 65_536
 
     let service: DataService
     private var own: DataSession?
+    /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
     private var handles: [ObjectReference: ObjectHandle] = [:]
+    private let crashSlot = CrashReporter.Slot()
+    private var lane: RingLane?
     /// Carries out what the node asks for as a whole.
     private var performer: (any EndpointPerformer)?
 
@@ -36,6 +39,8 @@ final class DataWorker: RingWorker {
     var usedKey: (identifier: [UInt8], count: Int)?
 
     func rest() {}
+
+    func willServe(in lane: RingLane) { self.lane = lane }
 
     func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool {
         guard var login else { return false }
@@ -57,6 +62,7 @@ final class DataWorker: RingWorker {
     func serve(
         _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8]
     ) {
+        let lane = lane.take()
         guard var decoded = try? OperationRequest(decoding: request) else {
             let answer = OperationReply(
                 number: 0, returnValue: UInt64(ReturnValue.argumentsBad.rawValue), origin: .tokenHost)
@@ -64,8 +70,8 @@ final class DataWorker: RingWorker {
             lastDeed = nil
             return
         }
-        if case .logIn(let user, let password) = decoded.operation, let client = service.clients.find(client)
-        {
+        let client = service.clients.find(client)
+        if case .logIn(let user, let password) = decoded.operation, let client {
             client.noteRequest()
             let claim = LoginClaim(
                 name: String(decoding: user, as: UTF8.self), slot: decoded.loginSlot ?? Partition.defaultSlot,
@@ -76,7 +82,10 @@ final class DataWorker: RingWorker {
             return
         }
         defer { decoded.wipe() }
-        let answer = answer(decoded, client, deadline)
+        let answer = crashSlot.serve(
+            in: lane, sender: client?.sender(among: service.nodes) ?? [],
+            mechanism: decoded.operation.mechanism?.type
+        ) { self.answer(decoded, client, deadline) }
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)
         }
@@ -89,14 +98,16 @@ final class DataWorker: RingWorker {
         }
     }
 
-    private func answer(_ request: OperationRequest, _ number: UInt64, _ deadline: Int64) -> OperationReply {
+    private func answer(_ request: OperationRequest, _ client: DataClient?, _ deadline: Int64)
+        -> OperationReply
+    {
         func reply(
             _ value: ReturnValue, _ origin: OperationReply.Origin, _ body: OperationReply.Body = .none
         ) -> OperationReply {
             OperationReply(
                 number: request.number, returnValue: UInt64(value.rawValue), origin: origin, body: body)
         }
-        guard let client = service.clients.find(number) else { return reply(.deviceRemoved, .tokenHost) }
+        guard let client else { return reply(.deviceRemoved, .tokenHost) }
         var state = Recovery()
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
@@ -110,7 +121,9 @@ final class DataWorker: RingWorker {
                 let last = reply(refusal.returnValue, .tokenHost)
                 // Without a login a token hides its keys, and another thread may have restored it since this one
                 // looked: a key is missing when it is not found by a session that was logged in before.
-                guard refusal == .keyHandle, !state.wasLoggedIn else { return last }
+                guard refusal == .keyHandle, !state.wasLoggedIn, !request.operation.advancesStream else {
+                    return last
+                }
                 state.wasLoggedIn = isLoggedIn()
                 guard state.wasLoggedIn || restoreLogin(until: deadline) else {
                     return reply(.tokenNotPresent, .tokenHost)
@@ -119,11 +132,14 @@ final class DataWorker: RingWorker {
                 let value = error.returnValue == .answerOutOfBounds ? .deviceError : error.returnValue
                 let last = reply(value, .module)
                 state.wasLoggedIn = false
-                if let blamed = blame(request.operation, for: value) {
+                // A handle that could not be verified says nothing about the input.
+                if error.function != .getAttributeValue || request.operation.valueForBadInput == nil,
+                    let blamed = blame(request.operation, for: value)
+                {
                     return reply(blamed.value, blamed.isFinal ? .module : .tokenHost)
                 }
                 switch recover(from: error, &state, until: deadline) {
-                case .stale, .interrupted: continue
+                case .stale, .interrupted: if request.operation.advancesStream { return last }
                 case .sound, .broken: return last
                 // It is this host that has no login: others may, and the application's own one stands.
                 case .loggedOut: return reply(.tokenNotPresent, .tokenHost)
@@ -143,8 +159,8 @@ final class DataWorker: RingWorker {
     private struct Recovery {
         /// The session was logged in before the last search.
         var wasLoggedIn = false
-        /// All handles were found anew.
-        var hasFreshHandles = false
+        /// How often a handle was invalid.
+        var invalidHandles = 0
     }
 
     private func recover(
@@ -152,9 +168,10 @@ final class DataWorker: RingWorker {
     ) -> Aftermath {
         switch error.returnValue {
         case .keyHandleInvalid, .objectHandleInvalid:
-            guard !handles.isEmpty, !state.hasFreshHandles else { return .sound }
-            state.hasFreshHandles = true
-            handles = [:]
+            state.invalidHandles += 1
+            return state.invalidHandles <= Self.replacedHandles ? .stale : .sound
+        case .operationActive:
+            drop()
             return .stale
         case .bufferTooSmall, .answerOutOfBounds:
             // The session is in the middle of something.
@@ -172,7 +189,6 @@ final class DataWorker: RingWorker {
     func drop() {
         own = nil
         performer = nil
-        handles = [:]
     }
 
     private func derive(
@@ -245,20 +261,17 @@ final class DataWorker: RingWorker {
     /// Finds a token object. Session objects must not match: they belong to other clients, who choose their CKA_ID.
     func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
-        if let known = handles[reference] { return known }
+        if let known = handles[reference], known.isValid { return known }
+        handles[reference] = nil
         let template = Template {
             $0[.objectClass] = ObjectClass(rawValue: UInt(objectClass))
-            $0[.token] = true
             $0[.id] = identifier
         }
-        guard let found = try ownSession().session.findObjects(matching: template, limit: 1).first else {
+        guard let found = try ownSession().session.findTokenObjects(matching: template, limit: 1).first else {
             return nil
         }
         // Without a policy there is no list of keys that would exclude the transport key.
-        if service.policy == nil,
-            try ownSession().session.attribute(.label, of: found)?.hasPrefix(TokenOperator.transportLabel)
-                == true
-        {
+        if service.policy == nil, found.identity[.label]?.hasPrefix(TokenOperator.transportLabel) == true {
             return nil
         }
         if handles.count >= Self.keptHandles { handles = [:] }
@@ -295,7 +308,7 @@ final class DataWorker: RingWorker {
         _ request: OperationRequest, _ client: DataClient
     ) throws -> OperationReply.Body {
         client.noteRequest()
-        try authorize(request, client)
+        let authorization = try authorize(request, client)
         switch request.operation {
         case .data(let function, let key, let wire, let input, let signature):
             let mechanism = try mechanism(wire, client)
@@ -372,7 +385,7 @@ final class DataWorker: RingWorker {
             usedKey = (identity, requests.count)
             return .derived(try derive(identity, algorithm, requests, reveals))
         case .streamBegin, .streamUpdate, .streamUpdateKey, .streamEnd, .streamRest, .streamAbandon:
-            return try stream(request, client)
+            return try stream(request, authorization, client)
         }
     }
 
@@ -421,7 +434,7 @@ final class DataWorker: RingWorker {
 
     /// Attributes that tokens hide: CKA_VALUE, and CKA_PRIVATE_EXPONENT to CKA_COEFFICIENT. Of any other that
     /// is not told, the object has none.
-    private static func mayBeSensitive(_ type: UInt64) -> Bool {
+    static func mayBeSensitive(_ type: UInt64) -> Bool {
         type == value || (0x123...0x128).contains(type)
     }
 }

@@ -24,7 +24,7 @@ extension DataWorker {
         _ reference: ObjectReference, as key: ApplicationKey, _ client: DataClient
     ) throws -> ObjectRequest {
         guard case .hostObject(let handle, let incarnation) = reference, incarnation == service.incarnation,
-            var owned = client.owned(UInt(handle))
+            var owned = client.owned(UInt(handle)), owned.handle.isValid
         else { throw DataRefusal.objectHandle }
         guard !owned.isWeak || key.masterAlgorithm == nil else { throw DataRefusal(.actionProhibited) }
         var key = key
@@ -71,6 +71,7 @@ extension DataWorker {
         }
         guard !actual.flag(Number.extractable) else { return owned }
         var (content, copy) = (try unsealPackage(sealed), owned)
+        try checkValidity(of: content, client)
         copy.rulesOfOriginal = actual + content.template.filter { $0.type == Number.allowedMechanisms }
         content.template.removeAll {
             [Number.allowedMechanisms, Number.wrapWithTrusted, Number.modifiable].contains($0.type)

@@ -10,7 +10,33 @@ import PKCS11
 private enum KeyRole {
     /// The key of a cryptographic function, which needs the attribute `permission` (CKA_SIGN and so on).
     case key(permission: UInt64, mechanism: UInt64)
-    case parameter, digested, wrapped, copied, inspected, modified
+    case parameter, digested, wrapped, copied, modified, offered
+    case inspected(revealsKey: Bool)
+
+    /// What a session key's provenance must permit; nil if the request reveals nothing about the key.
+    var use: UInt64? {
+        switch self {
+        case .key(let permission, _): permission
+        case .parameter, .digested, .wrapped, .copied, .offered, .inspected(revealsKey: true):
+            ObjectNumbers.extractable
+        case .modified, .inspected(revealsKey: false): nil
+        }
+    }
+}
+
+/// What an operation was authorized for. A multi-part operation keeps it, and has it checked again at each step.
+struct Authorization {
+    fileprivate struct Key {
+        var reference: ObjectReference
+        var role: KeyRole
+        /// Of a session key, which the client may destroy while the operation continues.
+        var provenance: KeyProvenance?
+    }
+
+    fileprivate var operation: OperationWire.Operation
+    /// The operation involves private objects, so it depends on the user's role.
+    fileprivate var isPrivate: Bool
+    fileprivate var keys: [Key]
 }
 
 extension DataWorker {
@@ -21,49 +47,80 @@ extension DataWorker {
     private static let keyIndigestible = ReturnValue(rawValue: 0x67)
 
     /// Throws unless the client may make this request.
-    func authorize(_ request: OperationRequest, _ client: DataClient) throws(DataRefusal) {
+    func authorize(_ request: OperationRequest, _ client: DataClient) throws(DataRefusal) -> Authorization {
         let isNode = client.isNode(among: service.nodes)
-        if service.login.isRequired, !isNode {
-            client.checkLogin(in: service.login.users)
-            do {
-                try client.checkPermission(for: request.operation)
-            } catch {
-                client.awaitAuthentication(for: request.session)
-                throw error
-            }
+        if service.login.isRequired, !isNode { client.checkLogin(in: service.login.users) }
+        let operation = request.operation
+        let authorization = Authorization(
+            operation: operation, isPrivate: client.isAboutPrivateThings(operation),
+            keys: operation.keyRoles.map { reference, role in
+                Authorization.Key(
+                    reference: reference, role: role, provenance: client.owned(reference)?.provenance)
+            })
+        do {
+            try checkUser(authorization, client, isNode: isNode)
+        } catch {
+            client.awaitAuthentication(for: request.session)
+            throw error
         }
-        for (reference, role) in request.operation.keyRoles {
-            let needsAuthentication: Bool
-            switch reference {
-            case .clusterKey(_, let identifier):
-                let rules = try rules(ofKey: identifier, for: client)
-                try check(role, rules)
-                if case .key(let permission, _) = role {
-                    if !isNode, permission != ObjectNumbers.verify { try checkMasterKeyUser(rules, client) }
-                    usedKey = (identifier, 1)
-                }
-                needsAuthentication = rules?.flag(ObjectNumbers.storedAlwaysAuthenticate) == true
-            case .hostObject(let number, _):
-                needsAuthentication = client.owned(UInt(number))?.needsAuthentication == true
+        for key in authorization.keys {
+            let rules = try check(key, client, isNode: isNode)
+            if case .clusterKey(_, let identifier) = key.reference, case .key = key.role {
+                usedKey = (identifier, 1)
             }
-            guard needsAuthentication, request.operation.startsDataFunction else { continue }
+            let needsAuthentication =
+                rules?.flag(ObjectNumbers.storedAlwaysAuthenticate)
+                ?? (client.owned(key.reference)?.needsAuthentication == true)
+            guard needsAuthentication, operation.startsDataFunction else { continue }
             // The HTTP API has no per-operation login.
-            guard !isNode else { throw DataRefusal(.keyFunctionNotPermitted) }
+            guard !isNode else { throw .notPermitted }
             guard !service.login.isRequired || client.consumeAuthentication(of: request.session) else {
                 client.awaitAuthentication(for: request.session)
                 throw DataRefusal(.userNotLoggedIn)
             }
         }
+        return authorization
+    }
+
+    /// Throws unless an operation that was authorized earlier would be authorized now.
+    func reauthorize(_ authorization: Authorization, _ client: DataClient) throws(DataRefusal) {
+        let isNode = client.isNode(among: service.nodes)
+        try checkUser(authorization, client, isNode: isNode)
+        for key in authorization.keys { _ = try check(key, client, isNode: isNode) }
+    }
+
+    private func checkUser(_ authorization: Authorization, _ client: DataClient, isNode: Bool)
+        throws(DataRefusal)
+    {
+        guard authorization.isPrivate, service.login.isRequired, !isNode else { return }
+        try client.checkPermission(for: authorization.operation)
+    }
+
+    /// Returns the rules of a cluster key.
+    private func check(_ key: Authorization.Key, _ client: DataClient, isNode: Bool) throws(DataRefusal)
+        -> [ObjectAttribute]?
+    {
+        guard case .clusterKey(_, let identifier) = key.reference else {
+            guard let provenance = key.provenance, let use = key.role.use else { return nil }
+            try authorize(provenance, for: use, client)
+            return nil
+        }
+        let rules = try rules(ofKey: identifier, for: client)
+        try check(key.role, rules)
+        if case .key(let permission, _) = key.role, !isNode, permission != ObjectNumbers.verify {
+            try checkMasterKeyUser(rules, client)
+        }
+        return rules
     }
 
     /// The uses and restrictions of a cluster key. Nil if this token host was started by an older node, which
     /// publishes no policy. A key of another partition is treated like one that does not exist.
     func rules(ofKey identifier: [UInt8], for client: DataClient) throws(DataRefusal) -> [ObjectAttribute]? {
         guard let policy = service.policy else { return nil }
-        let slot = UInt64(client.partition)
+        let slot = client.partition
         let rules = policy.wait { policy in
             policy.keys[identifier].flatMap {
-                $0.number(ObjectNumbers.partitionRule) ?? UInt64(Partition.defaultSlot) == slot ? $0 : nil
+                $0.partition == slot && !$0.flag(ObjectNumbers.destroyedRule) ? $0 : nil
             }
         }
         guard let rules else { throw .keyHandle }
@@ -76,7 +133,7 @@ extension DataWorker {
             let allowed = service.policy?.access.masterKeyUsers
         else { return }
         guard service.login.isRequired, let user = client.user, allowed.contains(user) else {
-            throw DataRefusal(.keyFunctionNotPermitted)
+            throw .notPermitted
         }
     }
 
@@ -86,18 +143,18 @@ extension DataWorker {
             guard rules?.flag(permission) != false,
                 permission != ObjectNumbers.derive || Self.safeDerivations.contains(mechanism)
                     || service.policy?.current.allowedDerivations.contains(mechanism) == true
-            else { throw DataRefusal(.keyFunctionNotPermitted) }
+            else { throw .notPermitted }
             guard rules?.allowedMechanisms?.contains(mechanism) != false else {
                 throw DataRefusal(.mechanismInvalid)
             }
         case .copied:
             guard rules?.value(ObjectNumbers.copyable) != [0] else { throw DataRefusal(.actionProhibited) }
         case .inspected: break
-        case .parameter: throw DataRefusal(.keyFunctionNotPermitted)
+        case .parameter: throw .notPermitted
         case .digested: throw DataRefusal(Self.keyIndigestible)
         case .wrapped:
             guard rules?.flag(ObjectNumbers.extractable) == true else { throw DataRefusal(.keyUnextractable) }
-        case .modified: throw DataRefusal(.actionProhibited)
+        case .modified, .offered: throw DataRefusal(.actionProhibited)
         }
     }
 }
@@ -130,9 +187,12 @@ extension OperationWire.Operation {
         case .generatePackaged(let generation, _): return parameter(generation.mechanism)
         case .streamUpdateKey(_, let key): return [(key, .digested)]
         case .copyObject(let object, _): return [(object, .copied)]
-        case .getAttributes(let object, _), .objectSize(let object): return [(object, .inspected)]
-        case .destroyObject(let object), .setAttributes(let object, _), .keep(_, _, let object):
-            return [(object, .modified)]
+        case .getAttributes(let object, let types):
+            return [(object, .inspected(revealsKey: types.contains(where: DataWorker.mayBeSensitive)))]
+        case .objectSize(let object): return [(object, .inspected(revealsKey: false))]
+        case .destroyObject(let object), .setAttributes(let object, _): return [(object, .modified)]
+        case .keep(_, _, let object): return [(object, .offered)]
+        // Steps of a multi-part operation are checked by `reauthorize`.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
             .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
             .openData, .listObjects:

@@ -1,4 +1,5 @@
 import ClusterModel
+import Glibc
 import OperationWire
 import PKCS11
 import TokenOperations
@@ -61,7 +62,7 @@ extension DataWorker {
                 known[kind] = support
             }
         }
-        // A kind that has worked before gets a second attempt: the failure may be transient or due to a stale handle.
+        // A kind that has worked before gets a second attempt: the failure may be transient.
         for _ in 0..<(support.isVerified ? 2 : 1) {
             do {
                 return try generate(generation, for: destinations, &support, session: session, client)
@@ -164,8 +165,10 @@ extension DataWorker {
         let actual = try attributes(handle, types).compactMap { result in
             result.value.map { ObjectAttribute(result.type, $0) }
         }
+        let grant = client.grant
         var content = SessionKeyPackage(
-            user: client.user, partition: client.partition,
+            user: grant?.name, partition: client.partition, revision: grant?.revision,
+            createdAt: UInt64(clamping: time(nil)),
             template: requested.filter { !Self.generationOnly.contains($0.type) },
             history: actual.filter { Self.historical.contains($0.type) })
         for attribute in actual where !Self.historical.contains(attribute.type) && !attribute.value.isEmpty {

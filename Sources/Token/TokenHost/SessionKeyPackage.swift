@@ -13,6 +13,10 @@ struct SessionKeyPackage: Codable {
     var user: String?
     /// That user's partition; nil for the default one.
     var partition: SlotNumber?
+    /// See `UserGrant`. Absent in packages from earlier versions.
+    var revision: UInt64?
+    /// Seconds since 1970. Absent in packages from earlier versions.
+    var createdAt: UInt64?
     /// The complete template. For a public key it includes the value.
     var template: [ObjectAttribute]
     /// See `DataClient.Owned.history`.
@@ -23,11 +27,16 @@ struct SessionKeyPackage: Codable {
     /// Some tokens need the public key to unwrap the private key.
     var publicHalf: [ObjectAttribute] = []
 
+    fileprivate var provenance: KeyProvenance {
+        KeyProvenance(users: user.map { [UserGrant(name: $0, revision: revision ?? 0)] } ?? [])
+    }
+
     func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8]) -> DataClient.Owned {
         DataClient.Owned(
             handle: handle, session: session, isPrivate: template.flag(ObjectNumbers.isPrivate),
             needsAuthentication: template.flag(ObjectNumbers.alwaysAuthenticate), history: history,
-            sealedPackage: sealed, unwrapTemplate: template.value(ObjectNumbers.unwrapTemplate))
+            sealedPackage: sealed, unwrapTemplate: template.value(ObjectNumbers.unwrapTemplate),
+            provenance: provenance)
     }
 }
 
@@ -44,6 +53,7 @@ extension DataWorker {
                 throw DataRefusal(.keyFunctionNotPermitted)
             }
         }
+        try checkValidity(of: content, client)
         let owner = try owner(session, client)
         let handle: ObjectHandle
         do {
@@ -55,6 +65,15 @@ extension DataWorker {
         let numbers = try register(
             [content.record(handle, session: session, sealed: sealed)], in: owner, client)
         return .handles(numbers, incarnation: service.incarnation)
+    }
+
+    /// Throws if the package has been revoked.
+    func checkValidity(of content: SessionKeyPackage, _ client: DataClient) throws(DataRefusal) {
+        try authorize(content.provenance, for: ObjectNumbers.unwrap, client)
+        // This is a setting of each node, so the provider may try another.
+        guard content.createdAt ?? 0 >= service.policy?.current.packagesValidSince ?? 0 else {
+            throw DataRefusal(.functionNotSupported)
+        }
     }
 
     /// The package with changed attributes. It must be released only after the HSM has accepted the changes.
@@ -97,7 +116,8 @@ extension DataWorker {
     /// Whether the error concerns the session or the token, so that the request should be retried.
     func isRecoverable(_ error: any Error) -> Bool {
         switch (error as? PKCS11Error)?.returnValue {
-        case .sessionHandleInvalid?, .sessionClosed?, .userNotLoggedIn?, .deviceRemoved?, .tokenNotPresent?:
+        case .sessionHandleInvalid?, .sessionClosed?, .userNotLoggedIn?, .deviceRemoved?, .tokenNotPresent?,
+            .objectHandleInvalid?:
             true
         default: false
         }

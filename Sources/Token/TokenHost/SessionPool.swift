@@ -133,6 +133,7 @@ final class SessionPool: Sendable {
 
     private func work(_ number: Int) {
         let worker = SessionWorker(custodian: custodian)
+        let crashSlot = CrashReporter.Slot()
         while true {
             let assignment: Assignment? = shared.wait { state in
                 if state.mustStop { return .leave }
@@ -150,7 +151,7 @@ final class SessionPool: Sendable {
             }
             guard case .job(let job)? = assignment else { return worker.closeSession() }
             let begin = RingClock.now()
-            let result = worker.run(job)
+            let result = crashSlot.serve { worker.run(job) }
             let hasFailed = if case .failure = result { true } else { false }
             dataPath.count(job.request, nanoseconds: RingClock.now() - begin, hasFailed: hasFailed)
             shared.change { $0.workers[number]?.job = nil }

@@ -18,6 +18,8 @@ struct UserLogin {
     var role: ApplicationUser.Role
     /// Empty if no login was required.
     var passwordHash: String
+    /// `ApplicationAccess.revision` when the login was last checked.
+    var revision: UInt64 = 0
 }
 
 struct UserDirectory {
@@ -37,10 +39,25 @@ struct UserDirectory {
 
     /// The logins that the claim can result in now, one for each valid password.
     func candidates(for claim: LoginClaim) -> [UserLogin] {
+        // Read first, so that it is not newer than the user.
+        let revision = policy?.access.revision ?? 0
         guard let user = user(named: claim.name) else { return [] }
         return user.acceptedHashes(slot: claim.slot, certificate: claim.certificate, at: Int64(time(nil))).map
         {
-            UserLogin(claim: claim, role: user.role, passwordHash: $0)
+            UserLogin(claim: claim, role: user.role, passwordHash: $0, revision: revision)
         }
     }
+
+    /// The user's current role; nil if the user has left the partition, or was disabled or removed since the grant.
+    func role(of grant: UserGrant, in slot: SlotNumber) -> ApplicationUser.Role? {
+        guard let user = user(named: grant.name), user.isDisabled != true, user.partition == slot,
+            user.validSince ?? 0 <= grant.revision
+        else { return nil }
+        return user.role
+    }
+}
+
+extension UserLogin {
+    /// Nil if no login was required.
+    var grant: UserGrant? { passwordHash.isEmpty ? nil : UserGrant(name: claim.name, revision: revision) }
 }

@@ -17,11 +17,14 @@ final class PolicyHost {
         self.configuration = configuration
     }
 
-    static func with(_ body: (PolicyHost) async throws -> Void) async throws {
+    /// - Parameter options: Further variables to set for the module.
+    static func with(options: [String] = [], _ body: (PolicyHost) async throws -> Void) async throws {
         let endpoint = try TestEndpoint()
         var configuration = try endpoint.configuration()
         configuration.keyPolicyPath = endpoint.folder + "/key-policy"
-        configuration.environment.append(EnvironmentVariable(name: "FAULTY_MODULE_COMBINES", value: "1"))
+        configuration.environment += (["FAULTY_MODULE_COMBINES"] + options).map {
+            EnvironmentVariable(name: $0, value: "1")
+        }
         configuration.users = ["cms", "web"].map {
             ApplicationUser(name: $0, role: .user, passwordHash: passwordHash)
         }

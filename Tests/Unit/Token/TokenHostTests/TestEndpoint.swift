@@ -125,6 +125,7 @@ final class Supervised: Sendable {
     private let vitals: Told<TokenHostVitals>
     /// What applications asked the cluster for, which answers with a number.
     let asked: Told<Asked>
+    let crashes = Told<CrashRecord>()
     private let lockPath: String
 
     init(_ configuration: TokenHostConfiguration, folder: String, log: String, executable: String) {
@@ -146,7 +147,7 @@ final class Supervised: Sendable {
             configuration: configuration, configurationPath: folder + "/hsm-a.conf",
             executablePath: executable, log: .file(path: log), timing: timing,
             queue: DispatchQueue(label: "supervisor"), onState: { states.add($0) },
-            onVitals: { vitals.add($0) },
+            onVitals: { vitals.add($0) }, onCrash: { [crashes] in crashes.add($0) },
             onObjects: { _, request, caller, done in
                 asked.add(Asked(request: request, user: caller.user))
                 done(.done([Asked.answer]))

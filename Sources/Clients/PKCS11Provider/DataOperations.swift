@@ -117,18 +117,21 @@ extension Library {
         // All of it is here, so it can begin anew where an endpoint is lost on the way.
         for _ in 0..<Self.longAttempts {
             do throws(Refusal) {
-                return try inPieces(operation, data, signature: signature, &state, session)
+                return try inPieces(&operation, data, signature: signature, &state, session)
             } catch { guard error == .device else { throw error } }
         }
         throw .device
     }
 
     private func inPieces(
-        _ operation: ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, signature: [UInt8],
+        _ original: inout ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, signature: [UInt8],
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        var operation = operation
-        defer { abandon(operation, session) }
+        var operation = original
+        defer {
+            abandon(operation, session)
+            original.crashedRoutes = operation.crashedRoutes
+        }
         let output = try takeAll(&operation, data, &state, session)
         return try output + finish(&operation, signature: signature, &state, session)
     }

@@ -50,6 +50,8 @@ struct ActiveOperation {
     var kept: [UInt8]? = []
     var stream: Stream?
     var pending: PendingOutput?
+    /// The routes whose token hosts crashed during one of its steps.
+    var crashedRoutes: [String] = []
 
     var sources: [KeySource] { (key.map { [$0] } ?? []) + mechanism.sources }
 }

@@ -78,7 +78,6 @@ extension Library {
         _ make: (StreamNumber) -> Operation
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
-        var crashes = 0
         while true {
             if operation.stream == nil { try open(&operation, excluding: lost, with: [], &state, session) }
             guard let stream = operation.stream else { throw .device }
@@ -86,6 +85,11 @@ extension Library {
             do throws(Refusal) {
                 return try send(make(stream.number), stream, session)
             } catch { refusal = error }
+            if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
+            guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
+                Notice.crashedHosts()
+                throw .crash
+            }
             // Wrong input is wrong everywhere.
             let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
                 .failureClass
@@ -95,19 +99,6 @@ extension Library {
             else { throw .device }
             lost.insert(stream.endpoint)
             operation.stream = nil
-            if refusal.isCrash {
-                crashes += 1
-                guard crashes < RoutedCall.crashLimit else {
-                    Notice.crashedHosts()
-                    throw refusal
-                }
-                let view = stream.view
-                let able = operation.sources.reduce(view.usable.subtracting(lost)) {
-                    $0.intersection(view.able($1))
-                }
-                lost = lost.union(
-                    able.subtracting(view.router.candidates(able, afterCrashOn: stream.endpoint)))
-            }
             try reopen(&operation, after: stream, excluding: lost, &state, session)
         }
     }
@@ -156,8 +147,15 @@ extension Library {
         let mechanism = operation.mechanism
         for position in lost { forget(operation.sources, on: position, of: view) }
         let own = operation.sources
+        var excluded = lost
+        for position in view.usable where operation.crashedRoutes.contains(view.endpoints[position].name) {
+            let able = (own + extra).reduce(view.usable.subtracting(lost)) { $0.intersection(view.able($1)) }
+                .intersection(view.endpoints(with: mechanism.mechanism.type))
+            let candidates = view.router.candidates(able, afterCrashOn: position)
+            if !candidates.isEmpty { excluded = view.usable.subtracting(candidates) }
+        }
         let done = try perform(
-            session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: lost
+            session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded
         ) { references in
             .streamBegin(
                 number, function, key: hasKey ? references[0] : nil,

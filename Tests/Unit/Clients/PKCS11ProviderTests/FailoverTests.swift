@@ -55,6 +55,26 @@ extension ProviderTests {
             #expect(Application.logIn(application.session, "cms:secret") == CKR_OK)
         }
 
+        /// One message, a step of a multi-part operation, and a call that is sent in pieces.
+        @Test(arguments: [(16, false), (16, true), (2 << 20, false)])
+        func aCallSurvivesOneCrashAndCausesAtMostTwo(bytes: Int, isMultipart: Bool) throws {
+            for broken in [[0], [1], [2], [0, 1, 2]] {
+                let application = try Application(
+                    network: Stage.network(hedgeMilliseconds: 20_000, deadlineMilliseconds: 60_000))
+                for index in broken { application.network.hosts[index].behave(.crashes) }
+                var (input, output) = (
+                    [UInt8](repeating: 9, count: bytes), [UInt8](repeating: 0, count: bytes)
+                )
+                var length = CK_ULONG(bytes)
+                #expect(application.initialize(0x1081) { cEncryptInit(application.session, $0, 1) } == CKR_OK)
+                let encrypt = isMultipart ? cEncryptUpdate : cEncrypt
+                let result = encrypt(application.session, &input, CK_ULONG(bytes), &output, &length)
+                let crashes = application.network.crashes.load(ordering: .relaxed)
+                #expect(result == (broken.count == 1 ? CKR_OK : CKR_DEVICE_ERROR))
+                #expect(broken.count == 1 ? crashes <= 1 : crashes == 2)
+            }
+        }
+
         @Test func errorsOfTheRequestAreNotTriedElsewhere() throws {
             let application = try Application()
             for host in application.network.hosts { host.behave(.answers(CKR_DATA_LEN_RANGE)) }

@@ -19,6 +19,7 @@ final class FakeNetwork: HostNetwork {
     let hosts: [SoftHSMHost]
     let published: Mutex<Directory>
     let closes = Atomic<Int>(0)
+    let crashes = Atomic<Int>(0)
     /// Nobody has a directory.
     let isSilent = Atomic<Bool>(false)
     /// Its token hosts are of a version that knows no `deriveValue`.
@@ -51,9 +52,17 @@ final class FakeNetwork: HostNetwork {
         switch host.state.withLock({ $0.behavior }) {
         case .down: throw HostUnreachable()
         case .frozen: return Sent(nil)
-        case .well, .answers, .losesReplies: break
+        case .well, .answers, .losesReplies, .crashes: break
         }
         guard let read = try? OperationRequest(decoding: request) else { return Sent(.lost) }
+        if host.state.withLock({ $0.behavior }) == .crashes {
+            switch read.operation {
+            case .data, .streamUpdate:
+                crashes.add(1, ordering: .relaxed)
+                return Sent((try? OperationReply.crashNotice.encode()).map { .reply($0) })
+            default: break
+            }
+        }
         var reply = askCluster(read, host) ?? host.serve(read)
         if case .deriveValue = read.operation, isOld.load(ordering: .relaxed) {
             reply = OperationReply(number: 0, returnValue: UInt64(CKR_ARGUMENTS_BAD), origin: .tokenHost)

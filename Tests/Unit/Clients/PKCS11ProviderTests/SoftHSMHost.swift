@@ -92,6 +92,8 @@ final class SoftHSMHost: Sendable {
         case answers(CK_RV)
         /// Takes the request, does it, and loses the reply.
         case losesReplies
+        /// Crashes on every request that has data to compute with, and is back at once.
+        case crashes
     }
 
     struct State {

@@ -82,11 +82,12 @@ def locked(path):
 
 
 @contextmanager
-def running_cluster(options):
+def running_cluster(options, **module_variables):
+    """`module_variables` are added to the environment of the fault module."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     cluster = Cluster(options)
     try:
-        cluster.create(options)
+        cluster.create(options, **module_variables)
         yield cluster
     except Failure:
         cluster.show_logs()
@@ -107,7 +108,7 @@ class Cluster:
         self.nodes, self.routes, self.sites, self.children = [], [], {}, []
         self.peer_proxies, self.client_proxies, self.apis = {}, {}, {}
 
-    def create(self, options):
+    def create(self, options, **module_variables):
         topology = [] if options.topology == "shared" else ["--topology", options.topology]
         topology += ["--control-plane", options.control_plane, "--nodes", options.nodes]
         self.script("up", "--yes", "--no-start", "--base-port", options.base_port, *topology)
@@ -125,6 +126,8 @@ class Cluster:
         for path in sorted(self.folder.glob("node-*/node.yaml")):
             configuration = yaml.safe_load(path.read_text())
             self.interpose(configuration)
+            for endpoint in configuration.get("endpoints", []):
+                endpoint["environment"] |= module_variables
             path.write_text(yaml.safe_dump(configuration, sort_keys=False))
         self.script("up", "--yes")
         self.settle()

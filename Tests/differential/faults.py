@@ -7,6 +7,8 @@ from functools import partial
 from pathlib import Path
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 
+import yaml
+
 from cluster import send, wait_for
 
 # Long enough for failure detection, elections and replacement of token hosts to take place.
@@ -57,17 +59,21 @@ def paused(find):
 
 
 @contextmanager
-def routes_cut(cluster, routes, silent):
-    action = "freeze" if silent else "0x30"
+def module_rules(cluster, routes, rules):
     files = [cluster.control_file(*route) for route in routes]
     for file in files:
-        file.with_suffix(".new").write_text("".join(f"{function} {action}\n" for function in REMOTE_FUNCTIONS))
+        file.with_suffix(".new").write_text("".join(f"{rule}\n" for rule in rules))
         file.with_suffix(".new").rename(file)
     try:
         yield
     finally:
         for file in files:
             file.unlink()
+
+
+def routes_cut(cluster, routes, silent):
+    action = "freeze" if silent else "0x30"
+    return module_rules(cluster, routes, [f"{function} {action}" for function in REMOTE_FUNCTIONS])
 
 
 def peers_cut(cluster, inside, outside, silent):
@@ -89,6 +95,14 @@ def restart(cluster, node):
     send(SIGTERM, cluster.processes(node, "node.yaml"))
     wait_for(f"node {node} to stop", lambda: not cluster.processes(node, "node.yaml"))
     cluster.script("start", "node", node)
+
+
+def reconfigure(cluster, **settings):
+    for node in cluster.nodes:
+        path = cluster.folder / f"node-{node}/node.yaml"
+        path.write_text(yaml.safe_dump(yaml.safe_load(path.read_text()) | settings, sort_keys=False))
+        restart(cluster, node)
+    cluster.settle()
 
 
 def node_killed(cluster, rng):

@@ -31,7 +31,10 @@ extension Library {
         let length = Int(clamping: raw.ulParameterLen)
         guard view.mechanism(UInt64(raw.mechanism)) != nil else { throw Refusal(CKR_MECHANISM_INVALID) }
         let type = UInt64(raw.mechanism)
-        guard length > 0 else { return FlatMechanism(mechanism: WireMechanism(type)) }
+        guard length > 0 else {
+            guard WireMechanism(type).hasExpectedLayout else { throw .parameter }
+            return FlatMechanism(mechanism: WireMechanism(type))
+        }
         guard let start = raw.pParameter, length <= OperationLimits.parameterBytes,
             let layout = ParameterLayout(type)
         else { throw .parameter }
@@ -102,7 +105,7 @@ private func parameter(
     case .gmac:
         return memory.count == ParameterLayout.gmacIVBytes
             ? .bytes(Array(memory)) : try parameter(.gcm, memory)
-    case .numbers:
+    case .numbers, .pss:
         guard memory.count.isMultiple(of: MemoryLayout<CK_ULONG>.size) else { throw .parameter }
         return .bytes(wideNumbers(memory))
     case .counter:

@@ -10,7 +10,7 @@ package enum ParameterLayout: Hashable, Sendable {
     case numbers(Int)
     /// CK_AES_CTR_PARAMS.
     case counter
-    case oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object, rsaAESKeyWrap, counterKDF
+    case pss, oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object, rsaAESKeyWrap, counterKDF
     /// A 12-byte IV (v2.40) or CK_GCM_PARAMS (v3.0 and later). The module receives the form that the application chose.
     case gmac
     /// CK_EDDSA_PARAMS, passed as the prehash flag followed by the context.
@@ -33,13 +33,17 @@ package enum ParameterLayout: Hashable, Sendable {
         case 0x1057: self = .edDSA
         case 0x3AC: self = .counterKDF
         case 0x1086: self = .counter
-        // CK_RSA_PKCS_PSS_PARAMS.
-        case 0x000D, 0x000E, 0x0043...0x0045, 0x0047, 0x0063...0x0065, 0x0067: self = .numbers(3)
+        case 0x000D, 0x000E, 0x0043...0x0045, 0x0047, 0x0063...0x0065, 0x0067: self = .pss
         // CK_MAC_GENERAL_PARAMS and CK_EXTRACT_PARAMS.
         case 0x004A, 0x004E, 0x0052, 0x0124, 0x0135, 0x0137, 0x0202, 0x0212, 0x0222, 0x0232, 0x0242, 0x0252,
             0x0257, 0x0262, 0x0272, 0x02B2, 0x02B7, 0x02C2, 0x02D2, 0x0365, 0x0554, 0x0564, 0x0654, 0x1084,
             0x108B:
             self = .numbers(1)
+        // The same for CDMF, CAST and IDEA, and CK_RC2_PARAMS.
+        case 0x0144, 0x0304, 0x0314, 0x0324, 0x0344, 0x0101, 0x0103: self = .numbers(1)
+        // CK_RC2_MAC_GENERAL_PARAMS, CK_RC5_PARAMS and CK_RC5_MAC_GENERAL_PARAMS.
+        case 0x0104, 0x0331, 0x0333: self = .numbers(2)
+        case 0x0334: self = .numbers(3)
         // The other party's Diffie-Hellman value: up to 16,384 bits and a leading zero.
         case 0x0021: self = .plain(1...2_049)
         // The IV of DES and triple DES, and the initial value of AES key wrap.
@@ -59,15 +63,18 @@ package enum ParameterLayout: Hashable, Sendable {
 }
 
 extension WireMechanism {
-    /// Whether the parameter is absent or has the layout that the mechanism defines.
+    /// Whether the parameter has the layout that the mechanism defines.
     package var hasExpectedLayout: Bool {
         switch (parameter, ParameterLayout(type)) {
-        case (.none, _), (.oaep, .oaep?), (.gcm, .gcm?), (.gcm, .gmac?), (.ccm, .ccm?),
+        // Some tokens have defaults for these. For the others, NSS would follow the null pointer.
+        case (.none, nil), (.none, .plain?), (.none, .pss?), (.none, .edDSA?): true
+        case (.oaep, .oaep?), (.gcm, .gcm?), (.gcm, .gmac?), (.ccm, .ccm?),
             (.stringData, .stringData?),
             (.ecdh1, .ecdh?), (.object, .object?), (.rsaAESKeyWrap, .rsaAESKeyWrap?):
             true
         case (.bytes(let bytes), .plain(let lengths)?): lengths.contains(bytes.count)
         case (.bytes(let bytes), .numbers(let count)?): bytes.count == 8 * count
+        case (.bytes(let bytes), .pss?): bytes.count == 3 * 8
         case (.bytes(let bytes), .counter?): bytes.count == 8 + 16
         case (.bytes(let bytes), .gmac?): bytes.count == ParameterLayout.gmacIVBytes
         case (.bytes(let bytes), .edDSA?): (1...256).contains(bytes.count)

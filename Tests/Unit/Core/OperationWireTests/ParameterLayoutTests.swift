@@ -27,6 +27,17 @@ import Testing
         #expect(!WireMechanism(0x0021, .bytes([UInt8](repeating: 1, count: 2_050))).hasExpectedLayout)
     }
 
+    @Test func requiredParameterCannotBeLeftOut() {
+        for type in [0x1084, 0x0103, 0x0144, 0x0252, 0x1087, 0x108E, 0x0009, 0x1050, 0x1104, 0x0360]
+            as [UInt64]
+        {
+            #expect(!WireMechanism(type).hasExpectedLayout, "\(type)")
+        }
+        for type in [0x1081, 0x108A, 0x2109, 0x1057, 0x0040] as [UInt64] {
+            #expect(WireMechanism(type).hasExpectedLayout, "\(type)")
+        }
+    }
+
     @Test func counterKDFFormatsHaveTheirSizes() {
         func isValid(_ type: UInt64, bytes: Int) -> Bool {
             let part = WireMechanism.DerivationPart(type: type, value: [UInt8](repeating: 0, count: bytes))

@@ -14,7 +14,8 @@ extension Library {
     func beginStream(
         _ operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
-        try open(&operation, excluding: EndpointSet(), with: [], &state, session)
+        try begin(&operation, excluding: EndpointSet(), with: [], &state, session)
+        try replay(&operation, session)
     }
 
     /// The next piece.
@@ -56,7 +57,8 @@ extension Library {
         _ operation: inout ActiveOperation, key: KeySource, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
         if operation.stream == nil {
-            try open(&operation, excluding: EndpointSet(), with: [key], &state, session)
+            try begin(&operation, excluding: EndpointSet(), with: [key], &state, session)
+            try replay(&operation, session)
         }
         guard let stream = operation.stream else { throw .device }
         let done = try perform(
@@ -78,13 +80,19 @@ extension Library {
         _ make: (StreamNumber) -> Operation
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
+        // The stream that has given the application its output so far, once that is lost.
+        var previous: Stream?
         while true {
-            if operation.stream == nil { try open(&operation, excluding: lost, with: [], &state, session) }
+            let isNew = operation.stream == nil
+            if isNew { try begin(&operation, excluding: lost, with: [], &state, session) }
             guard let stream = operation.stream else { throw .device }
             let refusal: Refusal
             do throws(Refusal) {
+                if isNew { try replay(&operation, session) }
+                if let previous, operation.stream?.hasSameOutput(as: previous) != true { break }
                 return try send(make(stream.number), stream, session)
             } catch { refusal = error }
+            if !isNew { previous = stream }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
                 Notice.crashedHosts()
@@ -96,11 +104,13 @@ extension Library {
             guard failureClass != .badRequest else { throw refusal }
             guard operation.kept != nil, !lost.contains(stream.endpoint),
                 lost.count + 1 < stream.view.endpoints.count
-            else { throw .device }
+            else { throw refusal == .keyHandle ? refusal : .device }
             lost.insert(stream.endpoint)
             operation.stream = nil
-            try reopen(&operation, after: stream, excluding: lost, &state, session)
         }
+        abandon(operation, session)
+        operation.stream = nil
+        throw Refusal(CKR_FUNCTION_FAILED)
     }
 
     /// Sends one request of a stream: to its endpoint only, and once, since a piece that was lost on the way
@@ -125,7 +135,9 @@ extension Library {
         guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
             let table = stream.view.failureTables[stream.endpoint]
             if let classification = table.classify(UInt(reply.returnValue)) { note(.failure(classification)) }
-            throw Refusal(CK_RV(clamping: reply.returnValue))
+            let refusal = Refusal(CK_RV(clamping: reply.returnValue))
+            // Only a token host can say that the key is gone. A module speaks of its own handle.
+            throw refusal == .keyHandle && reply.origin == .module ? .objectHandle : refusal
         }
         note(.success)
         switch reply.body {
@@ -135,8 +147,8 @@ extension Library {
         }
     }
 
-    /// Begins a stream on the best endpoint and gives it what was kept.
-    private func open(
+    /// Begins a stream on the best endpoint.
+    private func begin(
         _ operation: inout ActiveOperation, excluding lost: EndpointSet, with extra: [KeySource],
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
@@ -162,25 +174,14 @@ extension Library {
                 mechanism.wire(references[..<own.count].dropFirst(hasKey ? 1 : 0)))
         }
         noteTouch(done.endpoint, of: view, by: session.handle)
-        var stream = Stream(number: number, endpoint: done.endpoint, view: view)
-        if let kept = operation.kept, !kept.isEmpty {
-            stream.gaveOut(try send(.streamUpdate(number, kept), stream, session))
-        }
-        operation.stream = stream
+        operation.stream = Stream(number: number, endpoint: done.endpoint, view: view)
     }
 
-    /// Begins anew after a loss and compares what comes out with what was given out before.
-    private func reopen(
-        _ operation: inout ActiveOperation, after old: Stream, excluding lost: EndpointSet,
-        _ state: inout SessionState, _ session: Session
-    ) throws(Refusal) {
-        try open(&operation, excluding: lost, with: [], &state, session)
-        guard let new = operation.stream, new.outputCount == old.outputCount, new.outputHash == old.outputHash
-        else {
-            abandon(operation, session)
-            operation.stream = nil
-            throw Refusal(CKR_FUNCTION_FAILED)
-        }
+    /// Gives a new stream the input that was kept.
+    private func replay(_ operation: inout ActiveOperation, _ session: Session) throws(Refusal) {
+        guard let stream = operation.stream, let kept = operation.kept, !kept.isEmpty else { return }
+        let output = try send(.streamUpdate(stream.number, kept), stream, session)
+        operation.stream?.gaveOut(output)
     }
 
     private func forget(_ sources: [KeySource], on endpoint: Int, of view: DirectoryView) {
@@ -188,5 +189,11 @@ extension Library {
             guard case .session(let object) = source, object.canBeRemade else { continue }
             _ = object.placements.withLock { $0.removeValue(forKey: view.endpoints[endpoint].name) }
         }
+    }
+}
+
+extension Stream {
+    fileprivate func hasSameOutput(as other: Stream) -> Bool {
+        outputCount == other.outputCount && outputHash == other.outputHash
     }
 }

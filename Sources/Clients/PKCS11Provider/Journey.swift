@@ -272,6 +272,12 @@ struct Journey {
             // This HSM cannot restore the key, for example because it was added later. The others still can.
             unsuitable = unsuitable ?? .device
             ended(endpoint, .unsuitable)
+        case .placement(let object)
+        where reply.origin == .tokenHost && CK_RV(clamping: reply.returnValue) == CKR_KEY_HANDLE_INVALID
+            && object.recipe.withLock({ $0.sources.isEmpty }):
+            // This token host rejects the key's package, which says nothing about its health.
+            unsuitable = .keyHandle
+            ended(endpoint, .unsuitable)
         default:
             try failed(Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin)
         }

@@ -72,7 +72,7 @@ extension DataWorker {
         try authorize(content.provenance, for: ObjectNumbers.unwrap, client)
         // This is a setting of each node, so the provider may try another.
         guard content.createdAt ?? 0 >= service.policy?.current.packagesValidSince ?? 0 else {
-            throw DataRefusal(.functionNotSupported)
+            throw .keyHandle
         }
     }
 

@@ -199,7 +199,7 @@ import TokenHostLink
             try publish(to: host) { $0.packagesValidSince = 1 }
             #expect(try application.code(.restore(sealed)) == Number.ok)
             try publish(to: host) { $0.packagesValidSince = .max }
-            #expect(try application.code(.restore(sealed)) == 0x54)
+            #expect(try application.code(.restore(sealed)) == Number.keyHandleInvalid)
             #expect(try application.code(use(.encrypt, key)) == Number.ok)
         }
     }

@@ -66,15 +66,3 @@ package struct CrashRecord: Hashable, Sendable {
         return records
     }
 }
-
-extension EndpointFailure {
-    /// Marks a lost token host in a field that older nodes accept and ignore.
-    private static let crashFunction = "crash"
-
-    /// The token host crashed while serving this request or another one on the same socket.
-    package var isCrash: Bool { kind == .tokenHostLost && function == Self.crashFunction }
-
-    var asCrash: EndpointFailure {
-        EndpointFailure(.tokenHostLost, function: Self.crashFunction, detail: detail)
-    }
-}

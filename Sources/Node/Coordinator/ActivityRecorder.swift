@@ -64,19 +64,13 @@ final class ActivityRecorder: Sendable {
     /// Names the sender of a request that a token host was serving when it crashed.
     func record(_ crash: CrashRecord, on endpoint: EndpointName) {
         let mechanism = crash.mechanism.map { ", mechanism 0x" + String($0, radix: 16, uppercase: true) }
-        recordCrash(
-            "endpoint \(endpoint)\(mechanism ?? "")", by: crash.sender?.actor ?? "node",
-            from: crash.sender?.source,
-            isCertain: crash.isCertain)
+        record(
+            .crash(
+                "endpoint \(endpoint)\(mechanism ?? "")", by: crash.sender?.actor ?? "node",
+                from: crash.sender?.source, isCertain: crash.isCertain))
     }
 
-    func recordCrash(_ subject: String, by actor: String, from source: String?, isCertain: Bool = true) {
-        loop.audit.record(
-            AuditEvent(
-                .rejection, actor: actor, action: "token-host.crash", subject: subject,
-                outcome: isCertain ? "failed: crashed the module" : "failed: in progress at a crash",
-                source: source))
-    }
+    func record(_ event: AuditEvent) { loop.audit.record(event) }
 
     private func add(
         _ count: Int, _ key: OperationID, _ user: String, at time: Int64 = Clock.wallClockSeconds
@@ -115,5 +109,16 @@ final class ActivityRecorder: Sendable {
                 state.withLock { $0.isSending = false }
             }
         }
+    }
+}
+
+extension AuditEvent {
+    static func crash(_ subject: String, by actor: String, from source: String?, isCertain: Bool = true)
+        -> AuditEvent
+    {
+        AuditEvent(
+            .rejection, actor: actor, action: "token-host.crash", subject: subject,
+            outcome: isCertain ? "failed: crashed the module" : "failed: in progress at a crash",
+            source: source)
     }
 }

@@ -60,7 +60,9 @@ extension NodeLoop {
                 switch packaged {
                 // One identifier for request and operation: whoever wraps the key again computes the same proof.
                 case .success(let imported): self.ask(imported, id, origin, finish)
-                case .failure(let failure): finish(ObjectOutcome(failure))
+                case .failure(let failure):
+                    if failure.isCrash { self.recordCrash("endpoint \(endpoint), key import", by: origin) }
+                    finish(ObjectOutcome(failure))
                 }
             }
         }
@@ -116,8 +118,16 @@ extension NodeLoop {
             if case .importObject = request, case .refused(.catalog(.outOfBounds(let reason))) = reply {
                 return done(.refused(returnValue: ObjectOutcome.ReturnValue.actionProhibited, reason: reason))
             }
+            if case .refused(.generationFailed(_, EndpointFailure.crashLimitReason)) = reply {
+                self.recordCrash("key creation", by: origin)
+            }
             done(ObjectOutcome(reply))
         }
+    }
+
+    /// The token host knows only that a node sent the request.
+    private func recordCrash(_ subject: String, by origin: RequestOrigin) {
+        audit.record(.crash(subject, by: origin.actor, from: origin.source))
     }
 
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on

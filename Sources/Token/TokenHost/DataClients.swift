@@ -201,6 +201,9 @@ final class DataClient: Sendable {
         if let known = shared.look({ $0.sender }) { return known }
         let caller = caller(among: nodes)
         let encoded = isNode(among: nodes) ? [] : CrashRecord.encode(caller)
+        // A node can reach the data path before it has connected to the socket.
+        let claimsNode = notes.isOwnWork || !notes.origin.isEmpty
+        guard !claimsNode || nodes.look({ $0.values.contains(peer.process) }) else { return encoded }
         shared.change { if $0.login?.claim.name == caller.user { $0.sender = encoded } }
         return encoded
     }

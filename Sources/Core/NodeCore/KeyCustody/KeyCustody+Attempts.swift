@@ -1,4 +1,5 @@
 import ClusterModel
+import Failover
 import KeyCatalog
 
 // From the intent to a key that one endpoint has and has proved. An attempt is logged before its endpoint is asked, and
@@ -26,6 +27,10 @@ extension KeyCustody {
 
     private mutating func advanceGeneration(_ key: ManagedKey, _ work: KeyWork) {
         guard !work.isCalling || settings.planted("last-generated-wins") else { return }
+        guard work.crashes < RoutedCall.crashLimit else {
+            return proposeStep(
+                key.operation, .failKey(key.operation, reason: EndpointFailure.crashLimitReason))
+        }
         if giveUpIfLate(key, work) { return }
         guard let last = key.attempts.last(where: { !$0.isDiscarded }) else { return beginAttempt(key, work) }
         let isOurs = last.identity.term == term || settings.planted("attempt-reissued")
@@ -139,6 +144,7 @@ extension KeyCustody {
         guard var work = works[operation] else { return }
         work.isCalling = false
         work.endedAt = moment.now
+        if failure.isCrash { work.crashes += 1 }
         work.failures[endpoint] = stepFailure(after: work.failures[endpoint], failure)
         works[operation] = work
         noteRefusal(failure, by: endpoint)
@@ -196,6 +202,8 @@ struct KeyWork: Sendable {
     var endedAt: Instant?
     /// Where generating failed, with the number of failures and when to try again.
     var failures: [EndpointName: StepFailure] = [:]
+    /// How many token hosts have crashed while generating it.
+    var crashes = 0
     /// When the minimum of verified replicas was reached.
     var minimumAt: Instant?
     /// Since when no endpoint that could give a copy has been usable.

@@ -28,6 +28,29 @@ final class EndpointCalls: Sendable {
         self.logger = logger
     }
 
+    private final class CrashedRoutes: Sendable {
+        let routes = Mutex<Set<RouteName>>([])
+    }
+
+    @TaskLocal private static var crashed: CrashedRoutes?
+
+    /// Lets all operations in `body` share one limit of crashes, because they serve one request.
+    func asOneRequest<Value>(_ body: () async -> Value) async -> Value {
+        await Self.$crashed.withValue(CrashedRoutes(), operation: body)
+    }
+
+    private var hasReachedCrashLimit: Bool {
+        Self.crashed?.routes.withLock { $0.count >= RoutedCall.crashLimit } == true
+    }
+
+    private func noteCrash(on route: RouteName) {
+        _ = Self.crashed?.routes.withLock { $0.insert(route) }
+        // The token host knows only that a node sent the request.
+        guard let origin = CallContext.origin else { return }
+        activity.record(
+            .crash("endpoint \(route.endpoint), API request", by: origin.actor, from: origin.source))
+    }
+
     /// What an operation came to.
     enum Outcome<Answer: Sendable> {
         /// What the endpoint at this position answered.
@@ -54,6 +77,7 @@ final class EndpointCalls: Sendable {
         while true {
             switch way.next(at: Clock.moment.now) {
             case .send(let endpoint, _):
+                guard !hasReachedCrashLimit else { return .failed(.crashedHosts, reasons) }
                 do throws(RingError) {
                     way.sent(try line.send(to: endpoint, until: way.deadline), to: endpoint)
                 } catch {
@@ -75,15 +99,11 @@ final class EndpointCalls: Sendable {
                     return .answer(answer, from: endpoint)
                 case .failure(let reason, let outcome):
                     reasons.append("\(view.names[endpoint]): \(reason)")
+                    if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
                     way.ended(on: endpoint, outcome, at: Clock.moment.now)
                 }
             case .letGo: break
-            case .fail(let failure):
-                // A token host knows only that a node sent the request.
-                if failure == .crashedHosts, let origin = CallContext.origin {
-                    activity.recordCrash("an API request", by: origin.actor, from: origin.source)
-                }
-                return .failed(failure, reasons)
+            case .fail(let failure): return .failed(failure, reasons)
             }
         }
     }
@@ -144,9 +164,12 @@ final class EndpointCalls: Sendable {
             let (endpoint, call) = ways[place].land(0)
             guard var answer = try? call.take() else { return nil }
             defer { answer.zero() }
-            guard let reply = try? OperationReply(decoding: answer), reply.returnValue == 0 else {
-                return nil
+            guard let reply = try? OperationReply(decoding: answer) else { return nil }
+            if reply.isCrashNotice {
+                noteCrash(on: view.names[endpoint])
+                ways[place].ended(on: endpoint, .crashed, at: now)
             }
+            guard reply.returnValue == 0 else { return nil }
             ways[place].ended(on: endpoint, .success, at: now)
             return reply
         }
@@ -283,5 +306,17 @@ private struct RingLine: EndpointLine {
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
         let isWell = isOwnWord || reply.origin.isUnsuitable(reply.returnValue)
         return .failure(name, isWell ? .unsuitable : AttemptOutcome(ofOwnCall: failure))
+    }
+}
+
+extension ManagementError {
+    /// Not retryable, because every repetition would crash further token hosts.
+    static var crashedHosts: ManagementError {
+        ManagementError(
+            .invalidRequest,
+            detail: "The request crashed the HSM's module in two token hosts and was stopped.",
+            whatToDo:
+                "Do not repeat it unchanged. See token-host.crash in the audit log, and tell the HSM's vendor."
+        )
     }
 }

@@ -75,8 +75,7 @@ extension KeyUse {
                 over: &line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1)
             switch outcome {
             case .answer(let reply, _): if let value = payload(reply) { return value }
-            case .failed(.crashedHosts, let why):
-                throw ManagementError(.derivationFailed, detail: why.joined(separator: "; ") + ".")
+            case .failed(.crashedHosts, _): throw .crashedHosts
             case .failed(_, let why): reasons = why
             }
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better

@@ -99,9 +99,7 @@ struct KeyUse: KeyService, ServicePart {
         guard let view = handle.keyBoard.view, let part = view.diversification([request]) else { return nil }
         let outcome = await handle.calls.perform(
             in: view, eligible: part.eligible, within: patience, part.operation)
-        if case .failed(.crashedHosts, let why) = outcome {
-            throw ManagementError(.derivationFailed, detail: why.joined(separator: "; ") + ".")
-        }
+        if case .failed(.crashedHosts, _) = outcome { throw .crashedHosts }
         guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
@@ -128,6 +126,12 @@ struct KeyUse: KeyService, ServicePart {
     }
 
     package func diversify(
+        _ requests: [DiversifyKey], within patience: Duration
+    ) async -> [Result<DiversifiedKey, ManagementError>] {
+        await handle.calls.asOneRequest { await diversifyEach(requests, within: patience) }
+    }
+
+    private func diversifyEach(
         _ requests: [DiversifyKey], within patience: Duration
     ) async -> [Result<DiversifiedKey, ManagementError>] {
         let end = Clock.moment.now + patience
@@ -208,6 +212,7 @@ struct KeyUse: KeyService, ServicePart {
                     .invalidRequest, detail: "The endpoints rejected the request to \(what.quotable).\(why)",
                     whatToDo:
                         "Check that the mechanism matches the key type and that the data length is valid.")
+            case .crashedHosts: throw .crashedHosts
             case .busy: throw ManagementError(.busy, detail: "All endpoints are busy.\(why)")
             case .deadlineExceeded:
                 throw ManagementError(.timeout, detail: "No endpoint could \(what.quotable) in time.\(why)")

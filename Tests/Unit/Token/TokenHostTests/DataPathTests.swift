@@ -231,7 +231,9 @@ import TokenHostLink
                 .wrap(wrappingKey: own, WireMechanism(Number.aesKeyWrap), key: copy),
                 .getAttributes(copy, types: [0x11]), .copyObject(copy, template: []),
                 .setAttributes(copy, template: [attribute(0x103, [0])]),
-                .derive(base: copy, WireMechanism(Number.aesECBEncryptData), template: secretKeyTemplate),
+                .derive(
+                    base: copy, WireMechanism(Number.aesECBEncryptData, .stringData(Array(1...32))),
+                    template: secretKeyTemplate),
             ] { #expect(try application.call(operation).returnValue == Number.actionProhibited) }
             // And may not do more than its original, which derives.
             let (derives, encrypts) = (given([0x10C]), given([0x104]))

@@ -33,7 +33,9 @@ extension Routes {
         if items.contains(where: { (try? $0.get().reveals) == true }) { try demandReveal(caller) }
         if case .client(let name)? = caller?.identity { rates?.count(items.count - 1, of: name) }
         let time = RequestTime.limit == nil ? min(deadline, Self.usualForLists) : deadline
-        let answers = await answers(to: items, until: .now + time)
+        let answers = await CrashedHosts.$current.withValue(CrashedHosts()) {
+            await self.answers(to: items, until: .now + time)
+        }
         // A node that can do nothing for any of them says so as it does for a single one, so that the next node is
         // asked.
         let unavailable = answers.compactMap { answer in

@@ -28,23 +28,11 @@ final class EndpointCalls: Sendable {
         self.logger = logger
     }
 
-    private final class CrashedRoutes: Sendable {
-        let routes = Mutex<Set<RouteName>>([])
-    }
-
-    @TaskLocal private static var crashed: CrashedRoutes?
-
-    /// Lets all operations in `body` share one limit of crashes, because they serve one request.
-    func asOneRequest<Value>(_ body: () async -> Value) async -> Value {
-        await Self.$crashed.withValue(CrashedRoutes(), operation: body)
-    }
-
-    private var hasReachedCrashLimit: Bool {
-        Self.crashed?.routes.withLock { $0.count >= RoutedCall.crashLimit } == true
-    }
+    /// How many token hosts the current request has crashed.
+    var crashes: Int { CrashedHosts.current?.count ?? 0 }
 
     private func noteCrash(on route: RouteName) {
-        _ = Self.crashed?.routes.withLock { $0.insert(route) }
+        CrashedHosts.current?.insert(route: "\(route)")
         // The token host knows only that a node sent the request.
         guard let origin = CallContext.origin else { return }
         activity.record(
@@ -77,7 +65,7 @@ final class EndpointCalls: Sendable {
         while true {
             switch way.next(at: Clock.moment.now) {
             case .send(let endpoint, _):
-                guard !hasReachedCrashLimit else { return .failed(.crashedHosts, reasons) }
+                guard crashes < RoutedCall.crashLimit else { return .failed(.crashedHosts, reasons) }
                 do throws(RingError) {
                     way.sent(try line.send(to: endpoint, until: way.deadline), to: endpoint)
                 } catch {
@@ -142,7 +130,7 @@ final class EndpointCalls: Sendable {
             let now = Clock.moment.now
             var way = RoutedOperation<any PolledCall>(
                 view.router.begin(eligible: part.eligible, deadline: deadline, at: now), by: view.router)
-            if case .send(let endpoint, _) = way.next(at: now),
+            if crashes < RoutedCall.crashLimit, case .send(let endpoint, _) = way.next(at: now),
                 let call = try? send(part.operation(endpoint), to: view.names[endpoint], until: deadline)
             {
                 way.sent(call, to: endpoint)

@@ -128,12 +128,6 @@ struct KeyUse: KeyService, ServicePart {
     package func diversify(
         _ requests: [DiversifyKey], within patience: Duration
     ) async -> [Result<DiversifiedKey, ManagementError>] {
-        await handle.calls.asOneRequest { await diversifyEach(requests, within: patience) }
-    }
-
-    private func diversifyEach(
-        _ requests: [DiversifyKey], within patience: Duration
-    ) async -> [Result<DiversifiedKey, ManagementError>] {
         let end = Clock.moment.now + patience
         var results = [Result<DiversifiedKey, ManagementError>?](repeating: nil, count: requests.count)
         if let view = handle.keyBoard.view {
@@ -141,7 +135,15 @@ struct KeyUse: KeyService, ServicePart {
                 view.diversification(places.map { requests[$0] }).map { (places: places, part: $0) }
             }
             let replies = await handle.calls.performTogether(groups.map(\.part), in: view, within: patience)
-            for (group, reply) in zip(groups, replies) {
+            for (group, var reply) in zip(groups, replies) {
+                // A failed group is first repeated as one operation. Its items, repeated in parallel below, would
+                // reach many token hosts before a second crash is known. Half of the time is kept for them.
+                let half = (end - Clock.moment.now) / 2
+                if reply == nil, group.places.count > 1 || handle.calls.crashes > 0, half >= Self.leastTime {
+                    let outcome = await handle.calls.perform(
+                        in: view, eligible: group.part.eligible, within: half, group.part.operation)
+                    if case .answer(let repeated, _) = outcome { reply = repeated }
+                }
                 guard case .derived(let keys)? = reply?.body else { continue }
                 for (place, key) in zip(group.places, keys) {
                     results[place] = .success(DiversifiedKey(requests[place], key))

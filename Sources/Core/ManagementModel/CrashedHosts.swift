@@ -1,0 +1,17 @@
+// Shared between the API, which splits a list into parts, and the node, which sends each part to token hosts.
+
+import Synchronization
+
+/// The token hosts that one request has crashed, so that all its operations share one limit of crashes.
+package final class CrashedHosts: Sendable {
+    /// Set around a request that consists of several operations.
+    @TaskLocal package static var current: CrashedHosts?
+
+    private let routes = Mutex<Set<String>>([])
+
+    package init() {}
+
+    package var count: Int { routes.withLock { $0.count } }
+
+    package func insert(route: String) { _ = routes.withLock { $0.insert(route) } }
+}

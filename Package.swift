@@ -460,13 +460,15 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// These targets run clusters for hours of virtual time, so debug builds optimize them too.
+// These targets run clusters for hours of virtual time. Tests/run sets the variable, so that its debug build optimizes
+// them and Core. Other debug builds do not pay for that.
+let optimizesCore = Context.environment["HSMCLUSTER_OPTIMIZE_CORE"] != nil
 let inVirtualTime = ["ClusterSimulator", "Linearizability", "FailoverTests", "GossipTests", "NodeCoreTests"]
 for target in package.targets where [.regular, .executable, .test].contains(target.type) {
     var debug: [String] = []
     var release: [String] = []
     if inVirtualTime.contains(target.name) || target.path?.hasPrefix("Sources/Core/") == true {
-        debug = ["-O", "-assert-config", "Debug"]
+        if optimizesCore { debug = ["-O", "-assert-config", "Debug"] }
     } else if target.isTest {
         release = ["-Onone"]
     }

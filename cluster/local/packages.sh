@@ -44,6 +44,7 @@ wine64|=|runs 64-bit Windows programs'
 readonly TEST_PACKAGES='
 etcd-server|etcd|the external control plane
 etcd-client|etcdctl|compacts and restores etcd
+python3-pytest|=|runs the tests
 python3-pip|pip3|fetches the published test vectors of key derivation
 python3-pykcs11|=|inspects tokens independently
 python3-cryptography|=|checks derived keys independently

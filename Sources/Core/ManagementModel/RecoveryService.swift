@@ -144,26 +144,6 @@ package struct ChangeKeyState: StrictBody {
         + "It cannot manage them without this master key."
 }
 
-extension ManagementError.Code {
-    package static let keyState = Self(rawValue: "key-state")
-    package static let endpointReadOnly = Self(rawValue: "endpoint-read-only")
-    package static let recoveryConflict = Self(rawValue: "recovery-conflict")
-
-    static let recoveryCodes: [Self] = [.keyState, .endpointReadOnly, .recoveryConflict]
-
-    var recoveryFacts: Facts? {
-        func conflict(_ title: String, _ command: String) -> Facts {
-            Facts(httpStatus: 409, retryable: false, title: title, whatToDo: "See 'hsmcluster \(command)'.")
-        }
-        switch self {
-        case .keyState: return conflict("The key's state does not allow this", "keys states")
-        case .endpointReadOnly: return conflict("The HSM is read-only", "endpoints take-over --help")
-        case .recoveryConflict: return conflict("The request cannot be carried out", "backup status")
-        default: return nil
-        }
-    }
-}
-
 extension EndpointState {
     /// The enrolled token has lost its contents.
     package static let zeroized = EndpointState(rawValue: "zeroized")

@@ -19,13 +19,6 @@ struct ProblemMiddleware: RouterMiddleware {
         .rateLimited,
     ]
 
-    /// Refusals that the cluster does not hear of, and so cannot write into its audit.
-    private static let unheard: Set<ManagementError.Code> = [
-        .unauthorized, .notAllowed, .revealNotAllowed, .importNotAllowed, .ticketRefused, .enrolmentRefused,
-        .lockedOut, .originRefused,
-        .rateLimited,
-    ]
-
     let callers: CallerFinder
     /// Nil when everybody may send as many requests as they like.
     let rates: RateLimit?
@@ -57,7 +50,8 @@ struct ProblemMiddleware: RouterMiddleware {
             let isFirstLook =
                 problem.code == .unauthorized && context.endpointPath == "/v1/me"
                 && request.headers[.authorization] == nil
-            if Self.unheard.contains(problem.code), !isFirstLook {
+            // Denied requests do not reach the log, so they are added to the audit log here.
+            if problem.code.definition.deniesAccess, !isFirstLook {
                 // The route, not the path: that may name a card.
                 var event = context.event(
                     context.caller == nil ? .anonymous : .rejection,

@@ -5,10 +5,7 @@ import Synchronization
 
 /// The numbers of one node. Safe to use from any thread.
 final class RefusalCount: Sendable {
-    /// Every reason of this kind: not authenticated (401), not allowed (403), held off (429).
-    private static let reasons = ManagementError.Code.all.filter {
-        [401, 403, 429].contains(ManagementError($0, detail: "").httpStatus)
-    }
+    private static let reasons = ManagementError.Code.all.filter(\.definition.deniesAccess)
 
     private let numbers = Mutex(
         Dictionary(reasons.map { ($0.rawValue, UInt64(0)) }, uniquingKeysWith: { first, _ in first }))

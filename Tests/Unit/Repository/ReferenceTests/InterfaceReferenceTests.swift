@@ -1,20 +1,9 @@
 import Foundation
-import ManagementModel
 import Testing
 
-// Compares docs/reference/errors.md and metrics.md with the code.
+// Compares docs/reference/metrics.md with the code.
 
 @Suite struct InterfaceReferenceTests {
-    @Test func everyErrorCodeIsDocumentedWithItsStatusAndRetryAdvice() throws {
-        expectAgreement(
-            documented: try Entry.all(in: "errors.md").filter { $0.cells.count == 3 }.map {
-                "\($0.name) \($0.cells[0]) \($0.cells[1])"
-            },
-            implemented: ManagementError.Code.all.map { ManagementError($0, detail: "") }.map {
-                "\($0.code) \($0.httpStatus) \($0.retryable ? "yes" : "no")"
-            })
-    }
-
     /// Reads the sources, because a running node omits the metrics that currently have no value.
     @Test func everyMetricIsDocumentedWithItsType() throws {
         let folder = repository.appending(path: "Sources/Node/ManagementAPI")

@@ -1,0 +1,175 @@
+"""The options, markers and fixtures of all end-to-end tests.
+
+Every test is marked `short` or `long`. The `cluster` fixture takes its settings from the `cluster` markers of the
+module, the function and the parameter; the closest wins. With `shared=True`, consecutive tests of a module that have
+equal settings use one cluster, until one of them fails. Only one cluster runs at a time.
+"""
+
+import faulthandler
+import functools
+import os
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+
+# Assertions in helper modules then show their operands, as those in test modules do.
+pytest.register_assert_rewrite(*(f"e2e.{path.parent.name}" for path in Path(__file__).parent.glob("*/__init__.py")))
+
+from e2e.support.cluster import Cluster  # noqa: E402
+from e2e.support.commands import REPOSITORY  # noqa: E402
+
+DEFAULT_LIMIT_SECONDS = 300
+# How long a test that has exceeded its limit may take to react to each attempt to end it.
+GRACE_SECONDS = 45
+
+
+def pytest_addoption(parser):
+    add = parser.getgroup("hsmcluster").addoption
+    add("--bin", type=Path, metavar="DIR", default=REPOSITORY / ".build/debug", help="the programs and the provider")
+    add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs need a distance of 10")
+    add("--package", type=Path, metavar="FILE.deb", help="the package for the installation tests")
+    add("--upgrade-from", type=Path, metavar="DIR", help="the programs of an earlier release, for the upgrade test")
+    add("--keep", action="store_true", help="keep each cluster's folder with all logs")
+
+
+class Clusters:
+    """Owns the one cluster that is running."""
+
+    def __init__(self, options):
+        self.options, self.current = options, None
+        # The settings of the current cluster, if later tests may use it.
+        self.shared = None
+
+    def start(self, programs=None, **settings):
+        self.close()
+        options = self.options
+        self.current = Cluster(programs or options.bin, options.base_port, options.keep, **settings)
+        self.current.create()
+        return self.current
+
+    def close(self):
+        cluster, self.current, self.shared = self.current, None, None
+        if cluster:
+            cluster.close()
+
+
+CLUSTERS = pytest.StashKey[Clusters]()
+
+
+def pytest_configure(config):
+    config.stash[CLUSTERS] = clusters = Clusters(config.option)
+    config.add_cleanup(clusters.close)
+    # A terminated run stops its cluster, as an interrupted one does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+@functools.cache
+def has_namespaces():
+    command = ["unshare", "--net", "--mount", "true"]
+    return os.geteuid() == 0 and subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Runs before -m and -k remove tests, so that no selection hides a test that belongs to no run."""
+    wrong = [item.nodeid for item in items if len({"short", "long"} & {mark.name for mark in item.iter_markers()}) != 1]
+    if wrong:
+        raise pytest.UsageError("mark each of these tests either short or long:\n" + "\n".join(wrong))
+    for item in items:
+        if item.get_closest_marker("root") and not has_namespaces():
+            item.add_marker(pytest.mark.skip(reason="needs root, outside of a container"))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report, clusters = (yield).get_result(), item.config.stash[CLUSTERS]
+    if report.failed and clusters.current:
+        report.sections.append(("node logs", clusters.current.logs()))
+        # The test may have left a fault behind.
+        clusters.shared = None
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item):
+    """Enforces the time limit. A signal cannot end a call that blocks in a C library, so stronger means follow."""
+    marker, clusters = item.get_closest_marker("limit"), item.config.stash[CLUSTERS]
+    seconds, finished = marker.args[0] if marker else DEFAULT_LIMIT_SECONDS, threading.Event()
+    message = f"{item.nodeid} exceeded its limit of {seconds} s"
+
+    def watch():
+        if finished.wait(seconds):
+            return
+        faulthandler.dump_traceback(sys.__stderr__)
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGALRM)
+        if finished.wait(GRACE_SECONDS):
+            return
+        try:
+            if cluster := clusters.current:
+                cluster.stop()
+        finally:
+            if not finished.wait(GRACE_SECONDS):
+                item.config.pluginmanager.getplugin("capturemanager").suspend_global_capture()
+                print(f"\n{message} and cannot be interrupted", file=sys.__stderr__, flush=True)
+                faulthandler.dump_traceback(sys.__stderr__)
+                os._exit(1)
+
+    signal.signal(signal.SIGALRM, lambda *_: pytest.fail(message))
+    threading.Thread(target=watch, daemon=True).start()
+    yield
+    finished.set()
+
+
+@pytest.fixture(autouse=True)
+def restored_environment():
+    """PKCS#11 modules in this process are configured by environment variables."""
+    before = dict(os.environ)
+    yield
+    for name in os.environ.keys() - before.keys():
+        del os.environ[name]
+    os.environ.update(before)
+
+
+@pytest.fixture(scope="session")
+def programs(pytestconfig):
+    return pytestconfig.option.bin.resolve()
+
+
+@pytest.fixture(scope="session")
+def base_port(pytestconfig):
+    return pytestconfig.option.base_port
+
+
+@pytest.fixture(scope="session")
+def package(pytestconfig):
+    if not pytestconfig.option.package:
+        pytest.skip("needs --package")
+    return pytestconfig.option.package.resolve()
+
+
+@pytest.fixture(scope="module")
+def clusters(pytestconfig):
+    yield pytestconfig.stash[CLUSTERS]
+    pytestconfig.stash[CLUSTERS].close()
+
+
+@pytest.fixture
+def new_cluster(clusters, request):
+    """Starts a cluster in place of the current one. Takes the fields of Settings, and `programs` to replace --bin."""
+    request.addfinalizer(lambda: clusters.shared or clusters.close())
+    return clusters.start
+
+
+@pytest.fixture
+def cluster(clusters, new_cluster, request):
+    settings = {}
+    for node in request.node.listchain():
+        for marker in node.own_markers:
+            settings |= marker.kwargs if marker.name == "cluster" else {}
+    if clusters.shared != settings:
+        new_cluster(**{name: value for name, value in settings.items() if name != "shared"})
+        clusters.shared = settings if settings.get("shared") else None
+    return clusters.current

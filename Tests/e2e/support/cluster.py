@@ -1,0 +1,424 @@
+"""A local cluster (cluster/local) in a temporary folder, as operators, applications and fault injectors reach it."""
+
+import json
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from http.client import HTTPSConnection
+from pathlib import Path
+
+import yaml
+
+from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, run, wait_for
+from e2e.support.cryptoki import HEADER, OS_LOCKING, SOFTHSM, Module
+from e2e.support.proxy import HOST, Proxy
+from e2e.support.session import Session
+
+TOPOLOGIES = ["shared", "attached", "two-sites"]
+# A proxy listens this far above the port that it forwards to.
+PROXY_OFFSET = 50
+
+
+@dataclass
+class Settings:
+    nodes: int = 3
+    topology: str = "shared"
+    control_plane: str = "builtin"
+    # The names of the HSMs, if not those that cluster/local/up chooses.
+    endpoints: list | None = None
+    # Lets every link fail (faults.py): proxies carry TCP, and the fault module wraps each node's HSMs.
+    faults: bool = False
+    # Added to the environment of the fault module.
+    module_variables: dict = field(default_factory=dict)
+    # The HSMs and the vendor rules that the fault module enforces for each. Such a cluster has no first master key.
+    vendors: dict | None = None
+    # With `vendors`, maps an endpoint to the one whose token it opens.
+    paths: dict = field(default_factory=dict)
+    # Called with the cluster and each node's configuration, which it may edit.
+    change: Callable | None = None
+    # If false, only tokens, certificates and configuration files are created; see Cluster.start.
+    start: bool = True
+    # Whether to create a key store and the first master key.
+    key: bool = True
+    # Called with the cluster after all of the above. Its result is in Cluster.prepared.
+    prepare: Callable | None = None
+
+
+class Cluster(ExitStack):
+    """A context manager. Leaving it runs the callbacks that tests added, stops the cluster and removes its folder."""
+
+    def __init__(self, programs, port, keep=False, **settings):
+        super().__init__()
+        self.settings = Settings(**settings)
+        self.bin, self.port = Path(programs).resolve(), port
+        self.folder = Path(tempfile.mkdtemp(prefix="hsmcluster-", dir="/tmp"))
+        self.fault_module = self.folder / "faulty.so"
+        self.nodes = list(range(1, self.settings.nodes + 1))
+        self.rules = dict(self.settings.vendors or {})
+        # Pairs of a node and an endpoint that it opens.
+        self.routes = []
+        self.sites, self.peer_proxies, self.client_proxies = {}, {}, {}
+        self.children, self.prepared = [], None
+        self.environment = {
+            "HSMCLUSTER_CONFIG": str(self.folder / "client/client.yaml"),
+            "HSMCLUSTER_PROVIDER_CONF": str(self.folder / "client/provider-remote.conf"),
+        }
+        if keep:
+            self.callback(print, f"The logs are in {self.folder}.")
+        else:
+            self.callback(shutil.rmtree, self.folder)
+        self.callback(self.stop)
+
+    # Starting and stopping
+
+    def create(self):
+        settings = self.settings
+        options = ["--base-port", self.port, "--nodes", settings.nodes, "--control-plane", settings.control_plane]
+        if settings.topology != "shared":
+            options += ["--topology", settings.topology]
+        if names := settings.endpoints or self.rules:
+            options += ["--endpoints", ",".join(names)]
+        self.script("up", "--yes", "--no-start", *options)
+        self.environment["PIN"] = self.pin().decode()
+        if settings.faults or self.rules:
+            source = REPOSITORY / "Tests/Support/FaultyModule/FaultyModule.c"
+            self.run("cc", "-O1", "-shared", "-fPIC", f"-I{HEADER.parents[1]}", source, "-o", self.fault_module)
+        for name in self.rules:
+            self.order(name)
+        for node in self.nodes:
+            with self.editing(node) as configuration:
+                self._adapt(node, configuration)
+        if settings.start:
+            self.start()
+        if settings.prepare:
+            self.prepared = settings.prepare(self)
+
+    def _adapt(self, node, configuration):
+        if self.settings.faults:
+            self._interpose(node, configuration)
+        if self.rules:
+            for endpoint in configuration["endpoints"]:
+                token = self.settings.paths.get(endpoint["name"], endpoint["name"])
+                endpoint |= {
+                    "module": str(self.fault_module),
+                    "token": f"pkcs11:token={token}",
+                    "pin": {"file": str(self.pin_file(token))},
+                    "environment": self._vendor_environment(endpoint["name"], token),
+                }
+        if self.settings.change:
+            self.settings.change(self, configuration)
+        if configuration.get("witness"):
+            return
+        if site := configuration.get("site"):
+            self.sites.setdefault(site, []).append(node)
+        endpoints = configuration.get("endpoints", [])
+        self.routes += [(node, endpoint["name"]) for endpoint in endpoints if node in endpoint.get("nodes", [node])]
+
+    def _interpose(self, node, configuration):
+        listen = configuration["listen"]
+        for kind, proxies in (("peers", self.peer_proxies), ("applications", self.client_proxies)):
+            if kind in listen:
+                proxies[node] = Proxy(port_of(listen[kind]) + PROXY_OFFSET, port_of(listen[kind]))
+        for member in configuration["nodes"]:
+            member["address"] = f"{HOST}:{port_of(member['address']) + PROXY_OFFSET}"
+        for endpoint in configuration.get("endpoints", []):
+            endpoint["module"] = str(self.fault_module)
+            endpoint["environment"] |= self.settings.module_variables | {
+                "FAULTY_MODULE_TARGET": SOFTHSM,
+                "FAULTY_MODULE_CONTROL": str(self.control_file(node, endpoint["name"])),
+            }
+
+    def start(self):
+        """Starts the nodes and waits until they serve. Returns what cluster/local/up printed."""
+        printed = self.script("up", "--yes", *([] if self.settings.key and not self.rules else ["--no-key"]))
+        if self.settings.faults:
+            self.settle()
+        if self.rules:
+            wait_for("the endpoints", lambda: len(self.try_json("endpoints", "list") or []) == len(self.endpoints))
+            for name, token in self.settings.paths.items():
+                self.json("endpoints", "share", name, token, "--store", token)
+            self.await_service()
+            self.json("keystore", "add", "HSM")
+        return printed
+
+    def stop(self):
+        """Ends all processes and keeps the files."""
+        for child in self.children:
+            child.kill()
+            child.wait()
+        try:
+            if (self.folder / "settings").exists():
+                self.script("down")
+        finally:
+            for proxy in [*self.peer_proxies.values(), *self.client_proxies.values()]:
+                proxy.close()
+
+    def logs(self):
+        """The end of each node's log, without audit records."""
+        lines = []
+        for log in sorted(self.folder.glob("node-*/log")):
+            text = log.read_text(errors="replace")
+            lines += [f"--- {log}", *[line for line in text.splitlines() if "audit=" not in line][-20:]]
+        return "\n".join(lines)
+
+    # Files
+
+    @property
+    def provider(self):
+        return self.bin / "libhsmcluster-pkcs11.so"
+
+    def read(self, path):
+        return (self.folder / path).read_text()
+
+    def write(self, path, text):
+        """A new file is private, as the programs require of secrets. Returns its path."""
+        (file := self.folder / path).touch(0o600)
+        file.write_text(text)
+        return file
+
+    @contextmanager
+    def editing(self, node):
+        """Yields a node's configuration, and saves it if it was changed."""
+        path = f"node-{node}/node.yaml"
+        configuration = yaml.safe_load(self.read(path))
+        yield configuration
+        if configuration != yaml.safe_load(self.read(path)):
+            self.write(path, yaml.safe_dump(configuration, sort_keys=False))
+
+    def pin_file(self, name="application"):
+        return self.folder / f"secrets/{name}.pin"
+
+    def pin(self, name="application"):
+        return self.pin_file(name).read_bytes().strip()
+
+    def create_token(self, name):
+        """An empty SoftHSM token that the cluster does not know. Returns the environment that selects it."""
+        shutil.rmtree(self.folder / name, ignore_errors=True)
+        script = 'source "$0/lib.sh"; source "$0/materials.sh"; make_token "$1"'
+        self.run("bash", "-c", script, REPOSITORY / "cluster/local", name, DIR=self.folder)
+        return {"SOFTHSM2_CONF": str(self.folder / name / "softhsm2.conf")}
+
+    # Programs
+
+    def run(self, *command, **options):
+        """Runs a program in the cluster's folder and environment. See commands.run for the options."""
+        return run(*command, **{"cwd": self.folder, "HSMCLUSTER_BIN": self.bin} | self.environment | options)
+
+    def script(self, name, *arguments, launcher=(), **options):
+        """Runs a script of cluster/local, and returns its output."""
+        path = REPOSITORY / "cluster/local" / name
+        return self.run(*launcher, path, "--dir", self.folder, *arguments, **options).text
+
+    def cli(self, *arguments, by=None, node=None, **options):
+        """Runs hsmcluster. `by` names a certificate in the folder `client`."""
+        identity = ["--cert", f"client/{by}.pem", "--key", f"client/{by}.key"] if by else []
+        target = ["--node", self.url(node)] if node else []
+        return self.run(self.bin / "hsmcluster", *arguments, *identity, *target, **options)
+
+    def json(self, *arguments, **options):
+        return json.loads(self.cli(*arguments, "--output", "json", **options).stdout or "null")
+
+    def try_json(self, *arguments, **options):
+        """The JSON output of hsmcluster, or None if it failed."""
+        with suppress(Failure):
+            return self.json(*arguments, **options)
+        return None
+
+    def error(self, *arguments, **options):
+        """The error code of hsmcluster, or None if it succeeded."""
+        done = self.cli(*arguments, "--output", "json", ok=None, **options)
+        return json.loads((done.stdout or done.stderr).splitlines()[-1])["code"] if done.returncode else None
+
+    def pkcs11_tool(self, *arguments, **options):
+        return self.run("pkcs11-tool", "--module", self.provider, "--login", "--pin", "env:PIN", *arguments, **options)
+
+    def spawn(self, module, *arguments, environment, **options):
+        """Starts a module of this package as a program. Its first arguments are the provider and the folder."""
+        command = [sys.executable, "-B", "-m", module, self.provider, self.folder, *map(str, arguments)]
+        variables = os.environ | environment | {"PYTHONPATH": str(REPOSITORY / "Tests")}
+        self.children.append(child := subprocess.Popen(command, env=variables, text=True, **options))
+        return child
+
+    def processes(self, node, below=""):
+        """The daemon and token hosts whose configuration file is below this node's folder; the daemon comes first."""
+        prefix, found = os.fsencode(f"{self.folder}/node-{node}/{below}"), []
+        for path in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                program, *arguments = (path / "cmdline").read_bytes().replace(b"/./", b"/").split(b"\0")
+                name = os.path.basename(program)
+                if name in (b"hsmclusterd", b"hsmtokend") and any(word.startswith(prefix) for word in arguments):
+                    found.append((name, int(path.name)))
+        return [process for _, process in sorted(found)]
+
+    # The management API
+
+    def url(self, node=1):
+        return f"https://{HOST}:{self.port + 100 + node}"
+
+    def connect(self, by="admin", node=1):
+        """An HTTPS connection, without a client certificate if `by` is None."""
+        trust = ssl.create_default_context(cafile=self.folder / "ca/ca.pem")
+        if by:
+            trust.load_cert_chain(self.folder / f"client/{by}.pem", self.folder / f"client/{by}.key")
+        return HTTPSConnection(HOST, self.port + 100 + node, context=trust, timeout=PATIENCE_SECONDS)
+
+    def call(self, path, body=None, by="admin", token=None, node=1, headers=()):
+        """The status and JSON of a request; a POST if there is a body. A token replaces the certificate."""
+        headers = {"Content-Type": "application/json", **dict(headers)}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        with closing(self.connect(None if token else by, node)) as connection:
+            connection.request(*(("GET", path, None) if body is None else ("POST", path, json.dumps(body))), headers)
+            response = connection.getresponse()
+            return response.status, json.load(response)
+
+    # State
+
+    @property
+    def servers(self):
+        """The nodes that have an HSM."""
+        return sorted({node for node, _ in self.routes})
+
+    @property
+    def endpoints(self):
+        return sorted({name for _, name in self.routes})
+
+    @property
+    def has_etcd(self):
+        return (self.folder / "etcd").exists()
+
+    def leader(self):
+        return wait_for("a leader", lambda: (self.try_json("status") or {}).get("leader"))
+
+    def endpoint(self, name):
+        return next(endpoint for endpoint in self.json("endpoints", "list") if endpoint["name"] == name)
+
+    def holders(self, label):
+        """The endpoints that have a verified replica of a master key."""
+        key = next(key for key in self.json("masterkey", "list") if key["label"] == label)
+        return [replica["endpoint"] for replica in key["replicas"] if replica["verified"]]
+
+    def audit(self):
+        """The latest audit records."""
+        return self.json("audit", "list", "--limit", 1000)["records"]
+
+    def generate(self, *options):
+        """Generates a master key."""
+        return self.json("masterkey", "generate", "--algorithm", "aes256", "--yes", *options)
+
+    def await_service(self):
+        """Waits until every endpoint in the catalog is in service on all of its nodes."""
+
+        def serves(endpoint):
+            states = [seen["state"] for seen in endpoint["observedBy"]]
+            return endpoint["inService"] and states == ["in service"] * len(endpoint["nodes"])
+
+        wait_for(
+            "all endpoints to serve", lambda: (found := self.try_json("endpoints", "list")) and all(map(serves, found))
+        )
+
+    def settle(self):
+        """Waits until the last fault has left no trace, so that the next one is the only one."""
+        committed = wait_for("a status", lambda: self.try_json("status"))["commitIndex"]
+        for node in self.nodes:
+            wait_for(f"node {node} to recover", lambda node=node: self._is_healthy(node, committed))
+
+    def _is_healthy(self, node, committed):
+        status = self.try_json("status", node=node)
+        if not status or not status["quorum"] or status["appliedIndex"] < committed:
+            return False
+        usable = {
+            (seen["node"], endpoint["name"])
+            for endpoint in status["endpoints"]
+            for seen in endpoint.get("observedBy", [])
+            if endpoint["inService"] and not endpoint.get("missingKeys") and seen["state"] == "in service"
+        }
+        voters = [
+            one for one in status["nodes"] if one["state"] == "alive" and one.get("membership", "voter") == "voter"
+        ]
+        return usable >= set(self.routes) and len(voters) == len(self.nodes)
+
+    # Applications
+
+    def client(self, name, nodes=None, local=False, site=None):
+        """Writes a provider.conf, and returns the environment that selects it. It uses the proxies, if any."""
+        first_port = self.port + 200 + (PROXY_OFFSET if self.settings.faults else 0)
+        settings = {
+            "run-directory": self.folder / ("node-1/run" if local else "client/nothing"),
+            "nodes": ", ".join(f"{HOST}:{first_port + node}" for node in nodes or self.servers),
+            "ca": self.folder / "ca/ca.pem",
+            "certificate": self.folder / "client/application.pem",
+            "key": self.folder / "client/application.key",
+            "site": site,
+        }
+        path = self.folder / f"client/{name}.conf"
+        path.write_text("".join(f"{key} = {value}\n" for key, value in settings.items() if value))
+        return {"HSMCLUSTER_PROVIDER_CONF": str(path)}
+
+    @contextmanager
+    def module(self, environment=None, library=None, **client):
+        """The provider, initialized in this process, which can have only one at a time.
+
+        Without `environment`, it is configured by `client` with the remaining arguments.
+        """
+        os.environ.update(environment or self.client("application", **client))
+        module = Module(library or self.provider)
+        module.require("C_Initialize", OS_LOCKING)
+        try:
+            yield module
+        finally:
+            module.call("C_Finalize", None)
+
+    @contextmanager
+    def application(self, environment=None, kind=Session, pin="application", **options):
+        """A logged-in session of the class `kind` in the first slot. The other arguments are those of `module`."""
+        with self.module(environment, **options) as module:
+            session = kind(module, module.slot())
+            session("C_Login", "CKU_USER", self.pin(pin))
+            yield session
+
+    def direct(self, name, kind=Session):
+        """A logged-in session on a SoftHSM token, without the cluster and the fault module."""
+        environment = {"SOFTHSM2_CONF": str(self.folder / name / "softhsm2.conf")}
+        return self.application(environment, kind, pin=name, library=SOFTHSM)
+
+    # The fault module
+
+    def control_file(self, node, endpoint):
+        """With the setting `faults`, the file of rules for one route."""
+        return self.folder / f"faults-{node}-{endpoint}"
+
+    def order(self, name, *faults):
+        """With the setting `vendors`, gives an HSM its rules and these faults."""
+        lines = [f"vendor {rule}" for rule in self.rules.get(name, "").split()] + list(faults)
+        (new := self.folder / "control.new").write_text("\n".join(lines) + "\n")
+        new.rename(self.folder / f"{name}.control")
+
+    def calls(self, name):
+        """With the setting `vendors`, the functions that have been called on an HSM."""
+        return self.read(f"{name}.calls").split()
+
+    def definition(self, name, token, **variables):
+        """With the setting `vendors`, the options of `endpoints add` and `connections qualify` for an endpoint."""
+        variables = self._vendor_environment(name, token) | variables
+        options = ["--module", self.fault_module, "--token", f"pkcs11:token={token}"]
+        options += ["--pin-file", self.pin_file(token)]
+        return options + [f"--environment={key}={value}" for key, value in variables.items()]
+
+    def _vendor_environment(self, name, token):
+        return self.settings.module_variables | {
+            "SOFTHSM2_CONF": str(self.folder / token / "softhsm2.conf"),
+            "FAULTY_MODULE_TARGET": SOFTHSM,
+            "FAULTY_MODULE_CONTROL": str(self.folder / f"{name}.control"),
+            "FAULTY_MODULE_LOG": str(self.folder / f"{name}.calls"),
+        }
+
+
+def port_of(address):
+    return int(address.rpartition(":")[2])

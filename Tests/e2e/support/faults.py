@@ -1,0 +1,307 @@
+"""The faults that a cluster must hide from applications. Each is a context manager that repairs what it broke."""
+
+import shutil
+import time
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
+
+from e2e.support.commands import send, wait_for
+
+# Long enough for failure detection, elections and replacement of token hosts to take place.
+HOLD_SECONDS = 4
+# What a network HSM's module cannot do without its link.
+REMOTE_FUNCTIONS = [
+    "operations",
+    "C_OpenSession",
+    "C_GetSessionInfo",
+    "C_GetTokenInfo",
+    "C_FindObjectsInit",
+    "C_CreateObject",
+    "C_DestroyObject",
+    "C_GetAttributeValue",
+    "C_EncryptInit",
+    "C_DecryptInit",
+    "C_SignInit",
+    "C_VerifyInit",
+    "C_DigestInit",
+]
+
+
+@contextmanager
+def together(faults):
+    with ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        yield
+
+
+@contextmanager
+def powered_off(cluster, nodes):
+    send(SIGKILL, [process for node in nodes for process in cluster.processes(node)])
+    for node in nodes:
+        cluster.script("kill", "node", node)
+    yield
+    for node in nodes:
+        cluster.script("start", "node", node)
+
+
+@contextmanager
+def paused(find):
+    send(SIGSTOP, find())
+    try:
+        yield
+    finally:
+        send(SIGCONT, find())
+
+
+@contextmanager
+def module_rules(cluster, routes, rules):
+    files = [cluster.control_file(*route) for route in routes]
+    for file in files:
+        file.with_suffix(".new").write_text("".join(f"{rule}\n" for rule in rules))
+        file.with_suffix(".new").rename(file)
+    try:
+        yield
+    finally:
+        for file in files:
+            file.unlink()
+
+
+def routes_cut(cluster, routes, silent):
+    action = "freeze" if silent else "0x30"
+    return module_rules(cluster, routes, [f"{function} {action}" for function in REMOTE_FUNCTIONS])
+
+
+def peers_cut(cluster, inside, outside, silent):
+    def processes(nodes):
+        return [process for node in nodes for process in cluster.processes(node)]
+
+    return together(
+        cluster.peer_proxies[node].broken(silent, partial(processes, sources))
+        for targets, sources in ((inside, outside), (outside, inside))
+        for node in targets
+    )
+
+
+def isolated(cluster, nodes):
+    return peers_cut(cluster, nodes, [node for node in cluster.nodes if node not in nodes], silent=True)
+
+
+def restart(cluster, node):
+    send(SIGTERM, cluster.processes(node, "node.yaml"))
+    wait_for(f"node {node} to stop", lambda: not cluster.processes(node, "node.yaml"))
+    cluster.script("start", "node", node)
+
+
+def reconfigure(cluster, **settings):
+    for node in cluster.nodes:
+        with cluster.editing(node) as configuration:
+            configuration |= settings
+        restart(cluster, node)
+    cluster.settle()
+
+
+def node_killed(cluster, rng):
+    return powered_off(cluster, [rng.choice(cluster.servers)])
+
+
+def leader_killed(cluster, _):
+    return powered_off(cluster, [cluster.leader()])
+
+
+def first_node_silent(cluster, _):
+    return paused(partial(cluster.processes, cluster.servers[0]))
+
+
+@contextmanager
+def nodes_paused_briefly(cluster, _):
+    for node in cluster.servers:
+        with paused(partial(cluster.processes, node)):
+            time.sleep(0.6)
+        cluster.settle()
+    yield
+
+
+@contextmanager
+def rolling_restart(cluster, _):
+    for node in cluster.nodes:
+        restart(cluster, node)
+        cluster.settle()
+    yield
+
+
+@contextmanager
+def follower_rolled_back(cluster, rng):
+    leader = cluster.leader()
+    node = rng.choice([node for node in cluster.nodes if node != leader])
+    state, snapshot = cluster.folder / f"node-{node}", cluster.folder / "snapshot"
+    with paused(partial(cluster.processes, node)):
+        shutil.copytree(state, snapshot, ignore=lambda folder, names: [n for n in names if Path(folder, n).is_socket()])
+    comment = ("masterkey", "comment", "CMS MK 4099", f"after snapshot {rng.getrandbits(32)}")
+    wait_for("a write that the snapshot lacks", lambda: cluster.try_json(*comment))
+    cluster.settle()
+    with powered_off(cluster, [node]):
+        (state / "log").rename(snapshot / "log")
+        shutil.rmtree(state)
+        snapshot.rename(state)
+    yield
+
+
+@contextmanager
+def reboot_without_quorum(cluster, _):
+    node = cluster.servers[0]
+    with isolated(cluster, [node]):
+        with powered_off(cluster, [node]):
+            # systemd gives a service a new copy of each credential at every start.
+            for endpoint in cluster.endpoints:
+                pin = cluster.folder / f"secrets/{endpoint}.pin"
+                shutil.copy(pin, pin.with_suffix(".new")).rename(pin)
+        yield
+
+
+@contextmanager
+def token_host_killed(cluster, rng):
+    node, endpoint = rng.choice(cluster.routes)
+    send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+    yield
+
+
+def token_host_paused(cluster, rng):
+    node, endpoint = rng.choice(cluster.routes)
+    return paused(partial(cluster.processes, node, f"endpoints/{endpoint}/"))
+
+
+@contextmanager
+def hsm_restarted(cluster, rng):
+    endpoint = rng.choice(cluster.endpoints)
+    routes = [route for route in cluster.routes if route[1] == endpoint]
+    with routes_cut(cluster, routes, silent=False):
+        # SoftHSM keeps sessions in the calling process, so this loses them as a power cut does.
+        for node, _ in routes:
+            send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+        yield
+
+
+def hsm_silent(cluster, rng):
+    endpoint = rng.choice(cluster.endpoints)
+    return routes_cut(cluster, [route for route in cluster.routes if route[1] == endpoint], silent=True)
+
+
+def node_without_hsms(cluster, rng):
+    node = rng.choice(cluster.servers)
+    return routes_cut(cluster, [route for route in cluster.routes if route[0] == node], silent=True)
+
+
+@contextmanager
+def declared_down(cluster, site):
+    wait_for(f"site {site} to be declared down", lambda: cluster.try_json("sites", "down", site))
+    yield
+    wait_for(f"site {site} to be declared up", lambda: cluster.try_json("sites", "up", site))
+
+
+def leader_without_hsms(cluster, _):
+    leader = cluster.leader()
+    # If the leader is the only node of its site, the site is lost, and new keys need the operator's declaration.
+    sites = [declared_down(cluster, site) for site, nodes in cluster.sites.items() if nodes == [leader]]
+    return together([*sites, routes_cut(cluster, [row for row in cluster.routes if row[0] == leader], silent=False)])
+
+
+def hsm_link(cluster, rng, silent):
+    return routes_cut(cluster, [rng.choice(cluster.routes)], silent)
+
+
+def client_link(cluster, rng, silent):
+    return cluster.client_proxies[rng.choice(cluster.servers)].broken(silent)
+
+
+def peer_link(cluster, rng, silent):
+    first, second = rng.sample(cluster.nodes, 2)
+    return peers_cut(cluster, [first], [second], silent)
+
+
+@contextmanager
+def site_lost(cluster, rng):
+    site = rng.choice(sorted(cluster.sites))
+    nodes = cluster.sites[site]
+    with powered_off(cluster, nodes), together(cluster.client_proxies[node].broken(silent=True) for node in nodes):
+        wait_for(f"site {site} to be declared down", lambda: cluster.try_json("sites", "down", site))
+        yield
+    wait_for(f"site {site} to be declared up", lambda: cluster.try_json("sites", "up", site))
+
+
+@contextmanager
+def etcd_stopped(cluster, member, silent=False):
+    cluster.script("pause" if silent else "kill", "etcd", member)
+    yield
+    cluster.script("resume" if silent else "start", "etcd", member)
+
+
+def etcd_member_killed(cluster, rng):
+    return etcd_stopped(cluster, rng.randint(1, 3))
+
+
+@contextmanager
+def etcd_members_paused(cluster, _):
+    """One after another, which includes etcd's leader and the member that each node uses."""
+    for member in (1, 2):
+        with etcd_stopped(cluster, member, silent=True):
+            time.sleep(HOLD_SECONDS)
+    with etcd_stopped(cluster, 3, silent=True):
+        yield
+
+
+@contextmanager
+def etcd_lost(cluster, _):
+    with etcd_stopped(cluster, "all"):
+        with powered_off(cluster, cluster.servers[:1]):
+            pass
+        yield
+
+
+@contextmanager
+def etcd_migration(cluster, _):
+    wait_for("the built-in engine", lambda: cluster.try_json("controlplane", "migrate", "--to", "builtin"))
+    yield
+    wait_for("etcd", lambda: cluster.try_json("controlplane", "migrate", "--to", "etcd"))
+
+
+def leader_paused(cluster, _):
+    return paused(partial(cluster.processes, cluster.leader()))
+
+
+FAULTS = {
+    fault.__name__.replace("_", "-"): fault
+    for fault in (
+        site_lost,
+        node_killed,
+        leader_killed,
+        leader_paused,
+        etcd_member_killed,
+        etcd_members_paused,
+        etcd_lost,
+        etcd_migration,
+        first_node_silent,
+        nodes_paused_briefly,
+        rolling_restart,
+        follower_rolled_back,
+        reboot_without_quorum,
+        token_host_killed,
+        token_host_paused,
+        hsm_restarted,
+        hsm_silent,
+        node_without_hsms,
+        leader_without_hsms,
+    )
+} | {
+    f"{link.__name__.replace('_', '-')}-{'silent' if silent else 'reset'}": partial(link, silent=silent)
+    for link in (client_link, peer_link, hsm_link)
+    for silent in (False, True)
+}
+
+
+def applicable(cluster, names):
+    """The named faults, or all, as far as the topology has them."""
+    names = [name for name in names or FAULTS if cluster.has_etcd or not name.startswith("etcd-")]
+    return [name for name in names if cluster.sites or name != "site-lost"]

@@ -136,7 +136,8 @@ let package = Package(
             path: "Sources/Node/CardLists"),
         .target(name: "RingLink", dependencies: ["CSharedMemory"], path: "Sources/Links/RingLink"),
         .target(
-            name: "PKCS11", dependencies: ["CP11Kit", "Failover", "RingLink"], path: "Sources/Token/PKCS11"),
+            name: "PKCS11", dependencies: ["CP11Kit", "ClusterModel", "RingLink"],
+            path: "Sources/Token/PKCS11"),
         .target(
             name: "PasswordHash", dependencies: ["CCrypt", "PKCS11"], path: "Sources/Token/PasswordHash"),
         .target(
@@ -305,7 +306,7 @@ let package = Package(
 
         // Unit tests: one target per module, in the same layer under Tests/Unit.
         .testTarget(
-            name: "ClusterModelTests", dependencies: ["ClusterModel"],
+            name: "ClusterModelTests", dependencies: ["ClusterModel", "Repository"],
             path: "Tests/Unit/Core/ClusterModelTests"),
         .testTarget(
             name: "WireFormatTests", dependencies: ["ClusterModel", "WireFormat"],

@@ -38,7 +38,7 @@ import TokenHostLink
             let owners: [String: SlotNumber] = ["default-secret": 1, "web-secret": 2, "moved-secret": 2]
             for (label, owner) in owners {
                 let object = try #require(objects.first { $0.labelText == label })
-                let sealed = try #require(object.attributes.value(ObjectNumbers.sealedValue))
+                let sealed = try #require(object.attributes.value(CKA.sealedValue))
                 for (slot, connection) in connections {
                     let reply = try connection.call(.openData(sealed))
                     if slot == owner {

@@ -157,7 +157,7 @@ extension DirectoryView {
 
 extension WireMechanism {
     /// CKM_DSA_PARAMETER_GEN and the like: what they generate is no key.
-    var givesParameters: Bool { (0x2000...0x2005).contains(type) }
+    var givesParameters: Bool { (CKM.DSA_PARAMETER_GEN...CKM.DSA_FIPS_G_GEN).contains(type) }
 }
 
 extension Operation {
@@ -174,7 +174,9 @@ extension Operation {
     /// parameters.
     var takesLong: Bool {
         switch self {
-        case .generateKeyPair(let mechanism, _, _): [0x0000, 0x0010, 0x0020].contains(mechanism.type)
+        case .generateKeyPair(let mechanism, _, _):
+            [CKM.RSA_PKCS_KEY_PAIR_GEN, CKM.DSA_KEY_PAIR_GEN, CKM.DH_PKCS_KEY_PAIR_GEN].contains(
+                mechanism.type)
         case .generateKey(let mechanism, _): mechanism.givesParameters
         case .generatePackaged(let generation, _): generation.operation.takesLong
         default: false

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 internal import Synchronization
 
@@ -8,11 +9,10 @@ internal import Synchronization
 
 extension Library {
     private static let checkValueBytes = 3
-    private static let sha1: UInt64 = 0x220
 
     /// CKM_…_ECB and the length of a block, by CKK_ number.
     private static let codebooks: [UInt64: (mechanism: UInt64, blockBytes: Int)] = [
-        0x14: (0x132, 8), 0x15: (0x132, 8), 0x1F: (0x1081, 16),
+        CKK.DES2: (CKM.DES3_ECB, 8), CKK.DES3: (CKM.DES3_ECB, 8), CKK.AES: (CKM.AES_ECB, 16),
     ]
 
     /// What an application is told of a secret key of the cluster.
@@ -51,7 +51,7 @@ extension Library {
         let session = try session(CK_SESSION_HANDLE(number))
         return try session.with { state throws(Refusal) in
             var operation = ActiveOperation(
-                function: .digest, mechanism: FlatMechanism(mechanism: WireMechanism(Self.sha1, .none)))
+                function: .digest, mechanism: FlatMechanism(mechanism: WireMechanism(CKM.SHA_1, .none)))
             defer { self.abandon(operation, session) }
             try self.digest(&operation, key: source, &state, session)
             let hash = try self.streamEnd(&operation, signature: [], &state, session)

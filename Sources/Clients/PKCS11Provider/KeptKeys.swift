@@ -33,10 +33,10 @@ extension Library {
                     handle: 0, owner: own, recipe: recipe(key.carrier(isSensitive: false)))
                 length = try self.length(of: value, in: view)
             }
-            key.template.append(ObjectAttribute(ObjectNumbers.valueLength, number: length))
+            key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: length))
         }
         if let problem = key.problem { throw Refusal(CK_RV(clamping: problem.returnValue)) }
-        if isCarrierUsable || key.template.value(ObjectNumbers.checkValue) != nil {
+        if isCarrierUsable || key.template.value(CKA.CHECK_VALUE) != nil {
             // A copy of a session key may encrypt for this purpose even if its original may not.
             let source: KeySource =
                 if case .token(let number)? = original { .token(number) } else { .session(value) }
@@ -68,7 +68,7 @@ extension Library {
                 throw Refusal(CKR_TEMPLATE_INCONSISTENT)
             }
             if key.needsLength {
-                key.template.append(ObjectAttribute(ObjectNumbers.valueLength, number: UInt64(bytes)))
+                key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(bytes)))
             }
         }
         return key.completed()
@@ -124,11 +124,11 @@ extension Library {
         }
         // SoftHSM gives keys that it derives a check value of another method; the right one is computed.
         var kept = try read(Self.copied + (isSecret ? [] : [UInt64(CKA_VALUE), UInt64(CKA_CHECK_VALUE)]))
-        kept += try read([ObjectNumbers.modifiable, ObjectNumbers.destroyable]).filter {
+        kept += try read([CKA.MODIFIABLE, CKA.DESTROYABLE]).filter {
             $0.value == .bytes([0])
         }
-        if rights.number(CKA_CLASS) == ObjectNumbers.dataClass {
-            kept += try read([ObjectNumbers.isPrivate])
+        if rights.number(CKA_CLASS) == CKO.DATA {
+            kept += try read([CKA.PRIVATE])
             try Self.checkPrivacy(ofCopy: template, wasPrivate: kept.isPrivate())
         }
         if isSecret, rights.bool(CKA_EXTRACTABLE) == true { kept = kept.adding(CKA_EXTRACTABLE, [1]) }
@@ -154,9 +154,13 @@ extension Library {
     /// What a copy has of its original: CKA_CLASS, names, what a certificate says, CKA_KEY_TYPE, uses,
     /// dates, and what is public of a key.
     private static let copied: [UInt64] =
-        [0x000, 0x003, 0x010, 0x012, 0x080, 0x081, 0x082, 0x087, 0x100, 0x101, 0x102]
-        + Array(0x104...0x10C) + [
-            0x110, 0x111, 0x120, 0x122, 0x161, 0x180, 0x181, ObjectNumbers.allowedMechanisms,
+        [
+            CKA.CLASS, CKA.LABEL, CKA.APPLICATION, CKA.OBJECT_ID, CKA.CERTIFICATE_TYPE, CKA.ISSUER,
+            CKA.SERIAL_NUMBER, CKA.CERTIFICATE_CATEGORY, CKA.KEY_TYPE, CKA.SUBJECT, CKA.ID,
+        ]
+        + Array(CKA.ENCRYPT...CKA.DERIVE) + [
+            CKA.START_DATE, CKA.END_DATE, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.VALUE_LEN, CKA.EC_PARAMS,
+            CKA.EC_POINT, CKA.ALLOWED_MECHANISMS,
         ]
 
     // MARK: Asking for it
@@ -202,31 +206,31 @@ extension SessionObject {
 
 extension ApplicationKey {
     fileprivate var needsLength: Bool {
-        (kind == .aes || kind == .genericSecret) && template.value(ObjectNumbers.valueLength) == nil
+        (kind == .aes || kind == .genericSecret) && template.value(CKA.VALUE_LEN) == nil
     }
 
     /// The template of the session object that brings the value: it may leave the token host, wrapped, and may do what
     /// the key may. With a little more, its check value can be computed, or its public half; and master keys prove
     /// themselves by a derivation.
     fileprivate func carrier(isSensitive: Bool) -> [WireAttribute] {
-        typealias Number = ObjectNumbers
         let helping: [UInt64] =
             switch kind {
-            case .ec, .edwards: [Number.sign]
+            case .ec, .edwards: [CKA.SIGN]
             case .aes, .tripleDES, .twoKeyTripleDES:
-                KeyLabel.names(template) ? [Number.encrypt, Number.derive] : [Number.encrypt]
+                KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
             case .rsa, .genericSecret, nil: []
             }
-        let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [Number.signRecover] : [])
+        let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
         let asked = forReplicas.template.filter { uses.contains($0.type) && !helping.contains($0.type) }
             .map { WireAttribute($0.type, bytes: $0.value) }
         return [
-            WireAttribute(Number.objectClass, bytes: ulongBytes(kind?.isPair == true ? 3 : 4)),
-            WireAttribute(Number.keyType, bytes: ulongBytes(kind?.keyType ?? 0)),
-            WireAttribute(Number.token, bytes: boolByte(false)),
-            WireAttribute(Number.isPrivate, bytes: boolByte(true)),
-            WireAttribute(Number.sensitive, bytes: boolByte(isSensitive)),
-            WireAttribute(Number.extractable, bytes: boolByte(true)),
+            WireAttribute(
+                CKA.CLASS, bytes: ulongBytes(kind?.isPair == true ? CKO.PRIVATE_KEY : CKO.SECRET_KEY)),
+            WireAttribute(CKA.KEY_TYPE, bytes: ulongBytes(kind?.keyType ?? 0)),
+            WireAttribute(CKA.TOKEN, bytes: boolByte(false)),
+            WireAttribute(CKA.PRIVATE, bytes: boolByte(true)),
+            WireAttribute(CKA.SENSITIVE, bytes: boolByte(isSensitive)),
+            WireAttribute(CKA.EXTRACTABLE, bytes: boolByte(true)),
         ] + asked + helping.map { WireAttribute($0, bytes: boolByte(true)) }
     }
 }

@@ -102,7 +102,7 @@ extension Library {
             let constrained = try self.constrain(template, by: source, in: view)
             let template = constrained ?? template
             if template.bool(CKA_TOKEN) == true {
-                let marker = constrained == nil ? [] : [WireAttribute(ObjectNumbers.carrier, bytes: [1])]
+                let marker = constrained == nil ? [] : [WireAttribute(CKA.carrier, bytes: [1])]
                 return try self.keep(template, session, in: view, isCarrierUsable: constrained == nil) {
                     .unwrap(unwrappingKey: source, flat, wrapped: bytes, template: $0 + marker)
                 }
@@ -314,10 +314,13 @@ extension Library {
 
 extension SessionObject {
     /// CKA_VALUE, CKA_PRIVATE_EXPONENT and the primes.
-    static let material: Set<UInt64> = [0x011, 0x123, 0x124, 0x125, 0x126, 0x127, 0x128]
+    static let material: Set<UInt64> = [
+        CKA.VALUE, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1, CKA.EXPONENT_2,
+        CKA.COEFFICIENT,
+    ]
     /// What makes a key the key that it is: those, and CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_PARAMS and
     /// CKA_EC_POINT.
-    static let value = material.union([0x120, 0x122, 0x180, 0x181])
+    static let value = material.union([CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT])
 }
 
 /// Hands output out by the two-call convention (PKCS#11 v2.40 §5.2): no buffer asks for the length, one that is too

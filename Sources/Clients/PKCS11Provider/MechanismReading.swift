@@ -7,11 +7,16 @@ internal import OperationWire
 // refused, because a pointer in it would mean nothing in another process.
 
 /// Standard mechanisms that want a structure which is none of these: nobody could use them, so they are not listed.
+/// The block of TLS 1.2 mechanisms ends at 0x03E7, which has no name.
 private let unreadable: [ClosedRange<UInt64>] = [
-    0x0031...0x0033, 0x0371...0x0373, 0x0375...0x0378, 0x03A0...0x03AB, 0x03AD...0x03AE, 0x03B0...0x03E7,
-    0x0401...0x0401,
-    0x0500...0x0512, 0x1011...0x1011, 0x1052...0x1053, 0x1203...0x1204, 0x1226...0x1226, 0x4001...0x4002,
-    0x4020...0x402C,
+    CKM.X9_42_DH_DERIVE...CKM.X9_42_MQV_DERIVE, CKM.SSL3_MASTER_KEY_DERIVE...CKM.SSL3_MASTER_KEY_DERIVE_DH,
+    CKM.TLS_MASTER_KEY_DERIVE...CKM.TLS_PRF, CKM.PBE_MD2_DES_CBC...CKM.PBE_SHA1_RC2_40_CBC,
+    CKM.SP800_108_FEEDBACK_KDF...CKM.SP800_108_DOUBLE_PIPELINE_KDF, CKM.PKCS5_PBKD2...0x03E7,
+    CKM.KEY_WRAP_SET_OAEP...CKM.KEY_WRAP_SET_OAEP,
+    CKM.CMS_SIG...CKM.KIP_MAC, CKM.KEA_KEY_DERIVE...CKM.KEA_KEY_DERIVE,
+    CKM.ECMQV_DERIVE...CKM.ECDH_AES_KEY_WRAP, CKM.GOSTR3410_KEY_WRAP...CKM.GOSTR3410_DERIVE,
+    CKM.CHACHA20...CKM.CHACHA20, CKM.RSA_PKCS_TPM_1_1...CKM.RSA_PKCS_OAEP_TPM_1_1,
+    CKM.SALSA20...CKM.HKDF_KEY_GEN,
 ]
 
 extension DirectoryView {

@@ -131,7 +131,7 @@ extension Library {
             case .missing:
                 template[index].ulValueLen = CK_ULONG.max
                 if outcome != CKR_ATTRIBUTE_SENSITIVE { outcome = CKR_ATTRIBUTE_TYPE_INVALID }
-            case .value(let value) where types[index] == ObjectNumbers.unwrapTemplate:
+            case .value(let value) where types[index] == CKA.UNWRAP_TEMPLATE:
                 if !write(packed: value, into: &template[index]), outcome == CKR_OK {
                     outcome = CKR_BUFFER_TOO_SMALL
                 }

@@ -8,8 +8,8 @@ internal import OperationWire
 extension Directory.Key {
     /// The encrypted value of a private data object; nil for other objects.
     var sealedValue: [UInt8]? {
-        guard objectClass == ObjectNumbers.dataClass else { return nil }
-        return attributes.first { $0.type == ObjectNumbers.sealedValue }?.value
+        guard objectClass == CKO.DATA else { return nil }
+        return attributes.first { $0.type == CKA.sealedValue }?.value
     }
 }
 
@@ -18,14 +18,14 @@ extension Library {
     func sealing(
         _ attributes: [ObjectAttribute], session: UInt64, in view: DirectoryView
     ) throws(Refusal) -> [ObjectAttribute] {
-        let replaced = [ObjectNumbers.value, ObjectNumbers.isPrivate, ObjectNumbers.sealedValue]
-        let value = attributes.value(ObjectNumbers.value) ?? []
+        let replaced = [CKA.VALUE, CKA.PRIVATE, CKA.sealedValue]
+        let value = attributes.value(CKA.VALUE) ?? []
         let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
         while network.now().nanoseconds < end {
             let done = try perform(session: session, in: view, sources: []) { _ in .sealData(value) }
             if case .bytes(let sealed) = done.reply.body {
                 return attributes.filter { !replaced.contains($0.type) }
-                    + [ObjectAttribute(ObjectNumbers.sealedValue, sealed)]
+                    + [ObjectAttribute(CKA.sealedValue, sealed)]
             }
             // The cluster is generating its storage key.
             network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
@@ -38,7 +38,7 @@ extension Library {
         matchingValueIn template: [WireAttribute], session: UInt64, in view: DirectoryView
     ) throws(Refusal) -> [UInt64] {
         guard template.bytes(CKA_VALUE) != nil, mayUsePrivate(in: view) else { return [] }
-        let others = template.filter { $0.type != ObjectNumbers.value }
+        let others = template.filter { $0.type != CKA.VALUE }
         var numbers: [UInt64] = []
         for object in view.directory.keys
         where object.sealedValue != nil && object.matches(others, checkValue: { [] }) {
@@ -57,8 +57,8 @@ extension Library {
         let done = try perform(session: session, in: view, sources: []) { _ in .openData(sealed) }
         guard case .bytes(let value) = done.reply.body else { throw .device }
         var opened = object
-        opened.attributes.removeAll { $0.type == ObjectNumbers.sealedValue }
-        opened.attributes.append(.init(type: ObjectNumbers.value, value: value))
+        opened.attributes.removeAll { $0.type == CKA.sealedValue }
+        opened.attributes.append(.init(type: CKA.VALUE, value: value))
         return opened
     }
 }

@@ -69,7 +69,7 @@ extension Library {
             let reply = try? exchange(
                 .setAttributes(reference, template: template), session: object.owner, with: route, of: view,
                 until: network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
-            if reply?.returnValue == 0 { kept.append(name) }
+            if reply?.returnValue == CKR.OK { kept.append(name) }
         }
         destroyCopies(of: object, except: kept, in: view)
     }

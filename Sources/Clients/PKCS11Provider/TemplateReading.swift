@@ -11,11 +11,16 @@ enum AttributeShape {
 
     init(_ type: UInt64) {
         switch type {
-        case 0x001, 0x002, 0x086, 0x103...0x10C, 0x162...0x165, 0x170...0x172, 0x202, 0x210: self = .bool
-        case 0x000, 0x080, 0x087, 0x088, 0x08C, 0x100, 0x121, 0x133, 0x134, 0x160, 0x161, 0x166, 0x300:
+        case CKA.TOKEN, CKA.PRIVATE, CKA.TRUSTED, CKA.SENSITIVE...CKA.DERIVE,
+            CKA.EXTRACTABLE...CKA.ALWAYS_SENSITIVE, CKA.MODIFIABLE...CKA.DESTROYABLE, CKA.ALWAYS_AUTHENTICATE,
+            CKA.WRAP_WITH_TRUSTED:
+            self = .bool
+        case CKA.CLASS, CKA.CERTIFICATE_TYPE, CKA.CERTIFICATE_CATEGORY, CKA.JAVA_MIDP_SECURITY_DOMAIN,
+            CKA.NAME_HASH_ALGORITHM, CKA.KEY_TYPE, CKA.MODULUS_BITS, CKA.PRIME_BITS, CKA.SUB_PRIME_BITS,
+            CKA.VALUE_BITS, CKA.VALUE_LEN, CKA.KEY_GEN_MECHANISM, CKA.HW_FEATURE_TYPE:
             self = .number
-        case 0x4000_0600: self = .numbers
-        case 0x4000_0211, 0x4000_0212, 0x4000_0213: self = .template
+        case CKA.ALLOWED_MECHANISMS: self = .numbers
+        case CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE: self = .template
         default: self = .bytes
         }
     }
@@ -61,7 +66,7 @@ func readTemplate(
             let nested = try readTemplate(
                 bytes.baseAddress?.assumingMemoryBound(to: CK_ATTRIBUTE.self),
                 count: CK_ULONG(bytes.count / size), depth: depth + 1)
-            if type != ObjectNumbers.unwrapTemplate {
+            if type != CKA.UNWRAP_TEMPLATE {
                 template.append(WireAttribute(type, .template(nested)))
             } else if !nested.isEmpty {
                 guard let packed = try? nested.plain?.packed() else {

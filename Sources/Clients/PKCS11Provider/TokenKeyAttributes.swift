@@ -14,23 +14,34 @@ enum AttributeAnswer {
 
 extension Directory.Key {
     private static let flagsByType: [UInt64: Flags] = [
-        0x104: .encrypt, 0x105: .decrypt, 0x106: .wrap, 0x107: .unwrap, 0x108: .sign, 0x109: .signRecover,
-        0x10A: .verify, 0x10B: .verifyRecover, 0x10C: .derive, 0x103: .sensitive, 0x162: .extractable,
-        0x163: .local, 0x164: .neverExtractable, 0x165: .alwaysSensitive, 0x086: .trusted, 0x002: .isPrivate,
+        CKA.ENCRYPT: .encrypt, CKA.DECRYPT: .decrypt, CKA.WRAP: .wrap, CKA.UNWRAP: .unwrap, CKA.SIGN: .sign,
+        CKA.SIGN_RECOVER: .signRecover,
+        CKA.VERIFY: .verify, CKA.VERIFY_RECOVER: .verifyRecover, CKA.DERIVE: .derive,
+        CKA.SENSITIVE: .sensitive, CKA.EXTRACTABLE: .extractable,
+        CKA.LOCAL: .local, CKA.NEVER_EXTRACTABLE: .neverExtractable, CKA.ALWAYS_SENSITIVE: .alwaysSensitive,
+        CKA.TRUSTED: .trusted, CKA.PRIVATE: .isPrivate,
     ]
     /// Which attributes each class of key has (§4.8 to §4.10); others do not exist there.
-    private static let secretOnly: Set<UInt64> = [0x103, 0x162, 0x164, 0x165, 0x107, 0x105, 0x108, 0x109]
-    private static let absentFromPrivateKeys: Set<UInt64> = [0x104, 0x106, 0x10A, 0x10B]
+    private static let secretOnly: Set<UInt64> = [
+        CKA.SENSITIVE, CKA.EXTRACTABLE, CKA.NEVER_EXTRACTABLE, CKA.ALWAYS_SENSITIVE, CKA.UNWRAP, CKA.DECRYPT,
+        CKA.SIGN, CKA.SIGN_RECOVER,
+    ]
+    private static let absentFromPrivateKeys: Set<UInt64> = [
+        CKA.ENCRYPT, CKA.WRAP, CKA.VERIFY, CKA.VERIFY_RECOVER,
+    ]
     /// CKA_VALUE, CKA_PRIVATE_EXPONENT and the primes.
-    private static let material: Set<UInt64> = [0x011, 0x123, 0x124, 0x125, 0x126, 0x127, 0x128]
+    private static let material: Set<UInt64> = [
+        CKA.VALUE, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1, CKA.EXPONENT_2,
+        CKA.COEFFICIENT,
+    ]
 
     /// CKA_ALWAYS_AUTHENTICATE.
     var alwaysAuthenticates: Bool {
-        objectClass == ObjectNumbers.privateKeyClass
-            && attributes.contains { $0.type == ObjectNumbers.storedAlwaysAuthenticate }
+        objectClass == CKO.PRIVATE_KEY
+            && attributes.contains { $0.type == CKA.storedAlwaysAuthenticate }
     }
 
-    var isKey: Bool { (2...4).contains(objectClass) }
+    var isKey: Bool { (CKO.PUBLIC_KEY...CKO.SECRET_KEY).contains(objectClass) }
 
     /// CKA_LABEL, which need not be text: then it stands among the further attributes.
     var labelBytes: [UInt8] {
@@ -40,32 +51,37 @@ extension Directory.Key {
     func answer(_ type: UInt64) -> AttributeAnswer {
         if let further = attributes.first(where: { $0.type == type }) { return .value(further.value) }
         if let flag = Self.flagsByType[type] {
-            guard isKey || type == 0x002 || type == 0x086 else { return .missing }
-            if objectClass == 2, Self.secretOnly.contains(type) { return .missing }
-            if objectClass == 3, Self.absentFromPrivateKeys.contains(type) { return .missing }
+            guard isKey || type == CKA.PRIVATE || type == CKA.TRUSTED else { return .missing }
+            if objectClass == CKO.PUBLIC_KEY, Self.secretOnly.contains(type) { return .missing }
+            if objectClass == CKO.PRIVATE_KEY, Self.absentFromPrivateKeys.contains(type) { return .missing }
             return .value(boolByte(flags.contains(flag)))
         }
         switch type {
-        case 0x000: return .value(ulongBytes(objectClass))
-        case 0x001: return .value(boolByte(true))
-        case 0x003: return .value(labelBytes)
-        case 0x102: return objectClass == 0 && identifier.isEmpty ? .missing : .value(identifier)
-        case 0x100: return isKey ? .value(ulongBytes(keyType)) : .missing
-        case 0x080: return objectClass == 1 ? .value(ulongBytes(keyType)) : .missing
+        case CKA.CLASS: return .value(ulongBytes(objectClass))
+        case CKA.TOKEN: return .value(boolByte(true))
+        case CKA.LABEL: return .value(labelBytes)
+        case CKA.ID: return objectClass == CKO.DATA && identifier.isEmpty ? .missing : .value(identifier)
+        case CKA.KEY_TYPE: return isKey ? .value(ulongBytes(keyType)) : .missing
+        case CKA.CERTIFICATE_TYPE:
+            return objectClass == CKO.CERTIFICATE ? .value(ulongBytes(keyType)) : .missing
         // Master keys are administered in the cluster; of other keys the directory says that they can be changed.
-        case 0x170, 0x172: return .value(boolByte(false))
-        case 0x171: return .value(boolByte(true))
-        case 0x161: return objectClass == 4 && length > 0 ? .value(ulongBytes(length)) : .missing
-        case 0x121:
-            return objectClass == 2 && keyType == 0 && length > 0 ? .value(ulongBytes(length)) : .missing
-        case 0x202 where objectClass == 3:
+        case CKA.MODIFIABLE, CKA.DESTROYABLE: return .value(boolByte(false))
+        case CKA.COPYABLE: return .value(boolByte(true))
+        case CKA.VALUE_LEN:
+            return objectClass == CKO.SECRET_KEY && length > 0 ? .value(ulongBytes(length)) : .missing
+        case CKA.MODULUS_BITS:
+            return objectClass == CKO.PUBLIC_KEY && keyType == CKK.RSA && length > 0
+                ? .value(ulongBytes(length)) : .missing
+        case CKA.ALWAYS_AUTHENTICATE where objectClass == CKO.PRIVATE_KEY:
             return .value(boolByte(alwaysAuthenticates))
-        case 0x210: return isKey && objectClass != 2 ? .value(boolByte(false)) : .missing
-        case 0x110, 0x111: return isKey ? .value([]) : .missing
-        case ObjectNumbers.unwrapTemplate where livesOnTokens:
-            return .value(attributes.first { $0.type == ObjectNumbers.listedUnwrapTemplate }?.value ?? [])
-        case 0x166: return isKey ? .value(ulongBytes(.max)) : .missing
-        case _ where Self.material.contains(type): return objectClass >= 3 && isKey ? .sensitive : .missing
+        case CKA.WRAP_WITH_TRUSTED:
+            return isKey && objectClass != CKO.PUBLIC_KEY ? .value(boolByte(false)) : .missing
+        case CKA.START_DATE, CKA.END_DATE: return isKey ? .value([]) : .missing
+        case CKA.UNWRAP_TEMPLATE where livesOnTokens:
+            return .value(attributes.first { $0.type == CKA.listedUnwrapTemplate }?.value ?? [])
+        case CKA.KEY_GEN_MECHANISM: return isKey ? .value(ulongBytes(.max)) : .missing
+        case _ where Self.material.contains(type):
+            return objectClass >= CKO.PRIVATE_KEY && isKey ? .sensitive : .missing
         default: return .missing
         }
     }
@@ -97,11 +113,11 @@ extension SessionObject {
     /// What is known without asking an endpoint; nil when it has to be asked.
     func knownAnswer(_ type: UInt64) -> AttributeAnswer? {
         switch type {
-        case 0x001: return .value(boolByte(false))
-        case 0x002: return .value(boolByte(isPrivate))
-        case ObjectNumbers.unwrapTemplate:
+        case CKA.TOKEN: return .value(boolByte(false))
+        case CKA.PRIVATE: return .value(boolByte(isPrivate))
+        case CKA.UNWRAP_TEMPLATE:
             return .value(requested { $0.bytes(CK_ATTRIBUTE_TYPE(type)) } ?? [])
-        case 0x202: return flag(CKA_ALWAYS_AUTHENTICATE).map { .value(boolByte($0)) }
+        case CKA.ALWAYS_AUTHENTICATE: return flag(CKA_ALWAYS_AUTHENTICATE).map { .value(boolByte($0)) }
         default: break
         }
         // Whether a value may be told is for the token to say.

@@ -27,7 +27,7 @@ extension ObjectRequest {
         case .generate(let key), .keep(let key, object: _): template = key.template
         case .create, .change, .destroy: return nil
         }
-        guard KeyLabel.names(template), let label = template.value(ObjectNumbers.label) else { return nil }
+        guard KeyLabel.names(template), let label = template.value(CKA.LABEL) else { return nil }
         return String(decoding: label, as: UTF8.self)
     }
 }
@@ -83,7 +83,7 @@ extension Library {
         try mayChangeToken(session, in: view)
         var attributes = try Self.flat(template)
         if attributes.number(UInt64(CKA_CLASS)) == UInt64(CKO_PUBLIC_KEY) {
-            let namesUse = (ObjectNumbers.encrypt...ObjectNumbers.derive).contains { attributes.flag($0) }
+            let namesUse = (CKA.ENCRYPT...CKA.DERIVE).contains { attributes.flag($0) }
             let isRSA = template.number(CKA_KEY_TYPE) == UInt64(CKK_RSA)
             let uses =
                 isRSA && !namesUse ? [CKA_VERIFY, CKA_VERIFY_RECOVER, CKA_ENCRYPT, CKA_WRAP] : [CKA_VERIFY]
@@ -91,7 +91,7 @@ extension Library {
                 attributes.append(ObjectAttribute(UInt64(use), true))
             }
         }
-        if template.number(CKA_CLASS) == ObjectNumbers.dataClass, template.isPrivate() {
+        if template.number(CKA_CLASS) == CKO.DATA, template.isPrivate() {
             attributes = try sealing(attributes, session: session.handle, in: view)
         }
         if let problem = ApplicationObject.problem(attributes) {
@@ -157,7 +157,7 @@ extension Library {
                 continue
             }
             if bytes.contains(where: { $0 != 0 }) {
-                attributes.append(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
+                attributes.append(ObjectAttribute(CKA.storedAlwaysAuthenticate, true))
             }
         }
         return attributes
@@ -197,7 +197,7 @@ extension Library {
         var end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
         // The cluster gives an HSM up to two minutes to find large primes.
         if case .generate(let key) = request,
-            key.publicTemplate?.number(ObjectNumbers.modulusBits) ?? 0 > 2_048
+            key.publicTemplate?.number(CKA.MODULUS_BITS) ?? 0 > 2_048
         {
             end += 4 * ProviderLimits.clusterNanoseconds
         }
@@ -319,8 +319,8 @@ extension Directory.Key {
             + attributes.map { $0.type }.filter { !Self.notGiven.contains($0) } + uses.map { UInt64($0) }
         return Set(types).sorted().compactMap { type in
             // Data objects have no CKA_ID, and tokens older than PKCS#11 v2.40 have no CKA_COPYABLE.
-            if type == ObjectNumbers.id, objectClass == ObjectNumbers.dataClass { return nil }
-            if type == ObjectNumbers.copyable, case .value([1]) = answer(type) { return nil }
+            if type == CKA.ID, objectClass == CKO.DATA { return nil }
+            if type == CKA.COPYABLE, case .value([1]) = answer(type) { return nil }
             guard case .value(let value) = answer(type) else { return nil }
             return WireAttribute(type, bytes: value)
         } + [
@@ -331,5 +331,7 @@ extension Directory.Key {
 
     /// What the token says of an object, and no template: CKA_TRUSTED, CKA_LOCAL, CKA_KEY_GEN_MECHANISM,
     /// CKA_MODULUS_BITS.
-    private static let notGiven: Set<UInt64> = [0x086, 0x121, 0x163, 0x166]
+    private static let notGiven: Set<UInt64> = [
+        CKA.TRUSTED, CKA.MODULUS_BITS, CKA.LOCAL, CKA.KEY_GEN_MECHANISM,
+    ]
 }

@@ -23,7 +23,7 @@ extension Library {
     {
         guard
             case .value(let packed)? = try answers(
-                of: key, [ObjectNumbers.unwrapTemplate], session: 0, in: view
+                of: key, [CKA.UNWRAP_TEMPLATE], session: 0, in: view
             ).first,
             let required = try? [ObjectAttribute](packed: packed)
         else { return nil }

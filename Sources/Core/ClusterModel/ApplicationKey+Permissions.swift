@@ -5,8 +5,8 @@ extension ObjectAttribute {
     /// A use, CKA_SENSITIVE or CKA_EXTRACTABLE. These can change only towards more protection.
     package var isPermission: Bool {
         value.count == 1
-            && ((ObjectNumbers.sensitive...ObjectNumbers.derive).contains(type)
-                || type == ObjectNumbers.extractable)
+            && ((CKA.SENSITIVE...CKA.DERIVE).contains(type)
+                || type == CKA.EXTRACTABLE)
     }
 }
 
@@ -31,7 +31,7 @@ extension ApplicationKey {
         }
         var key = self
         key.template.set(
-            ObjectAttribute(kind == .genericSecret ? ObjectNumbers.sign : ObjectNumbers.encrypt, true))
+            ObjectAttribute(kind == .genericSecret ? CKA.SIGN : CKA.ENCRYPT, true))
         return key
     }
 }
@@ -43,8 +43,8 @@ extension ObjectRequest {
         case .generate(let key), .keep(let key, _):
             key.kind == .edwards || !key.isVerifiable && key.problem == nil
         case .create(let attributes):
-            attributes.number(ObjectNumbers.objectClass) == ObjectNumbers.publicKeyClass
-                && attributes.number(ObjectNumbers.keyType) == ApplicationKey.Kind.edwards.keyType
+            attributes.number(CKA.CLASS) == CKO.PUBLIC_KEY
+                && attributes.number(CKA.KEY_TYPE) == ApplicationKey.Kind.edwards.keyType
         case .change(_, let attributes): attributes.contains { $0.isPermission }
         case .destroy: false
         }

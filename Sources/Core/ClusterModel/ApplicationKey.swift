@@ -41,54 +41,6 @@ extension [ObjectAttribute] {
     }
 }
 
-/// The CKA_ and CKO_ numbers that the cluster itself looks at (PKCS#11 v2.40, pkcs11t.h).
-// swift-format-ignore: AllPublicDeclarationsHaveDocumentation
-package enum ObjectNumbers {
-    package static let objectClass: UInt64 = 0x000
-    package static let token: UInt64 = 0x001
-    package static let isPrivate: UInt64 = 0x002
-    package static let label: UInt64 = 0x003
-    package static let value: UInt64 = 0x011
-    package static let certificateType: UInt64 = 0x080
-    package static let checkValue: UInt64 = 0x090
-    package static let keyType: UInt64 = 0x100
-    package static let id: UInt64 = 0x102
-    package static let sensitive: UInt64 = 0x103
-    package static let encrypt: UInt64 = 0x104
-    package static let decrypt: UInt64 = 0x105
-    package static let wrap: UInt64 = 0x106
-    package static let unwrap: UInt64 = 0x107
-    package static let sign: UInt64 = 0x108
-    package static let signRecover: UInt64 = 0x109
-    package static let verify: UInt64 = 0x10A
-    package static let verifyRecover: UInt64 = 0x10B
-    package static let derive: UInt64 = 0x10C
-    package static let modulus: UInt64 = 0x120
-    package static let modulusBits: UInt64 = 0x121
-    package static let publicExponent: UInt64 = 0x122
-    package static let valueLength: UInt64 = 0x161
-    package static let extractable: UInt64 = 0x162
-    package static let local: UInt64 = 0x163
-    package static let neverExtractable: UInt64 = 0x164
-    package static let alwaysSensitive: UInt64 = 0x165
-    package static let generationMechanism: UInt64 = 0x166
-    package static let modifiable: UInt64 = 0x170
-    package static let copyable: UInt64 = 0x171
-    package static let destroyable: UInt64 = 0x172
-    package static let ecParameters: UInt64 = 0x180
-    package static let ecPoint: UInt64 = 0x181
-    package static let alwaysAuthenticate: UInt64 = 0x202
-    package static let wrapWithTrusted: UInt64 = 0x210
-    /// Its value is a packed list of attributes; see `packed()`.
-    package static let unwrapTemplate: UInt64 = 0x4000_0212
-
-    package static let dataClass: UInt64 = 0
-    package static let certificateClass: UInt64 = 1
-    package static let publicKeyClass: UInt64 = 2
-    package static let privateKeyClass: UInt64 = 3
-    package static let secretKeyClass: UInt64 = 4
-}
-
 /// How the tokens' objects of applications' keys are called.
 package enum ObjectLabel {
     /// What every such label starts with.
@@ -120,37 +72,36 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         /// The CKK_ number.
         package var keyType: UInt64 {
             switch self {
-            case .rsa: 0x00
-            case .ec: 0x03
-            case .edwards: 0x40
-            case .genericSecret: 0x10
-            case .twoKeyTripleDES: 0x14
-            case .tripleDES: 0x15
-            case .aes: 0x1F
+            case .rsa: CKK.RSA
+            case .ec: CKK.EC
+            case .edwards: CKK.EC_EDWARDS
+            case .genericSecret: CKK.GENERIC_SECRET
+            case .twoKeyTripleDES: CKK.DES2
+            case .tripleDES: CKK.DES3
+            case .aes: CKK.AES
             }
         }
 
         /// The mechanism that generates such keys, a CKM_ number: by it the catalog names the kind.
         package var generation: UInt64 {
             switch self {
-            case .rsa: 0x0000
-            case .ec: 0x1040
-            case .edwards: 0x1055
-            case .twoKeyTripleDES: 0x0130
-            case .tripleDES: 0x0131
-            case .genericSecret: 0x0350
-            case .aes: 0x1080
+            case .rsa: CKM.RSA_PKCS_KEY_PAIR_GEN
+            case .ec: CKM.EC_KEY_PAIR_GEN
+            case .edwards: CKM.EC_EDWARDS_KEY_PAIR_GEN
+            case .twoKeyTripleDES: CKM.DES2_KEY_GEN
+            case .tripleDES: CKM.DES3_KEY_GEN
+            case .genericSecret: CKM.GENERIC_SECRET_KEY_GEN
+            case .aes: CKM.AES_KEY_GEN
             }
         }
 
         /// What the secret key or private half of this kind may be allowed, CKA_ numbers (PKCS#11 v2.40 §4.9, §4.10).
         package var uses: [UInt64] {
-            typealias Number = ObjectNumbers
             return isPair
-                ? [Number.decrypt, Number.sign, Number.unwrap, Number.derive]
+                ? [CKA.DECRYPT, CKA.SIGN, CKA.UNWRAP, CKA.DERIVE]
                 : [
-                    Number.encrypt, Number.decrypt, Number.sign, Number.verify, Number.wrap, Number.unwrap,
-                    Number.derive,
+                    CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP,
+                    CKA.DERIVE,
                 ]
         }
 
@@ -197,23 +148,22 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         switch kind {
         case .tripleDES: 24
         case .twoKeyTripleDES: 16
-        case .aes, .genericSecret: template.number(ObjectNumbers.valueLength).map { Int(clamping: $0) }
+        case .aes, .genericSecret: template.number(CKA.VALUE_LEN).map { Int(clamping: $0) }
         case .rsa, .ec, .edwards, nil: nil
         }
     }
 
     /// Why it cannot be made; nil when it can.
     package var problem: ObjectProblem? {
-        typealias Number = ObjectNumbers
         guard let kind else { return .mechanism }
         guard (kind.isPair && isImported != true) == (publicTemplate != nil) else { return .mechanism }
         let templates = [template, publicTemplate ?? []]
         guard templates.allSatisfy({ ApplicationObject.isWithinBounds($0) }) else { return .tooLarge }
         for key in templates {
-            if let type = key.number(Number.keyType), type != kind.keyType { return .inconsistent }
+            if let type = key.number(CKA.KEY_TYPE), type != kind.keyType { return .inconsistent }
             if key.contains(where: { Self.never.contains($0.type) }) { return .inconsistent }
         }
-        if template.flag(Number.alwaysAuthenticate) { return .inconsistent }
+        if template.flag(CKA.ALWAYS_AUTHENTICATE) { return .inconsistent }
         switch kind {
         case .aes:
             guard let length = secretBytes else { return .incomplete }
@@ -227,10 +177,10 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
             guard isImported == true || masterAlgorithm != nil else { return .mechanism }
         case _ where isImported == true: break
         case .rsa:
-            guard let bits = publicTemplate?.number(Number.modulusBits) else { return .incomplete }
+            guard let bits = publicTemplate?.number(CKA.MODULUS_BITS) else { return .incomplete }
             guard (1_024...ApplicationObjectLimits.modulusBits).contains(bits) else { return .value }
         case .ec, .edwards:
-            guard publicTemplate?.value(Number.ecParameters) != nil else { return .incomplete }
+            guard publicTemplate?.value(CKA.EC_PARAMS) != nil else { return .incomplete }
         }
         return forReplicas.isVerifiable ? nil : .useless
     }
@@ -260,21 +210,18 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     package var masterUsage: KeyUsage { KeyUsage(permittedBy: template).union(.derive) }
 
     private static func provingSecretUses(_ kind: Kind) -> [UInt64] {
-        typealias Number = ObjectNumbers
         return kind == .genericSecret
-            ? [Number.sign] : [Number.encrypt, Number.decrypt, Number.sign, Number.derive]
+            ? [CKA.SIGN] : [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.DERIVE]
     }
 
     private static func provingPrivateUses(_ kind: Kind) -> [UInt64] {
-        typealias Number = ObjectNumbers
-        if kind == .edwards { return [Number.sign] }
-        return kind == .rsa ? [Number.sign, Number.decrypt, Number.unwrap] : [Number.sign, Number.derive]
+        if kind == .edwards { return [CKA.SIGN] }
+        return kind == .rsa ? [CKA.SIGN, CKA.DECRYPT, CKA.UNWRAP] : [CKA.SIGN, CKA.DERIVE]
     }
 
     /// The same key with its permissions written down: when the application names none, the usual ones of its kind;
     /// when it names some, the others are denied.
     package func completed() -> ApplicationKey {
-        typealias Number = ObjectNumbers
         guard let kind else { return self }
         func complete(_ template: [ObjectAttribute], _ usual: [UInt64], of all: [UInt64]) -> [ObjectAttribute]
         {
@@ -288,22 +235,22 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         var key = self
         switch kind {
         case .rsa, .ec, .edwards:
-            let uses = [Number.decrypt, Number.sign, Number.unwrap, Number.derive]
+            let uses = [CKA.DECRYPT, CKA.SIGN, CKA.UNWRAP, CKA.DERIVE]
             let usual = Self.provingPrivateUses(kind)
             key.template = complete(template, usual, of: uses)
-            let publicUses = [Number.encrypt, Number.verify, Number.wrap]
+            let publicUses = [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP]
             key.publicTemplate = publicTemplate.map {
-                complete($0, kind == .rsa ? publicUses : [Number.verify], of: publicUses)
+                complete($0, kind == .rsa ? publicUses : [CKA.VERIFY], of: publicUses)
             }
         case .genericSecret:
-            let uses = [Number.sign, Number.verify, Number.derive]
-            key.template = complete(template, [Number.sign, Number.verify], of: uses)
+            let uses = [CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
+            key.template = complete(template, [CKA.SIGN, CKA.VERIFY], of: uses)
         case .aes, .tripleDES, .twoKeyTripleDES:
             let uses = [
-                Number.encrypt, Number.decrypt, Number.sign, Number.verify, Number.wrap, Number.unwrap,
-                Number.derive,
+                CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP,
+                CKA.DERIVE,
             ]
-            let diversifying = [Number.encrypt, Number.sign, Number.verify, Number.derive]
+            let diversifying = [CKA.ENCRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
             let usual = KeyLabel.names(template) ? diversifying : Array(uses.prefix(6))
             key.template = complete(template, usual, of: uses)
         }
@@ -311,5 +258,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     }
 
     /// Values of keys, which nobody hands in when a key is generated.
-    private static let never: Set<UInt64> = [0x011, 0x120, 0x123, 0x124, 0x125, 0x126, 0x127, 0x128, 0x181]
+    private static let never: Set<UInt64> = [
+        CKA.VALUE, CKA.MODULUS, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1,
+        CKA.EXPONENT_2, CKA.COEFFICIENT, CKA.EC_POINT,
+    ]
 }

@@ -26,11 +26,11 @@ extension ObjectProblem {
     /// The CKR_ value that tells an application (PKCS#11 v2.40 §5.1).
     package var returnValue: UInt64 {
         switch self {
-        case .mechanism: 0x70
-        case .incomplete: 0xD0
-        case .inconsistent, .useless, .tooLarge: 0xD1
-        case .value, .secret, .masterLabel: 0x13
-        case .readOnly: 0x10
+        case .mechanism: CKR.MECHANISM_INVALID
+        case .incomplete: CKR.TEMPLATE_INCOMPLETE
+        case .inconsistent, .useless, .tooLarge: CKR.TEMPLATE_INCONSISTENT
+        case .value, .secret, .masterLabel: CKR.ATTRIBUTE_VALUE_INVALID
+        case .readOnly: CKR.ATTRIBUTE_READ_ONLY
         }
     }
 }
@@ -78,41 +78,40 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
         guard attributes.count <= ApplicationObjectLimits.attributes,
             attributes.reduce(0, { $0 + $1.value.count }) <= ApplicationObjectLimits.objectBytes
         else { return false }
-        return [ObjectNumbers.label, ObjectNumbers.id].allSatisfy {
+        return [CKA.LABEL, CKA.ID].allSatisfy {
             (attributes.value($0)?.count ?? 0) <= ApplicationObjectLimits.nameBytes
         }
     }
 
     /// Why an object of these attributes cannot be made; nil when it can.
     package static func problem(_ attributes: [ObjectAttribute]) -> ObjectProblem? {
-        typealias Number = ObjectNumbers
         guard isWithinBounds(attributes) else { return .tooLarge }
-        switch attributes.number(Number.objectClass) {
-        case Number.dataClass, Number.certificateClass:
-            if attributes.number(Number.objectClass) == Number.certificateClass,
-                attributes.number(Number.certificateType) == nil
+        switch attributes.number(CKA.CLASS) {
+        case CKO.DATA, CKO.CERTIFICATE:
+            if attributes.number(CKA.CLASS) == CKO.CERTIFICATE,
+                attributes.number(CKA.CERTIFICATE_TYPE) == nil
             {
                 return .incomplete
             }
-        case Number.publicKeyClass:
-            switch attributes.number(Number.keyType) {
-            case 0x00
-            where attributes.value(Number.modulus) != nil
-                && attributes.value(Number.publicExponent) != nil:
+        case CKO.PUBLIC_KEY:
+            switch attributes.number(CKA.KEY_TYPE) {
+            case CKK.RSA
+            where attributes.value(CKA.MODULUS) != nil
+                && attributes.value(CKA.PUBLIC_EXPONENT) != nil:
                 break
-            case 0x03
-            where attributes.value(Number.ecParameters) != nil && attributes.value(Number.ecPoint) != nil,
-                0x40
-            where attributes.value(Number.ecParameters) != nil
-                && attributes.value(Number.ecPoint) != nil:
+            case CKK.EC
+            where attributes.value(CKA.EC_PARAMS) != nil && attributes.value(CKA.EC_POINT) != nil,
+                CKK.EC_EDWARDS
+            where attributes.value(CKA.EC_PARAMS) != nil
+                && attributes.value(CKA.EC_POINT) != nil:
                 break
-            case 0x00, 0x03, 0x40, nil: return .incomplete
+            case CKK.RSA, CKK.EC, CKK.EC_EDWARDS, nil: return .incomplete
             default: return .value
             }
         case nil: return .incomplete
         default: return .secret
         }
-        return attributes.flag(Number.isPrivate) ? .secret : nil
+        return attributes.flag(CKA.PRIVATE) ? .secret : nil
     }
 
     /// Why these attributes cannot be set on an object or key that stands; nil when they can. Names can
@@ -122,8 +121,10 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
         return attributes.allSatisfy { changeable.contains($0.type) || $0.isPermission } ? nil : .readOnly
     }
 
-    /// CKA_LABEL, CKA_APPLICATION, CKA_ISSUER, CKA_SERIAL_NUMBER, CKA_SUBJECT, CKA_ID, CKA_START_DATE, CKA_END_DATE.
-    private static let changeable: Set<UInt64> = [0x003, 0x010, 0x081, 0x082, 0x101, 0x102, 0x110, 0x111]
+    private static let changeable: Set<UInt64> = [
+        CKA.LABEL, CKA.APPLICATION, CKA.ISSUER, CKA.SERIAL_NUMBER, CKA.SUBJECT, CKA.ID, CKA.START_DATE,
+        CKA.END_DATE,
+    ]
 }
 
 /// What an application may ask of the cluster about token objects.
@@ -207,20 +208,5 @@ package struct ObjectSpecification: Hashable, Sendable, Codable {
         self.label = label
         self.key = key
         self.isExtractable = isExtractable
-    }
-}
-
-extension ObjectOutcome {
-    /// The CKR_ values of rejections (PKCS#11 v2.40 §5.1).
-    package enum ReturnValue {
-        package static let functionFailed: UInt64 = 0x06
-        package static let deviceError: UInt64 = 0x30
-        package static let deviceMemory: UInt64 = 0x31
-        package static let attributeValueInvalid: UInt64 = 0x13
-        package static let actionProhibited: UInt64 = 0x1B
-        package static let functionNotSupported: UInt64 = 0x54
-        package static let keyUnextractable: UInt64 = 0x6A
-        package static let tokenWriteProtected: UInt64 = 0xE2
-        package static let objectHandleInvalid: UInt64 = 0x82
     }
 }

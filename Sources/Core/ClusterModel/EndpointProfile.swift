@@ -42,29 +42,16 @@ package struct EndpointProfile: Hashable, Sendable, Codable {
             lists(kind.generation)
                 || (kind == .twoKeyTripleDES && lists(ApplicationKey.Kind.tripleDES.generation))
         }.map { $0.keyType }.sorted()
-        let sendsKeys = lists(Number.rsaOAEP, Flag.wrap | Flag.unwrap)
+        let sendsKeys = lists(CKM.RSA_PKCS_OAEP, CKF.WRAP | CKF.UNWRAP)
         if !sendsKeys || !keyTypes.contains(ApplicationKey.Kind.rsa.keyType)
             || !keyTypes.contains(ApplicationKey.Kind.aes.keyType)
         {
             level = .keeps
-        } else if !lists(Number.aesECB, Flag.encrypt) {
+        } else if !lists(CKM.AES_ECB, CKF.ENCRYPT) {
             level = .copies
         } else {
-            level = lists(Number.aesECBEncryptData) ? .derives : .encrypts
+            level = lists(CKM.AES_ECB_ENCRYPT_DATA) ? .derives : .encrypts
         }
-    }
-
-    private enum Number {
-        static let rsaOAEP: UInt64 = 0x0009
-        static let aesECB: UInt64 = 0x1081
-        static let aesECBEncryptData: UInt64 = 0x1104
-    }
-
-    /// CKF_ flags of a mechanism.
-    private enum Flag {
-        static let encrypt: UInt64 = 0x100
-        static let wrap: UInt64 = 0x20000
-        static let unwrap: UInt64 = 0x40000
     }
 
     // MARK: What follows from it

@@ -91,9 +91,14 @@ extension EndpointFailure {
     /// Return values that reject an attribute, a template, a mechanism or a use of a key (PKCS#11 v2.40 §5.1), and the
     /// Primus values for a duplicate, for import and for session objects.
     private static let policyValues: Set<UInt64> = [
-        0x10, 0x11, 0x12, 0x13, 0x1B, 0x54, 0x62, 0x63, 0x68, 0x69, 0x6A, 0x70, 0x71, 0xD0, 0xD1, 0xE2, 0x130,
-        0x140,
-        0x200, 0x8000_0003, 0x8000_002A, 0x8000_005F,
+        CKR.ATTRIBUTE_READ_ONLY, CKR.ATTRIBUTE_SENSITIVE, CKR.ATTRIBUTE_TYPE_INVALID,
+        CKR.ATTRIBUTE_VALUE_INVALID, CKR.ACTION_PROHIBITED, CKR.FUNCTION_NOT_SUPPORTED, CKR.KEY_SIZE_RANGE,
+        CKR.KEY_TYPE_INCONSISTENT, CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.KEY_NOT_WRAPPABLE,
+        CKR.KEY_UNEXTRACTABLE, CKR.MECHANISM_INVALID, CKR.MECHANISM_PARAM_INVALID, CKR.TEMPLATE_INCOMPLETE,
+        CKR.TEMPLATE_INCONSISTENT, CKR.TOKEN_WRITE_PROTECTED, CKR.DOMAIN_PARAMS_INVALID,
+        CKR.CURVE_NOT_SUPPORTED,
+        CKR.FUNCTION_REJECTED, CKR.Primus.duplicateKey, CKR.Primus.importDisabled,
+        CKR.Primus.sessionObjectsDisabled,
     ]
 
     /// Whether the HSM works but does not allow the request, so that repeating it is pointless.

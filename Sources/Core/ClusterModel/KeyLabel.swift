@@ -24,7 +24,7 @@ package enum KeyLabel {
     /// Whether an object of these attributes is a master key by its label, in whatever numbering: the rule for all that
     /// applications make.
     package static func names(_ template: [ObjectAttribute]) -> Bool {
-        guard let bytes = template.value(ObjectNumbers.label),
+        guard let bytes = template.value(CKA.LABEL),
             let label = String(validating: bytes, as: UTF8.self)
         else { return false }
         return read(label) != .other

@@ -6,14 +6,13 @@ package enum KeyState: String, Hashable, Sendable, Codable, CaseIterable {
 
     /// Whether applications may use a key in this state for a purpose, given as a CKA_ number.
     package func permits(_ use: UInt64, ofMasterKey isMaster: Bool) -> Bool {
-        typealias Number = ObjectNumbers
         switch self {
         case .active: return true
         case .suspended, .destroyed: return false
         case .compromised where isMaster: return false
         // Data that the key has protected must remain readable.
         case .deactivated, .compromised:
-            return [Number.decrypt, Number.unwrap, Number.verify, Number.verifyRecover].contains(use)
+            return [CKA.DECRYPT, CKA.UNWRAP, CKA.VERIFY, CKA.VERIFY_RECOVER].contains(use)
         }
     }
 }

@@ -30,7 +30,9 @@ extension TransportPublicKey {
 
 extension WrappedKey {
     /// How the key is wrapped, also where an earlier version only gave a number.
-    package var way: KeyWrap { wrap ?? (mechanism == nil || mechanism == 0x2109 ? .plain : .padded) }
+    package var way: KeyWrap {
+        wrap ?? (mechanism == nil || mechanism == CKM.AES_KEY_WRAP ? .plain : .padded)
+    }
 
     /// False when the package shows that the key in it has another length than `bytes`. AES key wrap fills up to whole
     /// blocks of 8 bytes and adds one; the other ways show nothing.

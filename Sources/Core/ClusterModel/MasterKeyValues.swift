@@ -77,9 +77,9 @@ package struct KeyUsage: OptionSet, Hashable, Sendable, Codable {
 
     /// Each use with the CKA_ numbers that permit it.
     package static let attributes: [(use: KeyUsage, types: [UInt64])] = [
-        (.derive, [ObjectNumbers.derive]), (.mac, [ObjectNumbers.sign, ObjectNumbers.verify]),
-        (.encrypt, [ObjectNumbers.encrypt]), (.decrypt, [ObjectNumbers.decrypt]),
-        (.wrap, [ObjectNumbers.wrap]), (.unwrap, [ObjectNumbers.unwrap]),
+        (.derive, [CKA.DERIVE]), (.mac, [CKA.SIGN, CKA.VERIFY]),
+        (.encrypt, [CKA.ENCRYPT]), (.decrypt, [CKA.DECRYPT]),
+        (.wrap, [CKA.WRAP]), (.unwrap, [CKA.UNWRAP]),
     ]
 }
 

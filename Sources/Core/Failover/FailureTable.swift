@@ -46,19 +46,19 @@ package struct FailureTable: Hashable, Sendable {
 
     /// The standard table and the values of the Securosys Primus provider.
     package static let primus = FailureTable(preset: [
-        Override(returnValue: 0x8000_0003, failureClass: .badRequest),  // duplicate name or ID
-        Override(returnValue: 0x8000_000B, failureClass: .credential),  // wrong PIN
-        Override(returnValue: 0x8000_000C, failureClass: .staleSession),  // not logged in
-        Override(returnValue: 0x8000_0018, failureClass: .capacity),  // too many connections
-        Override(returnValue: 0x8000_002A, failureClass: .badRequest),  // key import not allowed
-        Override(returnValue: 0x8000_0037, failureClass: .credential),  // password expired
-        Override(returnValue: 0x8000_003B, failureClass: .gone),  // connecting timed out
-        Override(returnValue: 0x8000_005F, failureClass: .badRequest),  // session objects disabled
-        Override(returnValue: 0x8000_0069, failureClass: .gone),  // partition disabled
-        Override(returnValue: 0x8000_5015, failureClass: .gone),  // address unreachable
-        Override(returnValue: 0x8000_5017, failureClass: .credential),  // login to the HSM failed
-        Override(returnValue: 0x8000_5018, failureClass: .credential),  // setup password expired
-        Override(returnValue: 0x8000_5019, failureClass: .gone),  // partition disabled
+        Override(returnValue: UInt(CKR.Primus.duplicateKey), failureClass: .badRequest),
+        Override(returnValue: UInt(CKR.Primus.wrongPIN), failureClass: .credential),
+        Override(returnValue: UInt(CKR.Primus.notLoggedIn), failureClass: .staleSession),
+        Override(returnValue: UInt(CKR.Primus.tooManyConnections), failureClass: .capacity),
+        Override(returnValue: UInt(CKR.Primus.importDisabled), failureClass: .badRequest),
+        Override(returnValue: UInt(CKR.Primus.passwordExpired), failureClass: .credential),
+        Override(returnValue: UInt(CKR.Primus.connectTimedOut), failureClass: .gone),
+        Override(returnValue: UInt(CKR.Primus.sessionObjectsDisabled), failureClass: .badRequest),
+        Override(returnValue: UInt(CKR.Primus.partitionDisabled), failureClass: .gone),
+        Override(returnValue: UInt(CKR.Primus.unreachable), failureClass: .gone),
+        Override(returnValue: UInt(CKR.Primus.loginFailed), failureClass: .credential),
+        Override(returnValue: UInt(CKR.Primus.setupPasswordExpired), failureClass: .credential),
+        Override(returnValue: UInt(CKR.Primus.partitionDisabledForProvider), failureClass: .gone),
     ])
 
     /// The names that `init(vendor:overrides:)` knows.

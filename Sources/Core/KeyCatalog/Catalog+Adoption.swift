@@ -108,7 +108,7 @@ extension Catalog {
                 other.giveUp(because: "taken over as \(key.label)")
             } else {
                 let renamed = "\(key.label) (object \(other.number))"
-                other.application?.template.set(ObjectAttribute(ObjectNumbers.label, Array(renamed.utf8)))
+                other.application?.template.set(ObjectAttribute(CKA.LABEL, Array(renamed.utf8)))
             }
             store(other, &changes)
         }

@@ -38,7 +38,7 @@ extension ManagedKey {
 
     /// CKA_LABEL as applications see it.
     package var applicationLabel: String {
-        String(decoding: application?.template.value(ObjectNumbers.label) ?? [], as: UTF8.self)
+        String(decoding: application?.template.value(CKA.LABEL) ?? [], as: UTF8.self)
     }
 
     /// Why it was given up when an application has destroyed it.

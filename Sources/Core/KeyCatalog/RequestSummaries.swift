@@ -78,15 +78,15 @@ extension AccountToken {
 
 extension [ObjectAttribute] {
     fileprivate var name: String {
-        let label = String(decoding: value(ObjectNumbers.label) ?? [], as: UTF8.self).quoted
-        return label + (value(0x102).flatMap { $0.isEmpty ? nil : ", CKA_ID \(Hex.encode($0))" } ?? "")
+        let label = String(decoding: value(CKA.LABEL) ?? [], as: UTF8.self).quoted
+        return label + (value(CKA.ID).flatMap { $0.isEmpty ? nil : ", CKA_ID \(Hex.encode($0))" } ?? "")
     }
 
     fileprivate var className: String {
-        switch number(ObjectNumbers.objectClass) {
-        case 0: "data object"
-        case 1: "certificate"
-        case 2: "public key"
+        switch number(CKA.CLASS) {
+        case CKO.DATA: "data object"
+        case CKO.CERTIFICATE: "certificate"
+        case CKO.PUBLIC_KEY: "public key"
         default: "object"
         }
     }
@@ -114,15 +114,9 @@ extension Catalog {
     func placement(_ key: ApplicationKey?, _ order: ObjectOrder) -> String {
         guard let slot = order.owner?.partition else { return "" }
         let isExportable =
-            partitions[slot]?.allowsExport == true && key?.template.flag(ObjectNumbers.extractable) == true
+            partitions[slot]?.allowsExport == true && key?.template.flag(CKA.EXTRACTABLE) == true
         return (isExportable ? ", exportable" : "") + ", partition \(partitions.name(of: slot))"
     }
-
-    /// The attributes 0x103 to 0x10C.
-    private static let permissionNames = [
-        "SENSITIVE", "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP", "SIGN", "SIGN_RECOVER", "VERIFY",
-        "VERIFY_RECOVER", "DERIVE",
-    ]
 
     func description(of request: ObjectRequest, _ order: ObjectOrder) -> (action: String, subject: String) {
         switch request {
@@ -135,13 +129,12 @@ extension Catalog {
         case .change(let number, let attributes):
             let changes = attributes.map { attribute in
                 switch attribute.type {
-                case ObjectNumbers.label:
+                case CKA.LABEL:
                     "label to \(String(decoding: attribute.value, as: UTF8.self).quoted)"
-                case 0x102: "CKA_ID to \(Hex.encode(attribute.value))"
+                case CKA.ID: "CKA_ID to \(Hex.encode(attribute.value))"
                 // The uses. Other values may be confidential.
-                case 0x103...ObjectNumbers.derive:
-                    "CKA_\(Self.permissionNames[Int(attribute.type - 0x103)]) to \(attribute.value != [0])"
-                case ObjectNumbers.extractable: "CKA_EXTRACTABLE to \(attribute.value != [0])"
+                case CKA.SENSITIVE...CKA.DERIVE, CKA.EXTRACTABLE:
+                    "\(CKA.name(of: attribute.type) ?? "") to \(attribute.value != [0])"
                 default: "attribute 0x\(String(attribute.type, radix: 16))"
                 }
             }

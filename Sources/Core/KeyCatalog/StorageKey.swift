@@ -17,8 +17,8 @@ extension ApplicationKey {
     package static let storageKey = ApplicationKey(
         mechanism: Kind.aes.generation,
         template: [
-            ObjectAttribute(ObjectNumbers.valueLength, number: 32),
-            ObjectAttribute(ObjectNumbers.encrypt, true),
+            ObjectAttribute(CKA.VALUE_LEN, number: 32),
+            ObjectAttribute(CKA.ENCRYPT, true),
         ], publicTemplate: nil
     ).completed()
 }

@@ -39,11 +39,11 @@ package enum ApplicationKeyType: String, Sendable, Codable, CaseIterable {
     }
 
     fileprivate var size: ObjectAttribute {
-        if let curve { return ObjectAttribute(ObjectNumbers.ecParameters, curve) }
+        if let curve { return ObjectAttribute(CKA.EC_PARAMS, curve) }
         let bits = UInt64(rawValue.drop { !$0.isNumber }) ?? 0
         return kind == .rsa
-            ? ObjectAttribute(ObjectNumbers.modulusBits, number: bits)
-            : ObjectAttribute(ObjectNumbers.valueLength, number: bits / 8)
+            ? ObjectAttribute(CKA.MODULUS_BITS, number: bits)
+            : ObjectAttribute(CKA.VALUE_LEN, number: bits / 8)
     }
 
     fileprivate var uses: [ApplicationKeyUse] {
@@ -61,13 +61,13 @@ package enum ApplicationKeyUse: String, Sendable, Codable, CaseIterable {
 
     package var attribute: UInt64 {
         switch self {
-        case .sign: ObjectNumbers.sign
-        case .verify: ObjectNumbers.verify
-        case .encrypt: ObjectNumbers.encrypt
-        case .decrypt: ObjectNumbers.decrypt
-        case .wrap: ObjectNumbers.wrap
-        case .unwrap: ObjectNumbers.unwrap
-        case .derive: ObjectNumbers.derive
+        case .sign: CKA.SIGN
+        case .verify: CKA.VERIFY
+        case .encrypt: CKA.ENCRYPT
+        case .decrypt: CKA.DECRYPT
+        case .wrap: CKA.WRAP
+        case .unwrap: CKA.UNWRAP
+        case .derive: CKA.DERIVE
         }
     }
 }
@@ -123,10 +123,10 @@ extension GenerateApplicationKey {
     package func key(_ requestID: RequestID) -> ApplicationKey {
         let kind = type.kind
         let names = [
-            ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
-            ObjectAttribute(ObjectNumbers.id, ckaID.flatMap { Hex.decode($0) } ?? requestID.bytes),
+            ObjectAttribute(CKA.LABEL, Array(label.utf8)),
+            ObjectAttribute(CKA.ID, ckaID.flatMap { Hex.decode($0) } ?? requestID.bytes),
         ]
-        var template = names + [ObjectAttribute(ObjectNumbers.extractable, exportable == true)]
+        var template = names + [ObjectAttribute(CKA.EXTRACTABLE, exportable == true)]
         for use in uses ?? [] where kind.uses.contains(use.attribute) {
             template.set(ObjectAttribute(use.attribute, true))
         }

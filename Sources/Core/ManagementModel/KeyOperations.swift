@@ -30,14 +30,20 @@ package struct SignatureMechanism: Hashable, Sendable {
 
     /// All that can be asked for.
     package static let all: [Self] = [
-        plain("RSA_PKCS", 0x1), plain("SHA224_RSA_PKCS", 0x46), plain("SHA256_RSA_PKCS", 0x40),
-        plain("SHA384_RSA_PKCS", 0x41), plain("SHA512_RSA_PKCS", 0x42),
-        pss("SHA224_RSA_PKCS_PSS", 0x47, 0x255, 5, 28), pss("SHA256_RSA_PKCS_PSS", 0x43, 0x250, 2, 32),
-        pss("SHA384_RSA_PKCS_PSS", 0x44, 0x260, 3, 48), pss("SHA512_RSA_PKCS_PSS", 0x45, 0x270, 4, 64),
-        plain("ECDSA", 0x1041), plain("ECDSA_SHA224", 0x1043), plain("ECDSA_SHA256", 0x1044),
-        plain("ECDSA_SHA384", 0x1045), plain("ECDSA_SHA512", 0x1046), plain("EDDSA", 0x1057),
-        plain("AES_CMAC", 0x108A), plain("DES3_CMAC", 0x138), plain("SHA256_HMAC", 0x251),
-        plain("SHA384_HMAC", 0x261), plain("SHA512_HMAC", 0x271),
+        plain("RSA_PKCS", CKM.RSA_PKCS), plain("SHA224_RSA_PKCS", CKM.SHA224_RSA_PKCS),
+        plain("SHA256_RSA_PKCS", CKM.SHA256_RSA_PKCS),
+        plain("SHA384_RSA_PKCS", CKM.SHA384_RSA_PKCS), plain("SHA512_RSA_PKCS", CKM.SHA512_RSA_PKCS),
+        pss("SHA224_RSA_PKCS_PSS", CKM.SHA224_RSA_PKCS_PSS, CKM.SHA224, CKG.MGF1_SHA224, 28),
+        pss("SHA256_RSA_PKCS_PSS", CKM.SHA256_RSA_PKCS_PSS, CKM.SHA256, CKG.MGF1_SHA256, 32),
+        pss("SHA384_RSA_PKCS_PSS", CKM.SHA384_RSA_PKCS_PSS, CKM.SHA384, CKG.MGF1_SHA384, 48),
+        pss("SHA512_RSA_PKCS_PSS", CKM.SHA512_RSA_PKCS_PSS, CKM.SHA512, CKG.MGF1_SHA512, 64),
+        plain("ECDSA", CKM.ECDSA), plain("ECDSA_SHA224", CKM.ECDSA_SHA224),
+        plain("ECDSA_SHA256", CKM.ECDSA_SHA256),
+        plain("ECDSA_SHA384", CKM.ECDSA_SHA384), plain("ECDSA_SHA512", CKM.ECDSA_SHA512),
+        plain("EDDSA", CKM.EDDSA),
+        plain("AES_CMAC", CKM.AES_CMAC), plain("DES3_CMAC", CKM.DES3_CMAC),
+        plain("SHA256_HMAC", CKM.SHA256_HMAC),
+        plain("SHA384_HMAC", CKM.SHA384_HMAC), plain("SHA512_HMAC", CKM.SHA512_HMAC),
     ]
 
     /// The mechanism of this name, with or without CKM_; throws `invalid-request`.
@@ -54,13 +60,13 @@ package struct SignatureMechanism: Hashable, Sendable {
     /// Whether keys of this CKK_ type sign so.
     package func fits(keyType: UInt64) -> Bool {
         switch name {
-        case _ where name.hasPrefix("ECDSA"): keyType == 0x3
-        case "EDDSA": keyType == 0x40
-        case _ where name.contains("RSA"): keyType == 0x0
-        case "AES_CMAC": keyType == 0x1F
-        case "DES3_CMAC": keyType == 0x14 || keyType == 0x15
+        case _ where name.hasPrefix("ECDSA"): keyType == CKK.EC
+        case "EDDSA": keyType == CKK.EC_EDWARDS
+        case _ where name.contains("RSA"): keyType == CKK.RSA
+        case "AES_CMAC": keyType == CKK.AES
+        case "DES3_CMAC": keyType == CKK.DES2 || keyType == CKK.DES3
         // A secret of any type, as far as the token wants.
-        default: ![0x0, 0x3, 0x40].contains(keyType)
+        default: ![CKK.RSA, CKK.EC, CKK.EC_EDWARDS].contains(keyType)
         }
     }
 

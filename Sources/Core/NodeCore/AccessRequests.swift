@@ -63,7 +63,7 @@ package struct AuditPage: Hashable, Sendable, Codable {
     package var signer: [UInt8]?
 
     init(_ trail: AuditTrail, _ query: AuditQuery, signer key: ManagedKey?) {
-        signer = key?.application?.publicAttributes.value(ObjectNumbers.ecPoint)
+        signer = key?.application?.publicAttributes.value(CKA.EC_POINT)
         first = trail.first
         next = trail.next
         let limit = UInt64(max(0, min(query.limit, AuditQuery.page)))

@@ -208,7 +208,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         /// The label that an application wants, or people.
         var label: String? {
             factoryLabel
-                ?? template?.value(ObjectNumbers.label).map {
+                ?? template?.value(CKA.LABEL).map {
                     DecoratedLabel.plain(String(decoding: $0, as: UTF8.self))
                 }
         }

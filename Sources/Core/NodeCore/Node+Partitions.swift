@@ -23,7 +23,7 @@ extension Node {
         default: return nil
         }
         var needsOwner = objects.isRejectedByOlderNodes || catalog.partitions.revision > 0
-        if case .generate(let key) = objects, key.template.value(ObjectNumbers.unwrapTemplate) != nil {
+        if case .generate(let key) = objects, key.template.value(CKA.UNWRAP_TEMPLATE) != nil {
             needsOwner = true
         }
         guard needsOwner || membersWithoutPartitions.isEmpty else { return nil }

@@ -128,7 +128,7 @@ package struct NodeSettings: Sendable {
     }
 
     func primeSearch(for key: ApplicationKey?) -> Duration {
-        let bits = key?.publicTemplate?.number(ObjectNumbers.modulusBits) ?? 0
+        let bits = key?.publicTemplate?.number(CKA.MODULUS_BITS) ?? 0
         return callDeadline * (bits > 3_072 ? 20 : bits > 2_048 ? 5 : 0)
     }
 }

@@ -22,7 +22,7 @@ extension Directory.Key {
             pieces.append(.init(type: UInt64(pieces.count), value: writer.bytes))
         }
         self.init(
-            number: DirectoryLimits.keyNumber, objectClass: ObjectNumbers.secretKeyClass, keyType: 0,
+            number: DirectoryLimits.keyNumber, objectClass: CKO.SECRET_KEY, keyType: 0,
             label: "",
             identifier: [], length: 0, flags: [.isPrivate], attributes: pieces, replicas: [])
     }

@@ -97,7 +97,7 @@ extension Directory.Key {
             writer.write(slot.digest)
         }
         self.init(
-            number: Self.slotsNumber, objectClass: ObjectNumbers.secretKeyClass, keyType: 0, label: "",
+            number: Self.slotsNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "",
             identifier: [],
             length: 0, flags: [.isPrivate], attributes: [.init(type: 0, value: writer.bytes)], replicas: [])
     }

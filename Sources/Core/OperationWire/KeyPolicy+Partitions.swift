@@ -3,7 +3,7 @@ import ClusterModel
 // An older token host reads the same policy file, but knows neither partitions nor the catalog's users. Keys whose
 // rules it would ignore are stored under an identifier that no HSM object has, so it cannot use them at all.
 
-extension ObjectNumbers {
+extension CKA {
     /// In a key's rules: its partition, unless that is the default one.
     package static let partitionRule: UInt64 = 0x8000_F001
     /// In a key's rules: it is a master key.
@@ -17,12 +17,12 @@ extension ObjectNumbers {
 extension [ObjectAttribute] {
     /// The partition in a key's rules.
     package var partition: SlotNumber {
-        number(ObjectNumbers.partitionRule).map { SlotNumber(clamping: $0) } ?? Partition.defaultSlot
+        number(CKA.partitionRule).map { SlotNumber(clamping: $0) } ?? Partition.defaultSlot
     }
 
     /// The state in a key's rules. One that this version does not know permits nothing.
     package var keyState: KeyState {
-        guard let name = value(ObjectNumbers.stateRule) else { return .active }
+        guard let name = value(CKA.stateRule) else { return .active }
         return KeyState(rawValue: String(decoding: name, as: UTF8.self)) ?? .suspended
     }
 }
@@ -36,7 +36,7 @@ extension KeyPolicy {
         let isGuarded =
             !access.isEmpty
             || rules.contains {
-                $0.type == ObjectNumbers.unwrapTemplate || $0.type == ObjectNumbers.partitionRule
+                $0.type == CKA.UNWRAP_TEMPLATE || $0.type == CKA.partitionRule
             }
         return isGuarded ? Self.guardedPrefix + identifier : identifier
     }
@@ -48,7 +48,7 @@ extension KeyPolicy {
             entries.append(
                 (
                     Self.packagesIdentifier,
-                    [ObjectAttribute(ObjectNumbers.stateRule, number: packagesValidSince)]
+                    [ObjectAttribute(CKA.stateRule, number: packagesValidSince)]
                 ))
         }
         let size = ApplicationObjectLimits.objectBytes
@@ -56,7 +56,7 @@ extension KeyPolicy {
             entries.append(
                 (
                     Self.accessIdentifier(start / size),
-                    [ObjectAttribute(ObjectNumbers.value, Array(access[start...].prefix(size)))]
+                    [ObjectAttribute(CKA.VALUE, Array(access[start...].prefix(size)))]
                 ))
         }
         return entries
@@ -64,10 +64,10 @@ extension KeyPolicy {
 
     /// Reads one of `storedEntries`, in their order.
     mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) {
-        if let part = rules.value(ObjectNumbers.value) {
+        if let part = rules.value(CKA.VALUE) {
             access += part
         } else if identifier == Self.packagesIdentifier {
-            packagesValidSince = rules.number(ObjectNumbers.stateRule) ?? .max
+            packagesValidSince = rules.number(CKA.stateRule) ?? .max
         } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {
             keys[Array(identifier.dropFirst(Self.guardedPrefix.count))] = rules
         } else {

@@ -4,11 +4,9 @@ import ClusterModel
 // force while the node is stopped. A replica's attributes on the HSM cannot serve this purpose: replication needs
 // permissions that applications must not have.
 
-extension ObjectNumbers {
-    /// CKA_ALLOWED_MECHANISMS.
-    package static let allowedMechanisms: UInt64 = 0x4000_0600
+extension CKA {
     /// CKA_WRAP_TEMPLATE, CKA_UNWRAP_TEMPLATE and CKA_DERIVE_TEMPLATE.
-    package static let nestedTemplates: ClosedRange<UInt64> = 0x4000_0211...0x4000_0213
+    package static let nestedTemplates: ClosedRange<UInt64> = CKA.WRAP_TEMPLATE...CKA.DERIVE_TEMPLATE
     /// CKA_ALWAYS_AUTHENTICATE in the catalog. Nodes of the first release reject the standard number.
     package static let storedAlwaysAuthenticate: UInt64 = 0x8000_0202
     /// The encrypted CKA_VALUE of a private data object. It replaces CKA_PRIVATE, which older nodes reject.
@@ -18,7 +16,7 @@ extension ObjectNumbers {
 extension [ObjectAttribute] {
     /// CKA_ALLOWED_MECHANISMS, or nil if mechanisms are not restricted.
     package var allowedMechanisms: [UInt64]? {
-        guard let bytes = value(ObjectNumbers.allowedMechanisms), !bytes.isEmpty else { return nil }
+        guard let bytes = value(CKA.ALLOWED_MECHANISMS), !bytes.isEmpty else { return nil }
         return bytes.withUnsafeBytes { raw in
             (0..<raw.count / 8).map { raw.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self) }
         }

@@ -18,7 +18,9 @@ package struct OperationReply: Hashable, Sendable {
         /// mechanism, or has failed although its token works. Of that token hosts say what modules say of a broken
         /// device: CKR_GENERAL_ERROR, CKR_FUNCTION_FAILED, CKR_DEVICE_ERROR.
         package func isUnsuitable(_ returnValue: UInt64) -> Bool {
-            returnValue == 0x70 || self == .tokenHost && [0x5, 0x6, 0x30].contains(returnValue)
+            returnValue == CKR.MECHANISM_INVALID
+                || self == .tokenHost
+                    && [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED, CKR.DEVICE_ERROR].contains(returnValue)
         }
     }
 
@@ -84,7 +86,7 @@ package struct OperationReply: Hashable, Sendable {
 
     /// The last reply of a token host that crashes while serving the request. Older clients read it as a lost device
     /// (CKR_DEVICE_REMOVED).
-    package static let crashNotice = OperationReply(number: .max, returnValue: 0x32)
+    package static let crashNotice = OperationReply(number: .max, returnValue: CKR.DEVICE_REMOVED)
 
     package var isCrashNotice: Bool { number == .max && self == Self.crashNotice }
 

@@ -1,3 +1,5 @@
+import ClusterModel
+
 // The provider uses this table to read a CK_MECHANISM. The token host uses it to reject a parameter of any other form,
 // because the module would interpret bytes chosen by the client as object handles or pointers, or read beyond their
 // end. The entries follow the mechanism chapters of PKCS#11 v2.40 and v3.1.
@@ -20,42 +22,60 @@ package enum ParameterLayout: Hashable, Sendable {
 
     package init?(_ type: UInt64) {
         switch type {
-        case 0x0009: self = .oaep
-        case 0x1087: self = .gcm
-        case 0x1088: self = .ccm
-        case 0x108E: self = .gmac
-        case 0x1100, 0x1102, 0x1104, 0x362, 0x363, 0x364: self = .stringData
-        case 0x1101, 0x1103: self = .cbcData(ivBytes: 8)
-        case 0x1105: self = .cbcData(ivBytes: 16)
-        case 0x1050, 0x1051: self = .ecdh
-        case 0x360: self = .object
-        case 0x1054: self = .rsaAESKeyWrap
-        case 0x1057: self = .edDSA
-        case 0x3AC: self = .counterKDF
-        case 0x1086: self = .counter
-        case 0x000D, 0x000E, 0x0043...0x0045, 0x0047, 0x0063...0x0065, 0x0067: self = .pss
+        case CKM.RSA_PKCS_OAEP: self = .oaep
+        case CKM.AES_GCM: self = .gcm
+        case CKM.AES_CCM: self = .ccm
+        case CKM.AES_GMAC: self = .gmac
+        case CKM.DES_ECB_ENCRYPT_DATA, CKM.DES3_ECB_ENCRYPT_DATA, CKM.AES_ECB_ENCRYPT_DATA,
+            CKM.CONCATENATE_BASE_AND_DATA, CKM.CONCATENATE_DATA_AND_BASE, CKM.XOR_BASE_AND_DATA:
+            self = .stringData
+        case CKM.DES_CBC_ENCRYPT_DATA, CKM.DES3_CBC_ENCRYPT_DATA: self = .cbcData(ivBytes: 8)
+        case CKM.AES_CBC_ENCRYPT_DATA: self = .cbcData(ivBytes: 16)
+        case CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE: self = .ecdh
+        case CKM.CONCATENATE_BASE_AND_KEY: self = .object
+        case CKM.RSA_AES_KEY_WRAP: self = .rsaAESKeyWrap
+        case CKM.EDDSA: self = .edDSA
+        case CKM.SP800_108_COUNTER_KDF: self = .counterKDF
+        case CKM.AES_CTR: self = .counter
+        case CKM.RSA_PKCS_PSS, CKM.SHA1_RSA_PKCS_PSS, CKM.SHA256_RSA_PKCS_PSS...CKM.SHA512_RSA_PKCS_PSS,
+            CKM.SHA224_RSA_PKCS_PSS, CKM.SHA3_256_RSA_PKCS_PSS...CKM.SHA3_512_RSA_PKCS_PSS,
+            CKM.SHA3_224_RSA_PKCS_PSS:
+            self = .pss
         // CK_MAC_GENERAL_PARAMS and CK_EXTRACT_PARAMS.
-        case 0x004A, 0x004E, 0x0052, 0x0124, 0x0135, 0x0137, 0x0202, 0x0212, 0x0222, 0x0232, 0x0242, 0x0252,
-            0x0257, 0x0262, 0x0272, 0x02B2, 0x02B7, 0x02C2, 0x02D2, 0x0365, 0x0554, 0x0564, 0x0654, 0x1084,
-            0x108B:
+        case CKM.SHA512_224_HMAC_GENERAL, CKM.SHA512_256_HMAC_GENERAL, CKM.SHA512_T_HMAC_GENERAL,
+            CKM.DES_MAC_GENERAL, CKM.DES3_MAC_GENERAL, CKM.DES3_CMAC_GENERAL, CKM.MD2_HMAC_GENERAL,
+            CKM.MD5_HMAC_GENERAL, CKM.SHA_1_HMAC_GENERAL, CKM.RIPEMD128_HMAC_GENERAL,
+            CKM.RIPEMD160_HMAC_GENERAL, CKM.SHA256_HMAC_GENERAL,
+            CKM.SHA224_HMAC_GENERAL, CKM.SHA384_HMAC_GENERAL, CKM.SHA512_HMAC_GENERAL,
+            CKM.SHA3_256_HMAC_GENERAL, CKM.SHA3_224_HMAC_GENERAL, CKM.SHA3_384_HMAC_GENERAL,
+            CKM.SHA3_512_HMAC_GENERAL, CKM.EXTRACT_KEY_FROM_KEY, CKM.CAMELLIA_MAC_GENERAL,
+            CKM.ARIA_MAC_GENERAL, CKM.SEED_MAC_GENERAL, CKM.AES_MAC_GENERAL,
+            CKM.AES_CMAC_GENERAL:
             self = .numbers(1)
         // The same for CDMF, CAST and IDEA, and CK_RC2_PARAMS.
-        case 0x0144, 0x0304, 0x0314, 0x0324, 0x0344, 0x0101, 0x0103: self = .numbers(1)
+        case CKM.CDMF_MAC_GENERAL, CKM.CAST_MAC_GENERAL, CKM.CAST3_MAC_GENERAL, CKM.CAST5_MAC_GENERAL,
+            CKM.IDEA_MAC_GENERAL, CKM.RC2_ECB, CKM.RC2_MAC:
+            self = .numbers(1)
         // CK_RC2_MAC_GENERAL_PARAMS, CK_RC5_PARAMS and CK_RC5_MAC_GENERAL_PARAMS.
-        case 0x0104, 0x0331, 0x0333: self = .numbers(2)
-        case 0x0334: self = .numbers(3)
+        case CKM.RC2_MAC_GENERAL, CKM.RC5_ECB, CKM.RC5_MAC: self = .numbers(2)
+        case CKM.RC5_MAC_GENERAL: self = .numbers(3)
         // The other party's Diffie-Hellman value: up to 16,384 bits and a leading zero.
-        case 0x0021: self = .plain(1...2_049)
+        case CKM.DH_PKCS_DERIVE: self = .plain(1...2_049)
         // The IV of DES and triple DES, and the initial value of AES key wrap.
-        case 0x0122, 0x0125, 0x0133, 0x0136, 0x0150...0x0153, 0x2109, 0x210C: self = .plain(8...8)
+        case CKM.DES_CBC, CKM.DES_CBC_PAD, CKM.DES3_CBC, CKM.DES3_CBC_PAD, CKM.DES_OFB64...CKM.DES_CFB8,
+            CKM.AES_KEY_WRAP, CKM.AES_KEY_WRAP_PKCS7:
+            self = .plain(8...8)
         // The IV of Camellia, ARIA, SEED and AES, and the tweak of XTS.
-        case 0x0552, 0x0555, 0x0562, 0x0565, 0x0652, 0x0655, 0x1071, 0x1082, 0x1085, 0x1089, 0x2104...0x2108:
+        case CKM.CAMELLIA_CBC, CKM.CAMELLIA_CBC_PAD, CKM.ARIA_CBC, CKM.ARIA_CBC_PAD, CKM.SEED_CBC,
+            CKM.SEED_CBC_PAD, CKM.AES_XTS, CKM.AES_CBC, CKM.AES_CBC_PAD, CKM.AES_CTS,
+            CKM.AES_OFB...CKM.AES_CFB1:
             self = .plain(16...16)
         // CKM_AES_KEY_WRAP_PAD means RFC 5649 to some tokens and RFC 3394 with padding to others.
-        case 0x210A: self = .plain(4...8)
-        case 0x210B: self = .plain(4...4)
+        case CKM.AES_KEY_WRAP_PAD: self = .plain(4...8)
+        case CKM.AES_KEY_WRAP_KWP: self = .plain(4...4)
         // These take no parameter, but applications pass an IV, which some tokens ignore and others use for a MAC.
-        case 0x0046, 0x0123, 0x0132, 0x0134, 0x0138, 0x0553, 0x0563, 0x0653, 0x1081, 0x1083, 0x108A, 0x1090:
+        case CKM.SHA224_RSA_PKCS, CKM.DES_MAC, CKM.DES3_ECB, CKM.DES3_MAC, CKM.DES3_CMAC, CKM.CAMELLIA_MAC,
+            CKM.ARIA_MAC, CKM.SEED_MAC, CKM.AES_ECB, CKM.AES_MAC, CKM.AES_CMAC, CKM.BLOWFISH_KEY_GEN:
             self = .plain(1...16)
         default: return nil
         }

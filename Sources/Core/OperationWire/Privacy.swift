@@ -8,18 +8,18 @@ extension [WireAttribute] {
     /// here public keys and certificates are public then, and everything else is private.
     /// - Parameter objectClass: The CKO_ number where the template need not name it.
     package func isPrivate(_ objectClass: UInt64? = nil) -> Bool {
-        if let given = bytes(of: ObjectNumbers.isPrivate) { return given.contains { $0 != 0 } }
-        let named = bytes(of: ObjectNumbers.objectClass).flatMap {
-            [ObjectAttribute(ObjectNumbers.objectClass, $0)].number(ObjectNumbers.objectClass)
+        if let given = bytes(of: CKA.PRIVATE) { return given.contains { $0 != 0 } }
+        let named = bytes(of: CKA.CLASS).flatMap {
+            [ObjectAttribute(CKA.CLASS, $0)].number(CKA.CLASS)
         }
         let objectClass = objectClass ?? named
-        return objectClass != ObjectNumbers.publicKeyClass && objectClass != ObjectNumbers.certificateClass
+        return objectClass != CKO.PUBLIC_KEY && objectClass != CKO.CERTIFICATE
     }
 
     /// The same template, which says CKA_PRIVATE.
     package func sayingPrivacy(_ objectClass: UInt64? = nil) -> [WireAttribute] {
-        guard bytes(of: ObjectNumbers.isPrivate) == nil else { return self }
-        return self + [WireAttribute(ObjectNumbers.isPrivate, bytes: [isPrivate(objectClass) ? 1 : 0])]
+        guard bytes(of: CKA.PRIVATE) == nil else { return self }
+        return self + [WireAttribute(CKA.PRIVATE, bytes: [isPrivate(objectClass) ? 1 : 0])]
     }
 
     private func bytes(of type: UInt64) -> [UInt8]? {
@@ -80,16 +80,16 @@ extension Operation {
     package var privacyOfMade: [Bool?] {
         switch self {
         case .derive(_, _, let template), .deriveValue(_, _, let template), .generateKey(_, let template):
-            [template.isPrivate(ObjectNumbers.secretKeyClass)]
+            [template.isPrivate(CKO.SECRET_KEY)]
         case .unwrap(_, _, wrapped: _, let template), .createObject(let template): [template.isPrivate()]
         case .generateKeyPair(_, let publicTemplate, let privateTemplate):
             [
-                publicTemplate.isPrivate(ObjectNumbers.publicKeyClass),
-                privateTemplate.isPrivate(ObjectNumbers.privateKeyClass),
+                publicTemplate.isPrivate(CKO.PUBLIC_KEY),
+                privateTemplate.isPrivate(CKO.PRIVATE_KEY),
             ]
         case .generatePackaged(let generation, _): generation.operation.privacyOfMade
         case .copyObject(_, let template):
-            [template.contains { $0.type == ObjectNumbers.isPrivate } ? template.isPrivate() : nil]
+            [template.contains { $0.type == CKA.PRIVATE } ? template.isPrivate() : nil]
         default: []
         }
     }

@@ -67,7 +67,7 @@ extension Directory.Key {
             return Directory.Attribute(type: node.id, value: writer.bytes)
         }
         self.init(
-            number: Self.topologyNumber, objectClass: ObjectNumbers.secretKeyClass, keyType: 0, label: "",
+            number: Self.topologyNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "",
             identifier: [], length: topology.publisher, flags: [.isPrivate], attributes: attributes,
             replicas: [])
     }

@@ -2,7 +2,7 @@ import ClusterModel
 
 // CKA_UNWRAP_TEMPLATE is passed and stored as bytes. Token hosts apply it, so it works on HSMs that lack the attribute.
 
-extension ObjectNumbers {
+extension CKA {
     /// CKA_UNWRAP_TEMPLATE in the directory. An older provider would return the standard attribute as raw bytes.
     package static let listedUnwrapTemplate: UInt64 = 0x8000_0212
     /// In a template for unwrapping: the object only carries the value of a new token key and cannot be used.

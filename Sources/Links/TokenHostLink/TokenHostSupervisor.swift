@@ -286,7 +286,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     ) {
         guard let onObjects else {
             let outcome = ObjectOutcome.refused(
-                returnValue: ObjectOutcome.ReturnValue.functionNotSupported, reason: "not served here")
+                returnValue: CKR.FUNCTION_NOT_SUPPORTED, reason: "not served here")
             return transmit(.objectsDone(id, outcome), on: link)
         }
         let asker = ObjectIdentifier(link)

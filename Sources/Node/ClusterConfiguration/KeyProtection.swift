@@ -1,3 +1,5 @@
+import ClusterModel
+
 // Settings that the node passes to its token hosts in the key policy. They apply to this node's token hosts only.
 
 /// The `keyProtection` section of node.yaml.
@@ -13,7 +15,8 @@ package struct KeyProtection: Hashable, Sendable {
     package var ignoredAttributes: [UInt64] = []
 
     /// Concatenation, XOR and extraction: the derived key contains the input key or a part of it.
-    private static let revealingDerivations: ClosedRange<UInt64> = 0x360...0x365
+    private static let revealingDerivations: ClosedRange<UInt64> =
+        CKM.CONCATENATE_BASE_AND_KEY...CKM.EXTRACT_KEY_FROM_KEY
     private static let derivationLimit = 256
 
     package init() {}
@@ -46,7 +49,8 @@ package struct KeyProtection: Hashable, Sendable {
         var types: [UInt64] = []
         for element in try section.list(key, upTo: derivationLimit, example: example) {
             let text = try section.text(of: element, key, example: example)
-            guard text.hasPrefix("0x"), let type = UInt64(text.dropFirst(2), radix: 16), type >= 0x8000_0000
+            guard text.hasPrefix("0x"), let type = UInt64(text.dropFirst(2), radix: 16),
+                type >= CKA.VENDOR_DEFINED
             else {
                 throw section.failure(
                     key, at: element.line, "this is not a vendor-defined attribute",

@@ -19,7 +19,7 @@ extension ApplicationAccess {
         // Copies of a value can be forged, so the oldest object counts.
         let moved = catalog.objects.values.filter { $0.owner?.firstPartition != nil }
         for object in moved.sorted(by: { $0.number > $1.number }) {
-            guard let sealed = object.attributes.value(ObjectNumbers.sealedValue) else { continue }
+            guard let sealed = object.attributes.value(CKA.sealedValue) else { continue }
             movedData[Self.name(ofSealed: sealed)] = object.owner
         }
     }
@@ -48,13 +48,13 @@ extension ManagedKey {
 
     /// The rules that do not come from its template.
     func partitionRules(in registry: PartitionRegistry) -> [ObjectAttribute] {
-        guard application != nil else { return [ObjectAttribute(ObjectNumbers.masterKeyRule, true)] }
+        guard application != nil else { return [ObjectAttribute(CKA.masterKeyRule, true)] }
         var rules: [ObjectAttribute] = []
         if partition != Partition.defaultSlot {
-            rules.append(ObjectAttribute(ObjectNumbers.partitionRule, number: UInt64(partition)))
+            rules.append(ObjectAttribute(CKA.partitionRule, number: UInt64(partition)))
         }
-        if isExportable(in: registry) { rules.append(ObjectAttribute(ObjectNumbers.extractable, true)) }
-        if historyFlags.contains(.local) { rules.append(ObjectAttribute(ObjectNumbers.local, true)) }
+        if isExportable(in: registry) { rules.append(ObjectAttribute(CKA.EXTRACTABLE, true)) }
+        if historyFlags.contains(.local) { rules.append(ObjectAttribute(CKA.LOCAL, true)) }
         return rules
     }
 }

@@ -24,8 +24,6 @@ extension DirectoryPublisher {
         return shown
     }
 
-    private typealias Number = ObjectNumbers
-
     private static func key(
         _ key: ManagedKey, _ application: ApplicationKey, _ kind: ApplicationKey.Kind,
         _ positions: [EndpointName: UInt32]
@@ -33,13 +31,13 @@ extension DirectoryPublisher {
         let template = application.effectiveTemplate
         let flags = uses(template).union([.isPrivate, .sensitive]).union(key.historyFlags)
         var attributes = further(template, beyond: managed)
-        for attribute in application.publicAttributes where attribute.type != Number.ecPoint {
+        for attribute in application.publicAttributes where attribute.type != CKA.EC_POINT {
             attributes.append(.init(type: attribute.type, value: attribute.value))
         }
         let identity = key.generated?.identity.bytes ?? []
         return Directory.Key(
-            number: key.number, objectClass: kind.isPair ? Number.privateKeyClass : Number.secretKeyClass,
-            keyType: kind.keyType, label: label(template), identifier: template.value(Number.id) ?? [],
+            number: key.number, objectClass: kind.isPair ? CKO.PRIVATE_KEY : CKO.SECRET_KEY,
+            keyType: kind.keyType, label: label(template), identifier: template.value(CKA.ID) ?? [],
             length: UInt64(application.secretBytes ?? 0), flags: flags,
             attributes: attributes + permissions(template)
                 + (flags.contains(.local) ? [generatedBy(application.mechanism)] : []),
@@ -57,23 +55,23 @@ extension DirectoryPublisher {
             attributes.append(.init(type: attribute.type, value: attribute.value))
         }
         return Directory.Key(
-            number: key.publicNumber, objectClass: Number.publicKeyClass, keyType: kind.keyType,
-            label: label(template), identifier: template.value(Number.id) ?? [],
+            number: key.publicNumber, objectClass: CKO.PUBLIC_KEY, keyType: kind.keyType,
+            label: label(template), identifier: template.value(CKA.ID) ?? [],
             length: bits(application.publicAttributes),
-            flags: uses(template).union(template.flag(Number.isPrivate) ? [.local, .isPrivate] : .local),
+            flags: uses(template).union(template.flag(CKA.PRIVATE) ? [.local, .isPrivate] : .local),
             attributes: attributes + permissions(template) + [generatedBy(application.mechanism)],
             replicas: [])
     }
 
     static func object(_ object: ApplicationObject) -> Directory.Key {
         let given = object.attributes
-        let objectClass = given.number(Number.objectClass) ?? 0
-        let isCertificate = objectClass == Number.certificateClass
-        let isPrivate = objectClass == Number.dataClass && given.value(Number.sealedValue) != nil
+        let objectClass = given.number(CKA.CLASS) ?? 0
+        let isCertificate = objectClass == CKO.CERTIFICATE
+        let isPrivate = objectClass == CKO.DATA && given.value(CKA.sealedValue) != nil
         var entry = Directory.Key(
             number: object.number, objectClass: objectClass,
-            keyType: given.number(isCertificate ? Number.certificateType : Number.keyType) ?? 0,
-            label: label(given), identifier: given.value(Number.id) ?? [], length: bits(given),
+            keyType: given.number(isCertificate ? CKA.CERTIFICATE_TYPE : CKA.KEY_TYPE) ?? 0,
+            label: label(given), identifier: given.value(CKA.ID) ?? [], length: bits(given),
             flags: uses(given).union(isPrivate ? .isPrivate : []),
             attributes: further(given, beyond: managed) + permissions(given), replicas: [])
         entry.partition = object.partition
@@ -82,23 +80,23 @@ extension DirectoryPublisher {
 
     /// What the fields of an entry or its flags say, or what is so for all objects of applications.
     static let managed: Set<UInt64> = [
-        Number.objectClass, Number.token, Number.isPrivate, Number.label, Number.id, Number.keyType,
-        Number.certificateType, Number.sensitive, Number.encrypt, Number.decrypt, Number.wrap, Number.unwrap,
-        Number.sign, Number.signRecover, Number.verify, Number.verifyRecover, Number.derive,
-        Number.valueLength, Number.modulusBits, Number.extractable, Number.local, Number.neverExtractable,
-        Number.alwaysSensitive, Number.modifiable, Number.copyable, Number.destroyable,
-        Number.alwaysAuthenticate, Number.generationMechanism,
+        CKA.CLASS, CKA.TOKEN, CKA.PRIVATE, CKA.LABEL, CKA.ID, CKA.KEY_TYPE,
+        CKA.CERTIFICATE_TYPE, CKA.SENSITIVE, CKA.ENCRYPT, CKA.DECRYPT, CKA.WRAP, CKA.UNWRAP,
+        CKA.SIGN, CKA.SIGN_RECOVER, CKA.VERIFY, CKA.VERIFY_RECOVER, CKA.DERIVE,
+        CKA.VALUE_LEN, CKA.MODULUS_BITS, CKA.EXTRACTABLE, CKA.LOCAL, CKA.NEVER_EXTRACTABLE,
+        CKA.ALWAYS_SENSITIVE, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE,
+        CKA.ALWAYS_AUTHENTICATE, CKA.KEY_GEN_MECHANISM,
     ]
 
     /// CKA_MODIFIABLE, CKA_COPYABLE and CKA_DESTROYABLE, which default to true.
     private static func permissions(_ template: [ObjectAttribute]) -> [Directory.Attribute] {
-        [Number.modifiable, Number.copyable, Number.destroyable].map {
+        [CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE].map {
             .init(type: $0, value: template.value($0) ?? [1])
         }
     }
 
     private static func generatedBy(_ mechanism: UInt64) -> Directory.Attribute {
-        .init(type: Number.generationMechanism, value: ByteOrder.bigEndian(mechanism).reversed())
+        .init(type: CKA.KEY_GEN_MECHANISM, value: ByteOrder.bigEndian(mechanism).reversed())
     }
 
     static func further(
@@ -106,11 +104,11 @@ extension DirectoryPublisher {
     ) -> [Directory.Attribute] {
         // The rest of an entry's attributes has to fit in, too. An entry's label is text; one that is none goes here as
         // it is.
-        attributes.filter { !known.contains($0.type) || $0.type == Number.label && !isText($0.value) }
+        attributes.filter { !known.contains($0.type) || $0.type == CKA.LABEL && !isText($0.value) }
             .prefix(DirectoryLimits.attributes - 8)
             .map {
                 Directory.Attribute(
-                    type: $0.type == Number.unwrapTemplate ? Number.listedUnwrapTemplate : $0.type,
+                    type: $0.type == CKA.UNWRAP_TEMPLATE ? CKA.listedUnwrapTemplate : $0.type,
                     value: $0.value)
             }
     }
@@ -119,13 +117,13 @@ extension DirectoryPublisher {
 
     private static func label(_ attributes: [ObjectAttribute]) -> String {
         String(
-            decoding: (attributes.value(Number.label) ?? []).prefix(DirectoryLimits.textBytes / 4),
+            decoding: (attributes.value(CKA.LABEL) ?? []).prefix(DirectoryLimits.textBytes / 4),
             as: UTF8.self)
     }
 
     /// The bits of an RSA modulus; 0 for others.
     private static func bits(_ attributes: [ObjectAttribute]) -> UInt64 {
-        guard let modulus = attributes.value(Number.modulus)?.drop(while: { $0 == 0 }),
+        guard let modulus = attributes.value(CKA.MODULUS)?.drop(while: { $0 == 0 }),
             let first = modulus.first
         else { return 0 }
         return UInt64(modulus.count * 8 - first.leadingZeroBitCount)
@@ -133,9 +131,9 @@ extension DirectoryPublisher {
 
     static func uses(_ attributes: [ObjectAttribute]) -> Directory.Key.Flags {
         let all: [(UInt64, Directory.Key.Flags)] = [
-            (Number.encrypt, .encrypt), (Number.decrypt, .decrypt), (Number.wrap, .wrap),
-            (Number.unwrap, .unwrap), (Number.sign, .sign), (Number.signRecover, .signRecover),
-            (Number.verify, .verify), (Number.verifyRecover, .verifyRecover), (Number.derive, .derive),
+            (CKA.ENCRYPT, .encrypt), (CKA.DECRYPT, .decrypt), (CKA.WRAP, .wrap),
+            (CKA.UNWRAP, .unwrap), (CKA.SIGN, .sign), (CKA.SIGN_RECOVER, .signRecover),
+            (CKA.VERIFY, .verify), (CKA.VERIFY_RECOVER, .verifyRecover), (CKA.DERIVE, .derive),
         ]
         return all.reduce(into: []) { flags, use in
             if attributes.flag(use.0) { flags.insert(use.1) }

@@ -190,7 +190,6 @@ private final class PulseFile {
 
 extension DirectoryPublisher {
     private static let labelBytes = 32
-    private static let secretKeyClass: UInt64 = 4
 
     /// The directory as it follows from the catalog and this node's tokens; without keys, and with the epoch 0.
     static func directory(_ configuration: NodeConfiguration, _ node: Node) -> Directory {
@@ -306,28 +305,19 @@ extension DirectoryPublisher {
         let identifier = generated.identity.bytes
         // An application that made the key reads back what it asked for, and is held to it.
         let asked = key.requestedAttributes
-        var attributes = further(asked, beyond: managed) + [.init(type: ObjectNumbers.copyable, value: [0])]
+        var attributes = further(asked, beyond: managed) + [.init(type: CKA.COPYABLE, value: [0])]
         if let checkValue = Hex.decode(generated.proof.keyCheckValue) {
-            attributes.append(.init(type: ObjectNumbers.checkValue, value: checkValue))
+            attributes.append(.init(type: CKA.CHECK_VALUE, value: checkValue))
         }
         return Directory.Key(
-            number: key.handle, objectClass: secretKeyClass, keyType: keyType(key.algorithm),
+            number: key.handle, objectClass: CKO.SECRET_KEY, keyType: key.algorithm.kind.keyType,
             label: key.label,
-            identifier: key.template.map { $0.value(ObjectNumbers.id) ?? [] } ?? identifier,
+            identifier: key.template.map { $0.value(CKA.ID) ?? [] } ?? identifier,
             length: UInt64(key.algorithm.keyBytes),
             flags: uses(asked).union([.isPrivate, .sensitive]).union(key.historyFlags),
             attributes: attributes,
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identifier) }
             })
-    }
-
-    /// CKK_AES, CKK_DES2, CKK_DES3.
-    private static func keyType(_ algorithm: KeyAlgorithm) -> UInt64 {
-        switch algorithm {
-        case .aes128, .aes192, .aes256: 0x1F
-        case .desEDE2: 0x14
-        case .desEDE3: 0x15
-        }
     }
 }

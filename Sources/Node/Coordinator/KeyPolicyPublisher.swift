@@ -122,9 +122,9 @@ final class KeyPolicyPublisher: Sendable {
 }
 
 extension KeyPolicy {
-    private static let enforced = Set(ObjectNumbers.encrypt...ObjectNumbers.derive).union([
-        ObjectNumbers.modifiable, ObjectNumbers.copyable, ObjectNumbers.destroyable,
-        ObjectNumbers.allowedMechanisms, ObjectNumbers.storedAlwaysAuthenticate, ObjectNumbers.unwrapTemplate,
+    private static let enforced = Set(CKA.ENCRYPT...CKA.DERIVE).union([
+        CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE,
+        CKA.ALLOWED_MECHANISMS, CKA.storedAlwaysAuthenticate, CKA.UNWRAP_TEMPLATE,
     ])
 
     /// Nil for a key that token hosts need not know.
@@ -133,7 +133,7 @@ extension KeyPolicy {
         var rules = key.partitionRules(in: partitions)
         let state = key.lifecycle?.state ?? .active
         if state != .active {
-            rules.append(ObjectAttribute(ObjectNumbers.stateRule, Array(state.rawValue.utf8)))
+            rules.append(ObjectAttribute(CKA.stateRule, Array(state.rawValue.utf8)))
         }
         guard key.state == .usable && !key.isDeleted else {
             // Destroying a key must not lift a restriction from the session keys that were made from it.
@@ -141,27 +141,27 @@ extension KeyPolicy {
                 return nil
             }
             return rules + [
-                ObjectAttribute(ObjectNumbers.destroyedRule, true),
-                ObjectAttribute(ObjectNumbers.copyable, false),
+                ObjectAttribute(CKA.destroyedRule, true),
+                ObjectAttribute(CKA.COPYABLE, false),
             ]
         }
         // A copy of a master key would escape the master key list and its rules.
-        if key.application == nil { rules.append(ObjectAttribute(ObjectNumbers.copyable, false)) }
+        if key.application == nil { rules.append(ObjectAttribute(CKA.COPYABLE, false)) }
         for attribute in key.requestedAttributes
         where Self.enforced.contains(attribute.type) && rules.value(attribute.type) == nil {
             rules.append(attribute)
         }
         rules.removeAll {
-            (ObjectNumbers.encrypt...ObjectNumbers.derive).contains($0.type) && !key.permits($0.type)
+            (CKA.ENCRYPT...CKA.DERIVE).contains($0.type) && !key.permits($0.type)
         }
         if key.keyState != .active {
             // A copy or an export would escape the key's state.
-            rules.set(ObjectAttribute(ObjectNumbers.copyable, false))
-            rules.set(ObjectAttribute(ObjectNumbers.extractable, false))
+            rules.set(ObjectAttribute(CKA.COPYABLE, false))
+            rules.set(ObjectAttribute(CKA.EXTRACTABLE, false))
         }
         // Only private keys have CKA_ALWAYS_AUTHENTICATE; the provider never asks for a login for other keys.
         if key.application?.kind?.isPair != true {
-            rules.removeAll { $0.type == ObjectNumbers.storedAlwaysAuthenticate }
+            rules.removeAll { $0.type == CKA.storedAlwaysAuthenticate }
         }
         return rules
     }

@@ -23,7 +23,8 @@ extension NodeLoop {
         guard !id.generatesStorageKey else { return queue.async { self.generateStorageKey(done) } }
         // That name is the cluster's own.
         guard !id.isReserved else {
-            return done(.refused(returnValue: 0x06, reason: "the request id is already in use"))
+            return done(
+                .refused(returnValue: CKR.FUNCTION_FAILED, reason: "the request id is already in use"))
         }
         let origin = RequestOrigin(caller, id)
         let finish: @Sendable (ObjectOutcome) -> Void = { outcome in
@@ -39,7 +40,7 @@ extension NodeLoop {
             guard self.catalog.partitions.letsManageKeys(caller) else {
                 return finish(
                     .refused(
-                        returnValue: ObjectOutcome.ReturnValue.actionProhibited,
+                        returnValue: CKR.ACTION_PROHIBITED,
                         reason: "the user may not manage keys"))
             }
             // An older leader would accept the attribute, and its token hosts would ignore it.
@@ -73,7 +74,7 @@ extension NodeLoop {
         let (targets, operation) = (catalog.importTargets, id.operation(from: Identifier128.fresh()))
         guard let endpoint = targets.map(\.name).first(where: snapshot.isReachable) else {
             return done(
-                .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "no HSM is reachable"))
+                .refused(returnValue: CKR.DEVICE_ERROR, reason: "no HSM is reachable"))
         }
         var key = ApplicationKey.storageKey
         key.isImported = true
@@ -86,7 +87,7 @@ extension NodeLoop {
             else {
                 return done(
                     .refused(
-                        returnValue: ObjectOutcome.ReturnValue.deviceError,
+                        returnValue: CKR.DEVICE_ERROR,
                         reason: "the storage key was not wrapped"))
             }
             self.queue.async { _ = self.ask(request, fresh: operation) { done(ObjectOutcome($0)) } }
@@ -116,7 +117,7 @@ extension NodeLoop {
         _ = ask(request, fresh: fresh, origin: origin) { reply in
             // Not CKR_ATTRIBUTE_VALUE_INVALID, which would make a CMS try the same key under the next label.
             if case .importObject = request, case .refused(.catalog(.outOfBounds(let reason))) = reply {
-                return done(.refused(returnValue: ObjectOutcome.ReturnValue.actionProhibited, reason: reason))
+                return done(.refused(returnValue: CKR.ACTION_PROHIBITED, reason: reason))
             }
             if case .refused(.generationFailed(_, EndpointFailure.crashLimitReason)) = reply {
                 self.recordCrash("key creation", by: origin)
@@ -140,7 +141,7 @@ extension NodeLoop {
         let targets = snapshot.catalog.importTargets
         var replica = key.forReplicas
         // Only in the default partition does the label select the proof of a master key.
-        if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == ObjectNumbers.label } }
+        if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == CKA.LABEL } }
         let packaging = ObjectPackaging(
             object: object, key: replica, challenge: id.challenge,
             destinations: targets.compactMap(\.transportKey))
@@ -192,7 +193,7 @@ extension ClientRequest {
 extension ObjectRequest {
     fileprivate var hasUnwrapTemplate: Bool {
         switch self {
-        case .generate(let key), .keep(let key, _): key.template.value(ObjectNumbers.unwrapTemplate) != nil
+        case .generate(let key), .keep(let key, _): key.template.value(CKA.UNWRAP_TEMPLATE) != nil
         case .create, .change, .destroy: false
         }
     }
@@ -218,16 +219,16 @@ extension ObjectOutcome {
         case .refused(.pending): self = .pending
         case .refused(let refusal): self = Self.refused(refusal)
         case .keyStore, .catalog, .credentials, .credentialAnswer, .access, .audit, .committed:
-            self = .refused(returnValue: ReturnValue.functionFailed, reason: "unexpected response type")
+            self = .refused(returnValue: CKR.FUNCTION_FAILED, reason: "unexpected response type")
         }
     }
 
     init(_ failure: EndpointFailure) {
         let value =
             switch failure.kind {
-            case .keyNotExtractable: ReturnValue.keyUnextractable
-            case .returnValue: failure.returnValue ?? ReturnValue.deviceError
-            default: ReturnValue.deviceError
+            case .keyNotExtractable: CKR.KEY_UNEXTRACTABLE
+            case .returnValue: failure.returnValue ?? CKR.DEVICE_ERROR
+            default: CKR.DEVICE_ERROR
             }
         self = .refused(returnValue: value, reason: failure.detail)
     }
@@ -236,28 +237,28 @@ extension ObjectOutcome {
         let value =
             switch refusal {
             case .catalog(let refusal): number(refusal)
-            case .overloaded: ReturnValue.deviceMemory
-            case .hsmPolicy: ReturnValue.actionProhibited
-            default: ReturnValue.deviceError
+            case .overloaded: CKR.DEVICE_MEMORY
+            case .hsmPolicy: CKR.ACTION_PROHIBITED
+            default: CKR.DEVICE_ERROR
             }
         return .refused(returnValue: value, reason: ManagementError(refusal, requestID: nil).detail)
     }
 
     private static func number(_ refusal: CatalogRefusal) -> UInt64 {
         switch refusal {
-        case .objectUnknown: ReturnValue.objectHandleInvalid
+        case .objectUnknown: CKR.OBJECT_HANDLE_INVALID
         case .partition(.permissionAdded): ObjectProblem.readOnly.returnValue
-        case .tooManyObjects, .partition(.quotaExceeded): ReturnValue.deviceMemory
+        case .tooManyObjects, .partition(.quotaExceeded): CKR.DEVICE_MEMORY
         // Attributes that never change are rejected before the leader is asked, so the object itself is protected.
-        case .objectRefused(.readOnly): ReturnValue.actionProhibited
+        case .objectRefused(.readOnly): CKR.ACTION_PROHIBITED
         case .objectRefused(let problem): problem.returnValue
         // Whoever numbers master keys looks again, and takes the next number.
-        case .labelTaken, .labelAmbiguous: ReturnValue.attributeValueInvalid
+        case .labelTaken, .labelAmbiguous: CKR.ATTRIBUTE_VALUE_INVALID
         case .recovery(let refusal):
-            refusal.kind == .readOnly ? ReturnValue.tokenWriteProtected : ReturnValue.actionProhibited
-        case .keyStoreUnfit: ReturnValue.tokenWriteProtected
-        case .access: ReturnValue.actionProhibited
-        default: ReturnValue.functionFailed
+            refusal.kind == .readOnly ? CKR.TOKEN_WRITE_PROTECTED : CKR.ACTION_PROHIBITED
+        case .keyStoreUnfit: CKR.TOKEN_WRITE_PROTECTED
+        case .access: CKR.ACTION_PROHIBITED
+        default: CKR.FUNCTION_FAILED
         }
     }
 }

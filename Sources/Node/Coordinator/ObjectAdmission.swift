@@ -6,7 +6,6 @@ import OperationWire
 // the log, so secrets have to be stopped here.
 
 extension ObjectRequest {
-    private typealias Number = ObjectNumbers
 
     /// The rejection of this request, or nil if it may go to the leader.
     func rejection(for caller: ApplicationCaller, _ configuration: NodeConfiguration) -> ObjectOutcome? {
@@ -16,7 +15,7 @@ extension ObjectRequest {
         where key.masterAlgorithm != nil && caller.partition == Partition.defaultSlot
             && !configuration.mayImportMasterKeys(caller.user):
             .refused(
-                returnValue: ObjectOutcome.ReturnValue.actionProhibited,
+                returnValue: CKR.ACTION_PROHIBITED,
                 reason: "importMasterKeys in node.yaml does not name this application user")
         case .generate(let key), .keep(let key, object: _):
             Self.unenforceable(key.template, isPrivateKey: key.kind?.isPair == true)
@@ -36,9 +35,9 @@ extension ObjectRequest {
         if let problem = ApplicationObject.problem(attributes) {
             return .refused(returnValue: problem.returnValue, reason: "invalid template: \(problem.rawValue)")
         }
-        guard attributes.number(Number.objectClass) == Number.dataClass,
-            attributes.value(Number.isPrivate) == nil,
-            attributes.value(Number.sealedValue) == nil || attributes.value(Number.value) != nil
+        guard attributes.number(CKA.CLASS) == CKO.DATA,
+            attributes.value(CKA.PRIVATE) == nil,
+            attributes.value(CKA.sealedValue) == nil || attributes.value(CKA.VALUE) != nil
         else { return nil }
         return .refused(
             returnValue: ObjectProblem.incomplete.returnValue,
@@ -49,12 +48,12 @@ extension ObjectRequest {
     private static func unenforceable(_ template: [ObjectAttribute], isPrivateKey: Bool) -> ObjectOutcome? {
         let unsupported = template.first { attribute in
             switch attribute.type {
-            case Number.unwrapTemplate: (try? [ObjectAttribute](packed: attribute.value)) == nil
-            case Number.nestedTemplates, Number.listedUnwrapTemplate: true
-            case Number.storedAlwaysAuthenticate: !isPrivateKey
-            case Number.allowedMechanisms:
+            case CKA.UNWRAP_TEMPLATE: (try? [ObjectAttribute](packed: attribute.value)) == nil
+            case CKA.nestedTemplates, CKA.listedUnwrapTemplate: true
+            case CKA.storedAlwaysAuthenticate: !isPrivateKey
+            case CKA.ALLOWED_MECHANISMS:
                 !attribute.value.count.isMultiple(of: 8) || attribute.value.count > 8 * allowedMechanismLimit
-            case Number.encrypt...Number.derive, Number.modifiable...Number.destroyable:
+            case CKA.ENCRYPT...CKA.DERIVE, CKA.MODIFIABLE...CKA.DESTROYABLE:
                 attribute.value.count != 1
             default: false
             }
@@ -73,7 +72,8 @@ extension ObjectRequest {
         let unknown = template.map(\.type).first { type in
             switch type {
             // NSS stores its own bookkeeping: CKA_NSS_* and CKA_NSS_DB.
-            case ..<0x8000_0000, Number.storedAlwaysAuthenticate, 0xCE53_4350...0xCE53_6FFF, 0xD5A0_DB00:
+            case ..<CKA.VENDOR_DEFINED, CKA.storedAlwaysAuthenticate, CKA.NSS.first...CKA.NSS.last,
+                CKA.NSS.database:
                 false
             default: !ignored.contains(type)
             }

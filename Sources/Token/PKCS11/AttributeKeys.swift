@@ -1,60 +1,62 @@
 // The attributes that the cluster uses, with the types of their values (PKCS#11 v2.40 §4), and how each type is laid
 // out in memory. For others, make an `AttributeKey` from the number.
 
+internal import ClusterModel
+
 // swift-format-ignore: AllPublicDeclarationsHaveDocumentation
 extension AttributeKey where Value == Bool {
-    package static var token: Self { Self(0x001) }
-    package static var `private`: Self { Self(0x002) }
-    package static var trusted: Self { Self(0x086) }
-    package static var sensitive: Self { Self(0x103) }
-    package static var encrypt: Self { Self(0x104) }
-    package static var decrypt: Self { Self(0x105) }
-    package static var wrap: Self { Self(0x106) }
-    package static var unwrap: Self { Self(0x107) }
-    package static var sign: Self { Self(0x108) }
-    package static var verify: Self { Self(0x10A) }
-    package static var derive: Self { Self(0x10C) }
-    package static var extractable: Self { Self(0x162) }
-    package static var local: Self { Self(0x163) }
-    package static var neverExtractable: Self { Self(0x164) }
-    package static var alwaysSensitive: Self { Self(0x165) }
-    package static var modifiable: Self { Self(0x170) }
-    package static var copyable: Self { Self(0x171) }
-    package static var destroyable: Self { Self(0x172) }
-    package static var wrapWithTrusted: Self { Self(0x210) }
+    package static var token: Self { Self(UInt(CKA.TOKEN)) }
+    package static var `private`: Self { Self(UInt(CKA.PRIVATE)) }
+    package static var trusted: Self { Self(UInt(CKA.TRUSTED)) }
+    package static var sensitive: Self { Self(UInt(CKA.SENSITIVE)) }
+    package static var encrypt: Self { Self(UInt(CKA.ENCRYPT)) }
+    package static var decrypt: Self { Self(UInt(CKA.DECRYPT)) }
+    package static var wrap: Self { Self(UInt(CKA.WRAP)) }
+    package static var unwrap: Self { Self(UInt(CKA.UNWRAP)) }
+    package static var sign: Self { Self(UInt(CKA.SIGN)) }
+    package static var verify: Self { Self(UInt(CKA.VERIFY)) }
+    package static var derive: Self { Self(UInt(CKA.DERIVE)) }
+    package static var extractable: Self { Self(UInt(CKA.EXTRACTABLE)) }
+    package static var local: Self { Self(UInt(CKA.LOCAL)) }
+    package static var neverExtractable: Self { Self(UInt(CKA.NEVER_EXTRACTABLE)) }
+    package static var alwaysSensitive: Self { Self(UInt(CKA.ALWAYS_SENSITIVE)) }
+    package static var modifiable: Self { Self(UInt(CKA.MODIFIABLE)) }
+    package static var copyable: Self { Self(UInt(CKA.COPYABLE)) }
+    package static var destroyable: Self { Self(UInt(CKA.DESTROYABLE)) }
+    package static var wrapWithTrusted: Self { Self(UInt(CKA.WRAP_WITH_TRUSTED)) }
 }
 
 // swift-format-ignore: AllPublicDeclarationsHaveDocumentation
 extension AttributeKey where Value == String {
-    package static var label: Self { Self(0x003) }
-    package static var application: Self { Self(0x010) }
+    package static var label: Self { Self(UInt(CKA.LABEL)) }
+    package static var application: Self { Self(UInt(CKA.APPLICATION)) }
 }
 
 // swift-format-ignore: AllPublicDeclarationsHaveDocumentation
 extension AttributeKey where Value == [UInt8] {
-    package static var value: Self { Self(0x011) }
-    package static var checkValue: Self { Self(0x090) }
-    package static var id: Self { Self(0x102) }
-    package static var modulus: Self { Self(0x120) }
-    package static var publicExponent: Self { Self(0x122) }
-    package static var ecParameters: Self { Self(0x180) }
-    package static var ecPoint: Self { Self(0x181) }
+    package static var value: Self { Self(UInt(CKA.VALUE)) }
+    package static var checkValue: Self { Self(UInt(CKA.CHECK_VALUE)) }
+    package static var id: Self { Self(UInt(CKA.ID)) }
+    package static var modulus: Self { Self(UInt(CKA.MODULUS)) }
+    package static var publicExponent: Self { Self(UInt(CKA.PUBLIC_EXPONENT)) }
+    package static var ecParameters: Self { Self(UInt(CKA.EC_PARAMS)) }
+    package static var ecPoint: Self { Self(UInt(CKA.EC_POINT)) }
 }
 
 // swift-format-ignore: AllPublicDeclarationsHaveDocumentation
 extension AttributeKey where Value == UInt {
-    package static var modulusBits: Self { Self(0x121) }
-    package static var valueLength: Self { Self(0x161) }
+    package static var modulusBits: Self { Self(UInt(CKA.MODULUS_BITS)) }
+    package static var valueLength: Self { Self(UInt(CKA.VALUE_LEN)) }
 }
 
 extension AttributeKey where Value == ObjectClass {
     /// CKA_CLASS.
-    package static var objectClass: Self { Self(0x000) }
+    package static var objectClass: Self { Self(UInt(CKA.CLASS)) }
 }
 
 extension AttributeKey where Value == KeyType {
     /// CKA_KEY_TYPE.
-    package static var keyType: Self { Self(0x100) }
+    package static var keyType: Self { Self(UInt(CKA.KEY_TYPE)) }
 }
 
 extension Bool: AttributeValue {

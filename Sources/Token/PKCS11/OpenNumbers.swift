@@ -2,6 +2,7 @@
 // Each is a struct over its number; this file holds the shared way to print one, and the two short sets.
 
 internal import CP11Kit
+internal import ClusterModel
 
 let vendorDefined = hsmcluster_return_value_vendor_defined
 
@@ -23,7 +24,7 @@ package struct MechanismType: RawRepresentable, Hashable, Comparable, Sendable, 
     /// The name and number, such as `CKM_AES_ECB (0x1081)`.
     package var description: String { describe(rawValue, name: name, vendor: "CKM_VENDOR_DEFINED") }
     /// The name, such as `CKM_AES_ECB`; nil for a number without one.
-    package var name: String? { Self.names[rawValue] }
+    package var name: String? { CKM.name(of: UInt64(rawValue)) }
     /// Orders mechanisms by number.
     package static func < (left: MechanismType, right: MechanismType) -> Bool {
         left.rawValue < right.rawValue
@@ -32,36 +33,36 @@ package struct MechanismType: RawRepresentable, Hashable, Comparable, Sendable, 
 
 // swift-format-ignore: AllPublicDeclarationsHaveDocumentation
 extension MechanismType {
-    package static let rsaKeyPairGeneration = MechanismType(0x00)
-    package static let rsaPKCS = MechanismType(0x01)
-    package static let rsaPKCSOAEP = MechanismType(0x09)
-    package static let rsaPKCSPSS = MechanismType(0x0D)
-    package static let sha256RSAPKCS = MechanismType(0x40)
-    package static let sha384RSAPKCS = MechanismType(0x41)
-    package static let sha512RSAPKCS = MechanismType(0x42)
-    package static let des2KeyGeneration = MechanismType(0x130)
-    package static let des3KeyGeneration = MechanismType(0x131)
-    package static let des3ECB = MechanismType(0x132)
-    package static let des3CBC = MechanismType(0x133)
-    package static let des3CMAC = MechanismType(0x138)
-    package static let sha1 = MechanismType(0x220)
-    package static let sha256 = MechanismType(0x250)
-    package static let sha384 = MechanismType(0x260)
-    package static let sha512 = MechanismType(0x270)
-    package static let genericSecretKeyGeneration = MechanismType(0x350)
-    package static let sp800108CounterKDF = MechanismType(0x3AC)
-    package static let ecKeyPairGeneration = MechanismType(0x1040)
-    package static let xorBaseAndData = MechanismType(0x364)
-    package static let ecdsa = MechanismType(0x1041)
-    package static let rsaAESKeyWrap = MechanismType(0x1054)
-    package static let aesKeyGeneration = MechanismType(0x1080)
-    package static let aesECB = MechanismType(0x1081)
-    package static let aesCBC = MechanismType(0x1082)
-    package static let aesCBCPad = MechanismType(0x1085)
-    package static let aesCMAC = MechanismType(0x108A)
-    package static let des3ECBEncryptData = MechanismType(0x1102)
-    package static let aesECBEncryptData = MechanismType(0x1104)
-    package static let aesKeyWrap = MechanismType(0x2109)
+    package static let rsaKeyPairGeneration = MechanismType(UInt(CKM.RSA_PKCS_KEY_PAIR_GEN))
+    package static let rsaPKCS = MechanismType(UInt(CKM.RSA_PKCS))
+    package static let rsaPKCSOAEP = MechanismType(UInt(CKM.RSA_PKCS_OAEP))
+    package static let rsaPKCSPSS = MechanismType(UInt(CKM.RSA_PKCS_PSS))
+    package static let sha256RSAPKCS = MechanismType(UInt(CKM.SHA256_RSA_PKCS))
+    package static let sha384RSAPKCS = MechanismType(UInt(CKM.SHA384_RSA_PKCS))
+    package static let sha512RSAPKCS = MechanismType(UInt(CKM.SHA512_RSA_PKCS))
+    package static let des2KeyGeneration = MechanismType(UInt(CKM.DES2_KEY_GEN))
+    package static let des3KeyGeneration = MechanismType(UInt(CKM.DES3_KEY_GEN))
+    package static let des3ECB = MechanismType(UInt(CKM.DES3_ECB))
+    package static let des3CBC = MechanismType(UInt(CKM.DES3_CBC))
+    package static let des3CMAC = MechanismType(UInt(CKM.DES3_CMAC))
+    package static let sha1 = MechanismType(UInt(CKM.SHA_1))
+    package static let sha256 = MechanismType(UInt(CKM.SHA256))
+    package static let sha384 = MechanismType(UInt(CKM.SHA384))
+    package static let sha512 = MechanismType(UInt(CKM.SHA512))
+    package static let genericSecretKeyGeneration = MechanismType(UInt(CKM.GENERIC_SECRET_KEY_GEN))
+    package static let sp800108CounterKDF = MechanismType(UInt(CKM.SP800_108_COUNTER_KDF))
+    package static let ecKeyPairGeneration = MechanismType(UInt(CKM.EC_KEY_PAIR_GEN))
+    package static let xorBaseAndData = MechanismType(UInt(CKM.XOR_BASE_AND_DATA))
+    package static let ecdsa = MechanismType(UInt(CKM.ECDSA))
+    package static let rsaAESKeyWrap = MechanismType(UInt(CKM.RSA_AES_KEY_WRAP))
+    package static let aesKeyGeneration = MechanismType(UInt(CKM.AES_KEY_GEN))
+    package static let aesECB = MechanismType(UInt(CKM.AES_ECB))
+    package static let aesCBC = MechanismType(UInt(CKM.AES_CBC))
+    package static let aesCBCPad = MechanismType(UInt(CKM.AES_CBC_PAD))
+    package static let aesCMAC = MechanismType(UInt(CKM.AES_CMAC))
+    package static let des3ECBEncryptData = MechanismType(UInt(CKM.DES3_ECB_ENCRYPT_DATA))
+    package static let aesECBEncryptData = MechanismType(UInt(CKM.AES_ECB_ENCRYPT_DATA))
+    package static let aesKeyWrap = MechanismType(UInt(CKM.AES_KEY_WRAP))
 }
 
 extension MechanismType {
@@ -69,9 +70,9 @@ extension MechanismType {
     /// unknown name.
     package init?(name: String) {
         let plain = name.uppercased().replacing("-", with: "_")
-        let full = plain.hasPrefix("CKM_") ? plain : "CKM_\(plain)"
-        guard let number = Self.names.filter({ $0.value == full }).keys.min() else { return nil }
-        self.init(number)
+        let short = plain.hasPrefix("CKM_") ? String(plain.dropFirst(4)) : plain
+        guard let number = CKM.names.first(where: { $0.value == short })?.key else { return nil }
+        self.init(UInt(number))
     }
 }
 
@@ -84,7 +85,7 @@ package struct AttributeType: RawRepresentable, Hashable, Sendable, CustomString
     package init(_ rawValue: UInt) { self.rawValue = rawValue }
     /// The name and number, such as `CKA_LABEL (0x3)`.
     package var description: String {
-        describe(rawValue, name: Self.names[rawValue], vendor: "CKA_VENDOR_DEFINED")
+        describe(rawValue, name: CKA.name(of: UInt64(rawValue)), vendor: "CKA_VENDOR_DEFINED")
     }
 }
 
@@ -93,23 +94,14 @@ package struct ObjectClass: RawRepresentable, Hashable, Sendable, CustomStringCo
     package var rawValue: UInt
     /// Wraps a number, known or not.
     package init(rawValue: UInt) { self.rawValue = rawValue }
-    /// CKO_DATA.
-    package static let data = ObjectClass(rawValue: 0)
-    /// CKO_CERTIFICATE.
-    package static let certificate = ObjectClass(rawValue: 1)
-    /// CKO_PUBLIC_KEY.
-    package static let publicKey = ObjectClass(rawValue: 2)
-    /// CKO_PRIVATE_KEY.
-    package static let privateKey = ObjectClass(rawValue: 3)
-    /// CKO_SECRET_KEY.
-    package static let secretKey = ObjectClass(rawValue: 4)
+    package static let data = ObjectClass(rawValue: UInt(CKO.DATA))
+    package static let certificate = ObjectClass(rawValue: UInt(CKO.CERTIFICATE))
+    package static let publicKey = ObjectClass(rawValue: UInt(CKO.PUBLIC_KEY))
+    package static let privateKey = ObjectClass(rawValue: UInt(CKO.PRIVATE_KEY))
+    package static let secretKey = ObjectClass(rawValue: UInt(CKO.SECRET_KEY))
     /// The name and number, such as `CKO_SECRET_KEY (0x4)`.
     package var description: String {
-        let names: [UInt: String] = [
-            0: "CKO_DATA", 1: "CKO_CERTIFICATE", 2: "CKO_PUBLIC_KEY", 3: "CKO_PRIVATE_KEY",
-            4: "CKO_SECRET_KEY",
-        ]
-        return describe(rawValue, name: names[rawValue], vendor: "CKO_VENDOR_DEFINED")
+        describe(rawValue, name: CKO.name(of: UInt64(rawValue)), vendor: "CKO_VENDOR_DEFINED")
     }
 }
 
@@ -118,24 +110,16 @@ package struct KeyType: RawRepresentable, Hashable, Sendable, CustomStringConver
     package var rawValue: UInt
     /// Wraps a number, known or not.
     package init(rawValue: UInt) { self.rawValue = rawValue }
-    /// CKK_RSA.
-    package static let rsa = KeyType(rawValue: 0x00)
-    /// CKK_EC.
-    package static let ec = KeyType(rawValue: 0x03)
-    /// CKK_GENERIC_SECRET.
-    package static let genericSecret = KeyType(rawValue: 0x10)
+    package static let rsa = KeyType(rawValue: UInt(CKK.RSA))
+    package static let ec = KeyType(rawValue: UInt(CKK.EC))
+    package static let genericSecret = KeyType(rawValue: UInt(CKK.GENERIC_SECRET))
     /// CKK_DES2: two-key triple DES.
-    package static let des2 = KeyType(rawValue: 0x14)
+    package static let des2 = KeyType(rawValue: UInt(CKK.DES2))
     /// CKK_DES3: three-key triple DES.
-    package static let des3 = KeyType(rawValue: 0x15)
-    /// CKK_AES.
-    package static let aes = KeyType(rawValue: 0x1F)
+    package static let des3 = KeyType(rawValue: UInt(CKK.DES3))
+    package static let aes = KeyType(rawValue: UInt(CKK.AES))
     /// The name and number, such as `CKK_AES (0x1F)`.
     package var description: String {
-        let names: [UInt: String] = [
-            0x00: "CKK_RSA", 0x03: "CKK_EC", 0x10: "CKK_GENERIC_SECRET", 0x14: "CKK_DES2", 0x15: "CKK_DES3",
-            0x1F: "CKK_AES",
-        ]
-        return describe(rawValue, name: names[rawValue], vendor: "CKK_VENDOR_DEFINED")
+        describe(rawValue, name: CKK.name(of: UInt64(rawValue)), vendor: "CKK_VENDOR_DEFINED")
     }
 }

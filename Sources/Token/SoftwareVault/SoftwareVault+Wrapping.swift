@@ -30,16 +30,16 @@ extension SoftwareVault {
     package static func privateKeyInfo(_ template: [ObjectAttribute]) -> [UInt8]? {
         let algorithm: [UInt8]
         var key: [UInt8]
-        switch template.number(ObjectNumbers.keyType).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
+        switch template.number(CKA.KEY_TYPE).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
         case .rsa:
             // CKA_PUBLIC_EXPONENT to CKA_COEFFICIENT are in the order of RFC 8017 §A.1.2.
-            let parts = ([ObjectNumbers.modulus] + (0x122...0x128)).compactMap(template.value)
+            let parts = ([CKA.MODULUS] + (CKA.PUBLIC_EXPONENT...CKA.COEFFICIENT)).compactMap(template.value)
             guard parts.count == 8 else { return nil }
             algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1]) + DER.element(5, [])
             key = DER.element(0x30, DER.integer([0]) + parts.flatMap(DER.integer))
         case .ec:
-            guard let curve = template.value(ObjectNumbers.ecParameters),
-                let value = template.value(ObjectNumbers.value)
+            guard let curve = template.value(CKA.EC_PARAMS),
+                let value = template.value(CKA.VALUE)
             else { return nil }
             algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1]) + curve
             key = DER.element(0x30, DER.integer([1]) + DER.element(4, value))

@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import PKCS11
 
@@ -20,9 +21,9 @@ extension DataWorker {
 
     /// Refuses data that is longer than the modulus it is calculated with: SoftHSM 2.6.1 ends its process for such.
     func checkLength(_ input: [UInt8], _ key: ObjectHandle, _ mechanism: Mechanism) throws {
-        // CKM_RSA_X_509; no token has a shorter modulus.
-        guard mechanism.type.rawValue == 0x0003, input.count > 64 else { return }
-        let modulus = try ownSession().session.length(of: AttributeType(rawValue: 0x120), in: key)
+        // No token has a shorter modulus.
+        guard mechanism.type.rawValue == CKM.RSA_X_509, input.count > 64 else { return }
+        let modulus = try ownSession().session.length(of: AttributeType(rawValue: UInt(CKA.MODULUS)), in: key)
         if let modulus, input.count > modulus { throw DataRefusal(.dataLengthRange) }
     }
 
@@ -34,8 +35,9 @@ extension DataWorker {
             _ = try session.session.randomBytes(1)
             return true
         } catch let error as PKCS11Error {
-            // A token without a generator works all the same: CKR_RANDOM_NO_RNG.
-            return error.returnValue.rawValue == 0x121 || error.returnValue == .functionNotSupported
+            // A token without a generator works all the same.
+            return error.returnValue.rawValue == CKR.RANDOM_NO_RNG
+                || error.returnValue == .functionNotSupported
         } catch {
             return false
         }
@@ -64,13 +66,15 @@ extension OperationWire.Operation {
         switch self {
         case .data(.decrypt, key: _, let mechanism, input: _, signature: _),
             .unwrap(_, let mechanism, wrapped: _, template: _):
-            mechanism.type == 0x0001
+            mechanism.type == CKM.RSA_PKCS
         default: false
         }
     }
 }
 
 extension WireMechanism {
-    /// CKM_DH_PKCS_DERIVE, CKM_ECDH1_DERIVE and CKM_ECDH1_COFACTOR_DERIVE: another side's public value goes in.
-    fileprivate var hasPublicValue: Bool { type == 0x0021 || type == 0x1050 || type == 0x1051 }
+    /// Another side's public value goes in.
+    fileprivate var hasPublicValue: Bool {
+        type == CKM.DH_PKCS_DERIVE || type == CKM.ECDH1_DERIVE || type == CKM.ECDH1_COFACTOR_DERIVE
+    }
 }

@@ -4,11 +4,10 @@ import OperationWire
 // What counts as what, and as failed, in the numbers that a token host keeps of itself.
 
 extension OperationReply {
-    /// True when the endpoint did not do what was asked. A wrong signature or a buffer that is too small is an answer:
-    /// CKR_SIGNATURE_INVALID, CKR_SIGNATURE_LEN_RANGE and CKR_BUFFER_TOO_SMALL (PKCS#11 v2.40 §5.1).
+    /// True when the endpoint did not do what was asked. A wrong signature or a buffer that is too small is an answer.
     var isFailure: Bool {
         switch returnValue {
-        case 0, 0xC0, 0xC1, 0x150: false
+        case CKR.OK, CKR.SIGNATURE_INVALID, CKR.SIGNATURE_LEN_RANGE, CKR.BUFFER_TOO_SMALL: false
         default: true
         }
     }

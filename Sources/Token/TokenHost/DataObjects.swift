@@ -30,12 +30,12 @@ extension DataWorker {
         let (number, owned) = try ownObject(reference, client)
         let requested = template.flattened
         guard
-            requested.value(ObjectNumbers.alwaysAuthenticate) == nil
-                || requested.flag(ObjectNumbers.alwaysAuthenticate) == owned.needsAuthentication
+            requested.value(CKA.ALWAYS_AUTHENTICATE) == nil
+                || requested.flag(CKA.ALWAYS_AUTHENTICATE) == owned.needsAuthentication
         else { throw DataRefusal(.attributeReadOnly) }
         let changes = try DataTranslation.template(template)
         // Some modules would turn the session object into a token object.
-        guard !requested.flag(ObjectNumbers.token), requested.value(ObjectNumbers.unwrapTemplate) == nil
+        guard !requested.flag(CKA.TOKEN), requested.value(CKA.UNWRAP_TEMPLATE) == nil
         else { throw DataRefusal(.attributeReadOnly) }
         let sealed = try owned.sealedPackage.map { try repackage($0, changing: template) }
         try run(owner(owned.session, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
@@ -89,10 +89,10 @@ extension DataWorker {
                 isPrivate: requested.0 ?? operation.objects.contains(where: client.isPrivate),
                 rulesOfOriginal: rules,
                 needsAuthentication: original?.needsAuthentication == true
-                    || template.flag(ObjectNumbers.alwaysAuthenticate),
+                    || template.flag(CKA.ALWAYS_AUTHENTICATE),
                 isWeak: original?.isWeak ?? OfferedObject.isWeak(template), history: original?.history ?? [],
                 packageOfOriginal: original?.sealedPackage ?? original?.packageOfOriginal,
-                unwrapTemplate: original?.unwrapTemplate ?? template.value(ObjectNumbers.unwrapTemplate),
+                unwrapTemplate: original?.unwrapTemplate ?? template.value(CKA.UNWRAP_TEMPLATE),
                 requiredAttributes: required,
                 supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []),
                 provenance: provenance)
@@ -135,7 +135,7 @@ extension DataWorker {
         switch operation {
         case .derive(let base, let wire, let wireTemplate):
             let (mechanism, base) = (try mechanism(wire, client), try find(base, client))
-            let template = try DataTranslation.sessionObject(wireTemplate, ObjectNumbers.secretKeyClass)
+            let template = try DataTranslation.sessionObject(wireTemplate, CKO.SECRET_KEY)
             return { [try $0.session.deriveKey(from: base, using: mechanism, template: template)] }
         case .unwrap(let unwrappingKey, let wire, let wrapped, let wireTemplate):
             let (mechanism, key) = (try mechanism(wire, client), try find(unwrappingKey, client))
@@ -143,13 +143,13 @@ extension DataWorker {
             return { [try $0.session.unwrapKey(wrapped, with: key, using: mechanism, template: template)] }
         case .generateKey(let wire, let wireTemplate):
             let mechanism = try mechanism(wire, client)
-            let template = try DataTranslation.sessionObject(wireTemplate, ObjectNumbers.secretKeyClass)
+            let template = try DataTranslation.sessionObject(wireTemplate, CKO.SECRET_KEY)
             return { [try $0.session.generateKey(mechanism, template: template)] }
         case .generateKeyPair(let wire, let publicWire, let privateWire):
             let mechanism = try mechanism(wire, client)
-            let publicTemplate = try DataTranslation.sessionObject(publicWire, ObjectNumbers.publicKeyClass)
+            let publicTemplate = try DataTranslation.sessionObject(publicWire, CKO.PUBLIC_KEY)
             let privateTemplate = try DataTranslation.sessionObject(
-                privateWire, ObjectNumbers.privateKeyClass)
+                privateWire, CKO.PRIVATE_KEY)
             return { session in
                 let pair = try TemplateForms.create(publicTemplate, privateTemplate, keepsLock: true) {
                     try session.session.generateKeyPair(

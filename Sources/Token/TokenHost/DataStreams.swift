@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import PKCS11
 
@@ -32,7 +33,7 @@ final class DataStream {
 
     func begin() throws {
         // Nothing of an authenticated message is given out before all of it is there: CKM_AES_GCM and CKM_AES_CCM.
-        let isHeldBack = mechanism.type.rawValue == 0x1087 || mechanism.type.rawValue == 0x1088
+        let isHeldBack = mechanism.type.rawValue == CKM.AES_GCM || mechanism.type.rawValue == CKM.AES_CCM
         if function == .decrypt, isHeldBack { collected = [] }
         try session.session.begin(function, with: key, using: mechanism)
     }

@@ -7,7 +7,7 @@ import PKCS11
 
 enum DataTranslation {
     private static let dataSpecified: UInt = 1
-    private static let token = AttributeKey<Bool>(AttributeType(rawValue: 0x01))
+    private static let token = AttributeKey<Bool>.token
 
     /// The mechanism; `find` names the object of a parameter that holds one.
     static func mechanism(
@@ -77,15 +77,15 @@ enum DataTranslation {
         var template = Template()
         // CKA_ALWAYS_AUTHENTICATE is enforced by the token host: the HSM would ask for its own PIN.
         // So is CKA_UNWRAP_TEMPLATE.
-        for attribute in wire where attribute.type != ObjectNumbers.alwaysAuthenticate {
-            if attribute.type == ObjectNumbers.unwrapTemplate, case .bytes(let bytes) = attribute.value,
+        for attribute in wire where attribute.type != CKA.ALWAYS_AUTHENTICATE {
+            if attribute.type == CKA.UNWRAP_TEMPLATE, case .bytes(let bytes) = attribute.value,
                 (try? [ObjectAttribute](packed: bytes)) != nil
             {
                 continue
             }
             // The module would read the bytes of a nested template as pointers.
             guard case .bytes(let bytes) = attribute.value,
-                !ObjectNumbers.nestedTemplates.contains(attribute.type)
+                !CKA.nestedTemplates.contains(attribute.type)
             else { throw .attribute }
             template[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(attribute.type)))] = bytes
         }

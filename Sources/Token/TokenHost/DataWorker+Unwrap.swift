@@ -13,8 +13,8 @@ extension DataWorker {
             let packed = try unwrapTemplate(of: key, client)
         else { return try make(operation, session: session, client) }
         _ = try DataTranslation.template(requested)
-        let isCarrier = requested.flattened.flag(ObjectNumbers.carrier)
-        let given = requested.flattened.filter { $0.type != ObjectNumbers.carrier }
+        let isCarrier = requested.flattened.flag(CKA.carrier)
+        let given = requested.flattened.filter { $0.type != CKA.carrier }
         guard let required = try? [ObjectAttribute](packed: packed),
             let template = isCarrier ? given : given.requiring(required)
         else { throw DataRefusal(.templateInconsistent) }
@@ -37,7 +37,7 @@ extension DataWorker {
     private func unwrapTemplate(of key: ObjectReference, _ client: DataClient) throws -> [UInt8]? {
         switch key {
         case .clusterKey(_, let identifier):
-            try rules(ofKey: identifier, for: client)?.value(ObjectNumbers.unwrapTemplate)
+            try rules(ofKey: identifier, for: client)?.value(CKA.UNWRAP_TEMPLATE)
         case .hostObject: try ownObject(key, client).owned.unwrapTemplate
         }
     }

@@ -204,7 +204,8 @@ final class DataWorker: RingWorker {
             case .keyNotFound, .keyMismatch: throw DataRefusal.keyHandle
             case .notLoggedIn: throw PKCS11Error(.deriveKey, .userNotLoggedIn)
             case .returnValue:
-                throw PKCS11Error(.deriveKey, ReturnValue(rawValue: UInt(error.returnValue ?? 0x6)))
+                throw PKCS11Error(
+                    .deriveKey, ReturnValue(rawValue: UInt(error.returnValue ?? CKR.FUNCTION_FAILED)))
             default: throw DataRefusal(.keyFunctionNotPermitted)
             }
         }
@@ -323,7 +324,7 @@ final class DataWorker: RingWorker {
             return .bytes(
                 try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism))
         case .getAttributes(let reference, let types):
-            if types == [ObjectNumbers.valueLength], let carrier = carrier(reference, client) {
+            if types == [CKA.VALUE_LEN], let carrier = carrier(reference, client) {
                 return .attributes(try attributes(carrier, types))
             }
             let history = (try? ownObject(reference, client))?.owned.history ?? []
@@ -366,7 +367,7 @@ final class DataWorker: RingWorker {
             let own = try ownSession()
             let made = try make(own)
             defer { for object in made { try? own.session.destroyObject(object) } }
-            return .attributes(try attributes(made[0], [Self.value]))
+            return .attributes(try attributes(made[0], [CKA.VALUE]))
         case .destroyObject(let reference):
             let (number, owned) = try ownObject(reference, client)
             try run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
@@ -429,12 +430,9 @@ final class DataWorker: RingWorker {
         }
     }
 
-    /// CKA_VALUE.
-    private static let value: UInt64 = 0x11
-
     /// Attributes that tokens hide: CKA_VALUE, and CKA_PRIVATE_EXPONENT to CKA_COEFFICIENT. Of any other that
     /// is not told, the object has none.
     static func mayBeSensitive(_ type: UInt64) -> Bool {
-        type == value || (0x123...0x128).contains(type)
+        type == CKA.VALUE || (CKA.PRIVATE_EXPONENT...CKA.COEFFICIENT).contains(type)
     }
 }

@@ -30,17 +30,17 @@ extension DataWorker {
         var key = key
         if let required = owned.requiredAttributes { try Self.impose(required, on: &key.template) }
         if let packed = owned.unwrapTemplate {
-            try Self.impose([ObjectAttribute(ObjectNumbers.unwrapTemplate, packed)], on: &key.template)
+            try Self.impose([ObjectAttribute(CKA.UNWRAP_TEMPLATE, packed)], on: &key.template)
         }
         if let sealed = owned.packageOfOriginal {
             owned = try extractableCopy(of: owned, from: sealed, client)
         }
         if let rules = owned.rulesOfOriginal { try Self.inherit(rules, into: &key.template) }
-        if (owned.history + (owned.rulesOfOriginal ?? [])).flag(ObjectNumbers.local) {
+        if (owned.history + (owned.rulesOfOriginal ?? [])).flag(CKA.LOCAL) {
             key.isLocalCopy = true
         }
         if owned.needsAuthentication {
-            key.template.set(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
+            key.template.set(ObjectAttribute(CKA.storedAlwaysAuthenticate, true))
         }
         return .keep(key, object: owned.supplied.offer(owned.handle))
     }
@@ -49,12 +49,12 @@ extension DataWorker {
         throws(DataRefusal)
     {
         var stored = required.filter {
-            $0.type != ObjectNumbers.token && $0.type != ObjectNumbers.alwaysAuthenticate
+            $0.type != CKA.TOKEN && $0.type != CKA.ALWAYS_AUTHENTICATE
         }
-        if required.flag(ObjectNumbers.alwaysAuthenticate) {
-            stored.append(ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true))
+        if required.flag(CKA.ALWAYS_AUTHENTICATE) {
+            stored.append(ObjectAttribute(CKA.storedAlwaysAuthenticate, true))
         }
-        guard required.value(ObjectNumbers.token) != [0], let complete = template.requiring(stored) else {
+        guard required.value(CKA.TOKEN) != [0], let complete = template.requiring(stored) else {
             throw DataRefusal(.templateInconsistent)
         }
         template = complete
@@ -65,19 +65,18 @@ extension DataWorker {
     private func extractableCopy(of owned: DataClient.Owned, from sealed: [UInt8], _ client: DataClient)
         throws -> DataClient.Owned
     {
-        typealias Number = ObjectNumbers
-        let actual = try attributes(owned.handle, Self.uses + [Number.extractable]).compactMap { result in
+        let actual = try attributes(owned.handle, Self.uses + [CKA.EXTRACTABLE]).compactMap { result in
             result.value.map { ObjectAttribute(result.type, $0) }
         }
-        guard !actual.flag(Number.extractable) else { return owned }
+        guard !actual.flag(CKA.EXTRACTABLE) else { return owned }
         var (content, copy) = (try unsealPackage(sealed), owned)
         try checkValidity(of: content, client)
-        copy.rulesOfOriginal = actual + content.template.filter { $0.type == Number.allowedMechanisms }
+        copy.rulesOfOriginal = actual + content.template.filter { $0.type == CKA.ALLOWED_MECHANISMS }
         content.template.removeAll {
-            [Number.allowedMechanisms, Number.wrapWithTrusted, Number.modifiable].contains($0.type)
+            [CKA.ALLOWED_MECHANISMS, CKA.WRAP_WITH_TRUSTED, CKA.MODIFIABLE].contains($0.type)
         }
         for attribute in actual { content.template.set(attribute) }
-        content.template.set(ObjectAttribute(Number.extractable, true))
+        content.template.set(ObjectAttribute(CKA.EXTRACTABLE, true))
         let owner = try owner(owned.session, client)
         copy.handle = try instantiate(content, in: owner)
         _ = try register([copy], in: owner, client)
@@ -90,15 +89,15 @@ extension DataWorker {
         throws(DataRefusal)
     {
         let notInherited =
-            uses + [ObjectNumbers.partitionRule, ObjectNumbers.masterKeyRule, ObjectNumbers.local]
-        try impose(rules.filter { $0.type == ObjectNumbers.unwrapTemplate }, on: &template)
-        if !rules.flag(ObjectNumbers.extractable) {
-            template.removeAll { $0.type == ObjectNumbers.extractable }
+            uses + [CKA.partitionRule, CKA.masterKeyRule, CKA.LOCAL]
+        try impose(rules.filter { $0.type == CKA.UNWRAP_TEMPLATE }, on: &template)
+        if !rules.flag(CKA.EXTRACTABLE) {
+            template.removeAll { $0.type == CKA.EXTRACTABLE }
         }
         for rule in rules where !notInherited.contains(rule.type) && template.value(rule.type) == nil {
             template.append(rule)
         }
-        let authentication = ObjectNumbers.storedAlwaysAuthenticate
+        let authentication = CKA.storedAlwaysAuthenticate
         guard uses.filter(template.flag).allSatisfy(rules.flag),
             template.flag(authentication) || !rules.flag(authentication)
         else { throw DataRefusal(.attributeReadOnly) }
@@ -127,7 +126,7 @@ extension DataWorker {
     }
 
     static let uses = [
-        ObjectNumbers.encrypt, ObjectNumbers.decrypt, ObjectNumbers.wrap, ObjectNumbers.unwrap,
-        ObjectNumbers.sign, ObjectNumbers.signRecover, ObjectNumbers.verify, ObjectNumbers.derive,
+        CKA.ENCRYPT, CKA.DECRYPT, CKA.WRAP, CKA.UNWRAP,
+        CKA.SIGN, CKA.SIGN_RECOVER, CKA.VERIFY, CKA.DERIVE,
     ]
 }

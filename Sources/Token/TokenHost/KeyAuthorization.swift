@@ -18,7 +18,7 @@ private enum KeyRole {
         switch self {
         case .key(let permission, _): permission
         case .parameter, .digested, .wrapped, .copied, .offered, .inspected(revealsKey: true):
-            ObjectNumbers.extractable
+            CKA.EXTRACTABLE
         case .modified, .inspected(revealsKey: false): nil
         }
     }
@@ -42,9 +42,11 @@ struct Authorization {
 extension DataWorker {
     /// Derivations whose result does not reveal the base key: triple DES and AES encryption of data, ECDH, and
     /// SP 800-108 in counter mode.
-    private static let safeDerivations: Set<UInt64> = [0x1102, 0x1103, 0x1104, 0x1105, 0x1050, 0x1051, 0x3AC]
-    /// CKR_KEY_INDIGESTIBLE.
-    private static let keyIndigestible = ReturnValue(rawValue: 0x67)
+    private static let safeDerivations: Set<UInt64> = [
+        CKM.DES3_ECB_ENCRYPT_DATA, CKM.DES3_CBC_ENCRYPT_DATA, CKM.AES_ECB_ENCRYPT_DATA,
+        CKM.AES_CBC_ENCRYPT_DATA, CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE, CKM.SP800_108_COUNTER_KDF,
+    ]
+    private static let keyIndigestible = ReturnValue(rawValue: UInt(CKR.KEY_INDIGESTIBLE))
 
     /// Throws unless the client may make this request.
     func authorize(_ request: OperationRequest, _ client: DataClient) throws(DataRefusal) -> Authorization {
@@ -69,7 +71,7 @@ extension DataWorker {
                 usedKey = (identifier, 1)
             }
             let needsAuthentication =
-                rules?.flag(ObjectNumbers.storedAlwaysAuthenticate)
+                rules?.flag(CKA.storedAlwaysAuthenticate)
                 ?? (client.owned(key.reference)?.needsAuthentication == true)
             guard needsAuthentication, operation.startsDataFunction else { continue }
             // The HTTP API has no per-operation login.
@@ -107,7 +109,7 @@ extension DataWorker {
         }
         let rules = try rules(ofKey: identifier, for: client)
         try check(key.role, rules)
-        if case .key(let permission, _) = key.role, !isNode, permission != ObjectNumbers.verify {
+        if case .key(let permission, _) = key.role, !isNode, permission != CKA.VERIFY {
             try checkMasterKeyUser(rules, client)
         }
         return rules
@@ -120,7 +122,7 @@ extension DataWorker {
         let slot = client.partition
         let rules = policy.wait { policy in
             policy.keys[identifier].flatMap {
-                $0.partition == slot && !$0.flag(ObjectNumbers.destroyedRule) ? $0 : nil
+                $0.partition == slot && !$0.flag(CKA.destroyedRule) ? $0 : nil
             }
         }
         guard let rules else { throw .keyHandle }
@@ -129,7 +131,7 @@ extension DataWorker {
 
     /// Whatever a master key computes can be a card key.
     private func checkMasterKeyUser(_ rules: [ObjectAttribute]?, _ client: DataClient) throws(DataRefusal) {
-        guard rules?.flag(ObjectNumbers.masterKeyRule) == true,
+        guard rules?.flag(CKA.masterKeyRule) == true,
             let allowed = service.policy?.access.masterKeyUsers
         else { return }
         guard service.login.isRequired, let user = client.user, allowed.contains(user) else {
@@ -141,19 +143,19 @@ extension DataWorker {
         switch role {
         case .key(let permission, let mechanism):
             guard rules?.flag(permission) != false,
-                permission != ObjectNumbers.derive || Self.safeDerivations.contains(mechanism)
+                permission != CKA.DERIVE || Self.safeDerivations.contains(mechanism)
                     || service.policy?.current.allowedDerivations.contains(mechanism) == true
             else { throw .notPermitted }
             guard rules?.allowedMechanisms?.contains(mechanism) != false else {
                 throw DataRefusal(.mechanismInvalid)
             }
         case .copied:
-            guard rules?.value(ObjectNumbers.copyable) != [0] else { throw DataRefusal(.actionProhibited) }
+            guard rules?.value(CKA.COPYABLE) != [0] else { throw DataRefusal(.actionProhibited) }
         case .inspected: break
         case .parameter: throw .notPermitted
         case .digested: throw DataRefusal(Self.keyIndigestible)
         case .wrapped:
-            guard rules?.flag(ObjectNumbers.extractable) == true else { throw DataRefusal(.keyUnextractable) }
+            guard rules?.flag(CKA.EXTRACTABLE) == true else { throw DataRefusal(.keyUnextractable) }
         case .modified, .offered: throw DataRefusal(.actionProhibited)
         }
     }
@@ -178,10 +180,10 @@ extension OperationWire.Operation {
             .streamBegin(_, let function, let key, let mechanism):
             return use(key, function.permission, mechanism)
         case .derive(let base, let mechanism, _), .deriveValue(let base, let mechanism, _):
-            return use(base, ObjectNumbers.derive, mechanism)
+            return use(base, CKA.DERIVE, mechanism)
         case .wrap(let wrappingKey, let mechanism, let key):
-            return [(key, .wrapped)] + use(wrappingKey, ObjectNumbers.wrap, mechanism)
-        case .unwrap(let key, let mechanism, _, _): return use(key, ObjectNumbers.unwrap, mechanism)
+            return [(key, .wrapped)] + use(wrappingKey, CKA.WRAP, mechanism)
+        case .unwrap(let key, let mechanism, _, _): return use(key, CKA.UNWRAP, mechanism)
         case .generateKey(let mechanism, _), .generateKeyPair(let mechanism, _, _):
             return parameter(mechanism)
         case .generatePackaged(let generation, _): return parameter(generation.mechanism)
@@ -204,12 +206,12 @@ extension OperationWire.Operation {
 extension DataFunction {
     fileprivate var permission: UInt64? {
         switch self {
-        case .sign: ObjectNumbers.sign
-        case .verify: ObjectNumbers.verify
-        case .signRecover: ObjectNumbers.signRecover
-        case .verifyRecover: ObjectNumbers.verifyRecover
-        case .encrypt: ObjectNumbers.encrypt
-        case .decrypt: ObjectNumbers.decrypt
+        case .sign: CKA.SIGN
+        case .verify: CKA.VERIFY
+        case .signRecover: CKA.SIGN_RECOVER
+        case .verifyRecover: CKA.VERIFY_RECOVER
+        case .encrypt: CKA.ENCRYPT
+        case .decrypt: CKA.DECRYPT
         case .digest: nil
         }
     }

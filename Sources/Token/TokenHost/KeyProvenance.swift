@@ -40,7 +40,7 @@ extension DataWorker {
                 guard let rules = try rules(ofKey: identifier, for: client) else { continue }
                 provenance.sources.insert(
                     KeyProvenance.Source(
-                        identifier: identifier, isMasterKey: rules.flag(ObjectNumbers.masterKeyRule),
+                        identifier: identifier, isMasterKey: rules.flag(CKA.masterKeyRule),
                         isUnwrappingKey: isUnwrapping))
                 if let grant = client.grant { provenance.users.insert(grant) }
             case .hostObject:
@@ -61,7 +61,7 @@ extension DataWorker {
                 throw .notPermitted
             }
             // Any role may use public session keys that it has generated.
-            if role == .observer, use != ObjectNumbers.verify, !provenance.sources.isEmpty {
+            if role == .observer, use != CKA.VERIFY, !provenance.sources.isEmpty {
                 throw .notPermitted
             }
         }
@@ -74,9 +74,9 @@ extension DataWorker {
             }
             guard rules.partition == client.partition,
                 rules.keyState.permits(
-                    source.isUnwrappingKey ? ObjectNumbers.unwrap : use, ofMasterKey: source.isMasterKey)
+                    source.isUnwrappingKey ? CKA.UNWRAP : use, ofMasterKey: source.isMasterKey)
             else { throw .notPermitted }
-            guard source.isMasterKey, use != ObjectNumbers.verify,
+            guard source.isMasterKey, use != CKA.VERIFY,
                 let allowed = service.policy?.access.masterKeyUsers
             else { continue }
             guard !provenance.users.isEmpty, provenance.users.allSatisfy({ allowed.contains($0.name) }) else {

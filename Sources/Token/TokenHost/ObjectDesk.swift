@@ -47,7 +47,7 @@ final class ObjectDesk: Sendable {
             entries[id] = Entry(since: HostInstant.now, partition: caller.partition)
             return true
         }
-        guard hasRoom else { return .refused(returnValue: 0x31, reason: "too many requests") }
+        guard hasRoom else { return .refused(returnValue: CKR.DEVICE_MEMORY, reason: "too many requests") }
         inbox.post(.objects(id, request, caller))
         return .pending
     }
@@ -58,7 +58,7 @@ final class ObjectDesk: Sendable {
     ) -> ObjectOutcome? {
         guard let entry = entries[id] else { return nil }
         guard entry.partition == partition else {
-            return .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "request ID in use")
+            return .refused(returnValue: CKR.DEVICE_ERROR, reason: "request ID in use")
         }
         // A refusal is told once: whoever repeats the request wants it tried again.
         if case .refused? = entry.outcome { entries[id] = nil }

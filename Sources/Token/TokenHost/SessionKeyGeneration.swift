@@ -19,30 +19,30 @@ struct PackagingSupport {
 }
 
 extension DataWorker {
-    private typealias Number = ObjectNumbers
 
     private static let destinationLimit = 8
     private static let supportEntries = 1_024
     private static let packagingRetryMilliseconds: Int64 = 10_000
     /// Attributes that would prevent the steps after generation if they were false.
-    private static let locks = [Number.modifiable, Number.destroyable]
+    private static let locks = [CKA.MODIFIABLE, CKA.DESTROYABLE]
     /// Attributes whose defaults differ between HSMs, so the package records them.
     private static let defaulted =
-        [Number.objectClass, Number.keyType, Number.isPrivate, Number.sensitive, Number.modifiable]
-        + Array(Number.encrypt...Number.derive)
+        [CKA.CLASS, CKA.KEY_TYPE, CKA.PRIVATE, CKA.SENSITIVE, CKA.MODIFIABLE]
+        + Array(CKA.ENCRYPT...CKA.DERIVE)
     /// Attributes that unwrapping loses or changes.
     private static let historical = [
-        Number.local, Number.alwaysSensitive, Number.generationMechanism, Number.valueLength,
-        Number.modulusBits,
-        Number.checkValue,
+        CKA.LOCAL, CKA.ALWAYS_SENSITIVE, CKA.KEY_GEN_MECHANISM, CKA.VALUE_LEN,
+        CKA.MODULUS_BITS,
+        CKA.CHECK_VALUE,
     ]
-    /// The components of a public key, including CKA_PRIME, CKA_SUBPRIME and CKA_BASE.
+    /// The components of a public key.
     private static let publicComponents = [
-        Number.value, Number.modulus, Number.publicExponent, Number.ecParameters, Number.ecPoint, 0x130,
-        0x131, 0x132,
+        CKA.VALUE, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT, CKA.PRIME,
+        CKA.SUBPRIME, CKA.BASE,
     ]
-    /// Not allowed in a template for unwrapping, including CKA_PRIME_BITS, CKA_SUBPRIME_BITS and CKA_VALUE_BITS.
-    private static let generationOnly = Set(historical + publicComponents + [0x133, 0x134, 0x160])
+    /// Not allowed in a template for unwrapping.
+    private static let generationOnly = Set(
+        historical + publicComponents + [CKA.PRIME_BITS, CKA.SUB_PRIME_BITS, CKA.VALUE_BITS])
 
     func generatePackaged(
         _ generation: KeyGeneration, mayDefer: Bool, session: UInt64, _ client: DataClient
@@ -112,17 +112,17 @@ extension DataWorker {
         }
         let isExtractable = requested ?? support.isExtractableByDefault ?? false
         if handles.isEmpty {
-            unlocked.template.removeAll { $0.type == Number.extractable }
-            unlocked.template.append(WireAttribute(Number.extractable, bytes: [1]))
+            unlocked.template.removeAll { $0.type == CKA.EXTRACTABLE }
+            unlocked.template.append(WireAttribute(CKA.EXTRACTABLE, bytes: [1]))
             handles = try run(owner, maker(unlocked.operation, client))
         }
 
         var contents = try generation.templates.enumerated().map { index, template in
             try describe(handles[index], requested: template.flattened, isPublicKey: index < last, client)
         }
-        contents[last].template.set(ObjectAttribute(Number.extractable, isExtractable))
-        contents[last].history.append(ObjectAttribute(Number.neverExtractable, !isExtractable))
-        contents[last].publicHalf = contents[0].template.filter { $0.type == Number.ecPoint }
+        contents[last].template.set(ObjectAttribute(CKA.EXTRACTABLE, isExtractable))
+        contents[last].history.append(ObjectAttribute(CKA.NEVER_EXTRACTABLE, !isExtractable))
+        contents[last].publicHalf = contents[0].template.filter { $0.type == CKA.EC_POINT }
         contents[last].wrapped = try tokenOperator().wrapSessionKey(
             handles[last], secretBytes: contents[last].secretBytes, for: destinations)
         let sealed = try contents.map { try seal($0) }
@@ -176,12 +176,12 @@ extension DataWorker {
             if Self.locks.contains(attribute.type), requested.value(attribute.type) != nil { continue }
             content.template.set(attribute)
         }
-        if actual.number(Number.objectClass) == Number.secretKeyClass {
+        if actual.number(CKA.CLASS) == CKO.SECRET_KEY {
             content.secretBytes =
-                switch actual.number(Number.keyType).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
+                switch actual.number(CKA.KEY_TYPE).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
                 case .tripleDES: KeyAlgorithm.desEDE3.keyBytes
                 case .twoKeyTripleDES: KeyAlgorithm.desEDE2.keyBytes
-                default: Int(clamping: actual.number(Number.valueLength) ?? 0)
+                default: Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
                 }
         }
         return content
@@ -194,7 +194,7 @@ extension KeyGeneration {
         var hasher = Hasher()
         hasher.combine(mechanism)
         for template in templates {
-            hasher.combine(template.filter { $0.type != ObjectNumbers.label && $0.type != ObjectNumbers.id })
+            hasher.combine(template.filter { $0.type != CKA.LABEL && $0.type != CKA.ID })
         }
         return hasher.finalize()
     }

@@ -33,9 +33,9 @@ struct SessionKeyPackage: Codable {
 
     func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8]) -> DataClient.Owned {
         DataClient.Owned(
-            handle: handle, session: session, isPrivate: template.flag(ObjectNumbers.isPrivate),
-            needsAuthentication: template.flag(ObjectNumbers.alwaysAuthenticate), history: history,
-            sealedPackage: sealed, unwrapTemplate: template.value(ObjectNumbers.unwrapTemplate),
+            handle: handle, session: session, isPrivate: template.flag(CKA.PRIVATE),
+            needsAuthentication: template.flag(CKA.ALWAYS_AUTHENTICATE), history: history,
+            sealedPackage: sealed, unwrapTemplate: template.value(CKA.UNWRAP_TEMPLATE),
             provenance: provenance)
     }
 }
@@ -47,7 +47,7 @@ extension DataWorker {
         if content.user != nil, content.partition ?? Partition.defaultSlot != client.partition {
             throw DataRefusal(client.role == nil ? .userNotLoggedIn : .keyFunctionNotPermitted)
         }
-        if service.login.isRequired, content.template.flag(ObjectNumbers.isPrivate) {
+        if service.login.isRequired, content.template.flag(CKA.PRIVATE) {
             guard client.role != nil else { throw DataRefusal(.userNotLoggedIn) }
             guard client.role != .observer, client.user == content.user else {
                 throw DataRefusal(.keyFunctionNotPermitted)
@@ -69,7 +69,7 @@ extension DataWorker {
 
     /// Throws if the package has been revoked.
     func checkValidity(of content: SessionKeyPackage, _ client: DataClient) throws(DataRefusal) {
-        try authorize(content.provenance, for: ObjectNumbers.unwrap, client)
+        try authorize(content.provenance, for: CKA.UNWRAP, client)
         // This is a setting of each node, so the provider may try another.
         guard content.createdAt ?? 0 >= service.policy?.current.packagesValidSince ?? 0 else {
             throw .keyHandle

@@ -36,7 +36,7 @@ extension DataWorker {
     func prepareStorageKey() throws -> StorageKeyState {
         guard let file = service.policy else { return .unavailable }
         if let identifier = file.current.storageKey ?? file.reload().storageKey {
-            if try tokenObject(ObjectNumbers.secretKeyClass, identifier) != nil { return .ready }
+            if try tokenObject(CKO.SECRET_KEY, identifier) != nil { return .ready }
             // A token that has lost its login hides its keys.
             guard try ownSession().session.info().loggedIn == .user else {
                 throw PKCS11Error(.findObjects, .userNotLoggedIn)
@@ -90,7 +90,7 @@ extension DataWorker {
 
     private func messageKey(_ salt: [UInt8]) throws -> [UInt8] {
         guard let identifier = service.policy?.wait(for: \.storageKey),
-            let key = try tokenObject(ObjectNumbers.secretKeyClass, identifier)
+            let key = try tokenObject(CKO.SECRET_KEY, identifier)
         else { throw DataRefusal.keyHandle }
         return try ownSession().session.encrypt(salt, with: key, using: .aesECB)
     }

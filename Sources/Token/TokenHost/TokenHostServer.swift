@@ -240,12 +240,12 @@ package final class TokenHostServer {
         guard let node = greeted.min(by: { $0.number < $1.number }) else {
             log.line("an application requested a token object, but no node is connected: start hsmclusterd")
             return desk.settle(
-                id, .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "no node"))
+                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "no node"))
         }
         desk.sent(id, over: node.number)
         guard node.send(.objects(id, request, user: caller.user, caller: caller)) else {
             return desk.settle(
-                id, .refused(returnValue: ObjectOutcome.ReturnValue.deviceError, reason: "too large"))
+                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "too large"))
         }
     }
 

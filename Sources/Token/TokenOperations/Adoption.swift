@@ -7,13 +7,12 @@ import PKCS11
 extension TokenOperator {
     /// The attributes that certificates and public keys keep, apart from their uses.
     private static let publicTypes: [UInt64] = [
-        0x000, 0x003, 0x011, 0x080, 0x081, 0x082, 0x100, 0x101, 0x102, 0x120, 0x122, 0x180, 0x181,
+        CKA.CLASS, CKA.LABEL, CKA.VALUE, CKA.CERTIFICATE_TYPE, CKA.ISSUER, CKA.SERIAL_NUMBER, CKA.KEY_TYPE,
+        CKA.SUBJECT, CKA.ID, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT,
     ]
-    /// CKA_ALLOWED_MECHANISMS.
-    private static let allowedMechanisms: UInt64 = 0x4000_0600
 
     func listForeign() throws -> [ForeignObject] {
-        let classes = ObjectNumbers.certificateClass...ObjectNumbers.secretKeyClass
+        let classes = CKO.CERTIFICATE...CKO.SECRET_KEY
         return try allObjects().compactMap { entry in
             guard let object = entry.object, let number = entry.objectClass.map({ UInt64($0.rawValue) }),
                 classes.contains(number),
@@ -25,16 +24,18 @@ extension TokenOperator {
     }
 
     func describe(_ foreign: ForeignObject, challenge: [UInt8]) throws -> HSMReply {
-        typealias Number = ObjectNumbers
         let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
-        guard foreign.objectClass >= Number.privateKeyClass else {
+        guard foreign.objectClass >= CKO.PRIVATE_KEY else {
             return .publicObject(
-                try values(of: object, Self.publicTypes + [Number.encrypt, Number.verify, Number.wrap]))
+                try values(of: object, Self.publicTypes + [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP]))
         }
-        // CKA_ALWAYS_AUTHENTICATE, CKA_WRAP_WITH_TRUSTED and the nested templates would be lost on other HSMs.
-        guard try values(of: object, [Number.alwaysAuthenticate, 0x210]).allSatisfy({ $0.value == [0] }),
-            try [0x4000_0211, 0x4000_0212].allSatisfy({
-                try session.length(of: AttributeType(rawValue: $0), in: object) ?? 0 == 0
+        // These restrictions would be lost on other HSMs.
+        guard
+            try values(of: object, [CKA.ALWAYS_AUTHENTICATE, CKA.WRAP_WITH_TRUSTED]).allSatisfy({
+                $0.value == [0]
+            }),
+            try [CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE].allSatisfy({
+                try session.length(of: AttributeType(UInt($0)), in: object) ?? 0 == 0
             })
         else {
             throw EndpointFailure(
@@ -46,7 +47,7 @@ extension TokenOperator {
         var (key, kind) = try describe(object, DecoratedLabel.plain(foreign.name.label), publicHalves())
         key.template += try values(
             of: object,
-            [Number.id, Number.modifiable, Number.copyable, Number.destroyable, Self.allowedMechanisms])
+            [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS])
         let isExtractable = try session.attribute(.extractable, of: object) == true
         guard kind.isPair else {
             return .foreignKey(
@@ -55,7 +56,7 @@ extension TokenOperator {
         if kind == .rsa {
             key.publicAttributes = try rsaPublicHalf(object)
         } else if let half = try? foreignObject(foreign.name, .publicKey) {
-            key.publicAttributes = try values(of: half, [Number.ecParameters, Number.ecPoint])
+            key.publicAttributes = try values(of: half, [CKA.EC_PARAMS, CKA.EC_POINT])
         } else {
             key.publicAttributes = try ecPublicHalf(object)
         }

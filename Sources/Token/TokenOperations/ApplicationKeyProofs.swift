@@ -56,18 +56,20 @@ extension TokenOperator {
         let uses = asked.template
         if kind == .genericSecret {
             // CKM_SHA256_HMAC; tokens may want a key as long as the digest, so CKM_SHA_1_HMAC for shorter ones.
-            let hash: UInt = (asked.secretBytes ?? 0) >= HashFunction.sha256.digestBytes ? 0x251 : 0x221
+            let hash: UInt =
+                (asked.secretBytes ?? 0) >= HashFunction.sha256.digestBytes
+                ? UInt(CKM.SHA256_HMAC) : UInt(CKM.SHA_1_HMAC)
             return try session.sign(challenge, with: key, using: Mechanism(MechanismType(rawValue: hash)))
         }
         // Only the cipher matters, and all lengths share it.
         let algorithm: KeyAlgorithm = kind == .aes ? .aes256 : .desEDE3
-        if uses.flag(ObjectNumbers.encrypt) {
+        if uses.flag(CKA.ENCRYPT) {
             return try session.encrypt(challenge, with: key, using: algorithm.codebook)
         }
-        if uses.flag(ObjectNumbers.decrypt) {
+        if uses.flag(CKA.DECRYPT) {
             return try session.decrypt(challenge, with: key, using: algorithm.codebook)
         }
-        if uses.flag(ObjectNumbers.sign) {
+        if uses.flag(CKA.SIGN) {
             return try session.sign(challenge, with: key, using: algorithm.cmac)
         }
         return try probeByDerivation(key, algorithm, challenge)
@@ -113,14 +115,14 @@ extension TokenOperator {
     ) throws {
         let uses = asked.template
         let fit = try withPublicHalf(of: key, kind, attributes) { publicKey in
-            if uses.flag(ObjectNumbers.sign) {
+            if uses.flag(CKA.SIGN) {
                 let mechanism = kind == .rsa ? Mechanism.rsaPKCS : .ecdsa
                 let digest = try session.digest(challenge, using: .digest(.sha256))
                 let signature = try session.sign(digest, with: key, using: mechanism)
                 return try session.verify(signature, of: digest, with: publicKey, using: mechanism)
             }
             if kind == .ec { return try agree(key, attributes) }
-            if uses.flag(ObjectNumbers.decrypt) {
+            if uses.flag(CKA.DECRYPT) {
                 let closed = try session.encrypt(challenge, with: publicKey, using: .rsaPKCS)
                 return try session.decrypt(closed, with: key, using: .rsaPKCS) == challenge
             }
@@ -189,8 +191,8 @@ extension TokenOperator {
 
     /// For a key that may only derive: it agrees with a pair made for this, from both sides.
     private func agree(_ key: ObjectHandle, _ attributes: [ObjectAttribute]) throws -> Bool {
-        guard let parameters = attributes.value(ObjectNumbers.ecParameters),
-            let point = attributes.value(ObjectNumbers.ecPoint)
+        guard let parameters = attributes.value(CKA.EC_PARAMS),
+            let point = attributes.value(CKA.EC_POINT)
         else { return false }
         let pair = try generateKeyPair(
             .ecKeyPairGeneration,
@@ -217,7 +219,7 @@ extension TokenOperator {
         let raw = Self.content(ofOctetString: point)
         // CK_ECDH1_DERIVE_PARAMS with CKD_NULL.
         let mechanism = Mechanism(
-            MechanismType(rawValue: 0x1050),
+            MechanismType(rawValue: UInt(CKM.ECDH1_DERIVE)),
             structure: [
                 .number(1), .number(0), .pointer([]), .number(UInt(raw.count)), .pointer(raw),
             ])

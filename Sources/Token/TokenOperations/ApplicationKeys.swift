@@ -196,7 +196,7 @@ extension ObjectSpecification {
         template[.sensitive] = true
         template[.extractable] = isExtractable
         for use in kind.uses { template[Self.flag(use)] = key.template.flag(use) }
-        let signRecover = ObjectNumbers.signRecover
+        let signRecover = CKA.SIGN_RECOVER
         if key.template.flag(signRecover) { template[Self.flag(signRecover)] = true }
         // Last: SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
         template[.modifiable] = isExtractable
@@ -205,7 +205,6 @@ extension ObjectSpecification {
 
     /// The public half, for the generation.
     func publicTemplate() throws -> Template {
-        typealias Number = ObjectNumbers
         let asked = key.publicTemplate ?? []
         var template = Template()
         template[.token] = true
@@ -213,12 +212,12 @@ extension ObjectSpecification {
         template[.label] = label
         template[.id] = identity
         if try kind() == .rsa {
-            template[.modulusBits] = UInt(asked.number(Number.modulusBits) ?? 0)
-            template[.publicExponent] = asked.value(Number.publicExponent) ?? [1, 0, 1]
+            template[.modulusBits] = UInt(asked.number(CKA.MODULUS_BITS) ?? 0)
+            template[.publicExponent] = asked.value(CKA.PUBLIC_EXPONENT) ?? [1, 0, 1]
         } else {
-            template[.ecParameters] = asked.value(Number.ecParameters) ?? []
+            template[.ecParameters] = asked.value(CKA.EC_PARAMS) ?? []
         }
-        for use in [Number.encrypt, Number.verify, Number.wrap] {
+        for use in [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP] {
             template[Self.flag(use)] = asked.flag(use)
         }
         return template

@@ -4,7 +4,7 @@ import ClusterModel
 import PKCS11
 
 extension TokenOperator {
-    private static let edDSA = Mechanism(MechanismType(rawValue: 0x1057))
+    private static let edDSA = Mechanism(MechanismType(rawValue: UInt(CKM.EDDSA)))
     private static let ed25519: [UInt8] = [6, 3, 0x2B, 0x65, 0x70]
 
     /// EdDSA is deterministic, so replicas are compared by a signature, without the public key.

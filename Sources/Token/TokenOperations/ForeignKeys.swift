@@ -214,7 +214,7 @@ extension ForeignWrapping {
     fileprivate var mechanism: Mechanism {
         switch self {
         case .aesKeyWrap: .aesKeyWrap
-        case .aesKeyWrapWithPadding: Mechanism(MechanismType(0x210B))
+        case .aesKeyWrapWithPadding: Mechanism(MechanismType(UInt(CKM.AES_KEY_WRAP_KWP)))
         case .rsaOAEP: .rsaOAEP(hash: .sha1)
         case .rsaOAEPWithSHA256: .rsaOAEP(hash: .sha256)
         }

@@ -25,14 +25,13 @@ extension TokenOperator {
         let attributes = try session.attributes(of: object, ObjectLimits.described)
         guard let type = attributes[.keyType], let kind = ApplicationKey.Kind(keyType: UInt64(type.rawValue))
         else { throw EndpointFailure(.keyMismatch, detail: "keys of this type cannot be copied") }
-        typealias Number = ObjectNumbers
         var template: [ObjectAttribute] = [
             ObjectAttribute(
-                Number.objectClass, number: kind.isPair ? Number.privateKeyClass : Number.secretKeyClass),
-            ObjectAttribute(Number.keyType, number: kind.keyType), ObjectAttribute(Number.token, true),
-            ObjectAttribute(Number.isPrivate, true), ObjectAttribute(Number.sensitive, true),
+                CKA.CLASS, number: kind.isPair ? CKO.PRIVATE_KEY : CKO.SECRET_KEY),
+            ObjectAttribute(CKA.KEY_TYPE, number: kind.keyType), ObjectAttribute(CKA.TOKEN, true),
+            ObjectAttribute(CKA.PRIVATE, true), ObjectAttribute(CKA.SENSITIVE, true),
             // A token says true wherever others may copy from; what the application had asked for is not known.
-            ObjectAttribute(Number.extractable, false), ObjectAttribute(Number.label, Array(label.utf8)),
+            ObjectAttribute(CKA.EXTRACTABLE, false), ObjectAttribute(CKA.LABEL, Array(label.utf8)),
         ]
         let uses = kind.uses.map { AttributeType(rawValue: UInt($0)) }
         let permitted = try session.attributes(of: object, uses)
@@ -52,7 +51,7 @@ extension TokenOperator {
                 }
                 length = UInt(package.encryptedKey.count) - 8
             }
-            key.template.append(ObjectAttribute(Number.valueLength, number: UInt64(length)))
+            key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(length)))
         }
         return (key, kind)
     }

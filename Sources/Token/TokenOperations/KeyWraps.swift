@@ -91,13 +91,18 @@ extension KeyWrap {
     /// The CKM_ numbers that may mean it: those of PKCS#11, then Thales Luna's, then AWS CloudHSM's.
     fileprivate var numbers: [MechanismType] {
         switch self {
-        case .plain: [.aesKeyWrap, MechanismType(0x8000_0170), MechanismType(0x8000_2109)]
+        case .plain:
+            [
+                .aesKeyWrap, MechanismType(UInt(CKM.Luna.aesKeyWrap)),
+                MechanismType(UInt(CKM.CloudHSM.aesKeyWrap)),
+            ]
         case .padded:
             [
-                MechanismType(0x210B), MechanismType(0x210A), MechanismType(0x8000_0171),
-                MechanismType(0x8000_216F), .rsaAESKeyWrap,
+                MechanismType(UInt(CKM.AES_KEY_WRAP_KWP)), MechanismType(UInt(CKM.AES_KEY_WRAP_PAD)),
+                MechanismType(UInt(CKM.Luna.aesKeyWrapPadded)),
+                MechanismType(UInt(CKM.CloudHSM.aesKeyWrapPadded)), .rsaAESKeyWrap,
             ]
-        case .cbc: [MechanismType(0x1085)]
+        case .cbc: [MechanismType(UInt(CKM.AES_CBC_PAD))]
         case .direct: []
         }
     }

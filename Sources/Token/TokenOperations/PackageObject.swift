@@ -13,8 +13,8 @@ package enum OfferedObject {
 
     /// Whether a template holds a triple DES key that is equivalent to single DES, which a key ceremony also rejects.
     package static func isWeak(_ template: [ObjectAttribute]) -> Bool {
-        let kind = template.number(ObjectNumbers.keyType).flatMap { ApplicationKey.Kind(keyType: $0) }
-        guard kind == .tripleDES || kind == .twoKeyTripleDES, let value = template.value(ObjectNumbers.value),
+        let kind = template.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
+        guard kind == .tripleDES || kind == .twoKeyTripleDES, let value = template.value(CKA.VALUE),
             [16, 24].contains(value.count)
         else { return false }
         return TripleDES.isDegenerate(value)
@@ -59,7 +59,7 @@ extension TokenOperator {
         if let algorithm = key.masterAlgorithm {
             return PackagedObject(
                 proof: try proof(of: object, algorithm, challenge: packaging.challenge),
-                attributes: [ObjectAttribute(ObjectNumbers.valueLength, number: UInt64(algorithm.keyBytes))],
+                attributes: [ObjectAttribute(CKA.VALUE_LEN, number: UInt64(algorithm.keyBytes))],
                 packages: try packaging.destinations.map {
                     try checked(wrap(object, for: $0), bytes: algorithm.keyBytes)
                 })
@@ -68,7 +68,7 @@ extension TokenOperator {
             let bytes = key.secretBytes ?? 0
             return PackagedObject(
                 proof: try secretProof(object, kind, key, packaging.challenge),
-                attributes: [ObjectAttribute(ObjectNumbers.valueLength, number: UInt64(bytes))],
+                attributes: [ObjectAttribute(CKA.VALUE_LEN, number: UInt64(bytes))],
                 packages: try packaging.destinations.map {
                     try checked(export(object, key, for: $0), bytes: bytes)
                 })
@@ -114,8 +114,8 @@ extension TokenOperator {
         // Applications need not give the exponent, which then is nearly always this one; the proof shows it.
         let exponent = try session.attribute(.publicExponent, of: key) ?? []
         return [
-            ObjectAttribute(ObjectNumbers.modulus, modulus),
-            ObjectAttribute(ObjectNumbers.publicExponent, exponent.isEmpty ? [1, 0, 1] : exponent),
+            ObjectAttribute(CKA.MODULUS, modulus),
+            ObjectAttribute(CKA.PUBLIC_EXPONENT, exponent.isEmpty ? [1, 0, 1] : exponent),
         ]
     }
 
@@ -125,7 +125,7 @@ extension TokenOperator {
         }
         // The point of an Edwards key cannot be recovered from signatures.
         if try session.attribute(.keyType, of: key)?.rawValue == UInt(ApplicationKey.Kind.edwards.keyType) {
-            return [ObjectAttribute(ObjectNumbers.ecParameters, parameters)]
+            return [ObjectAttribute(CKA.EC_PARAMS, parameters)]
         }
         var possible: Set<[UInt8]>?
         for _ in 0..<Self.signaturesForPoint {
@@ -139,8 +139,8 @@ extension TokenOperator {
                 .keyMismatch, detail: "no public key matches the signatures of the private key")
         }
         return [
-            ObjectAttribute(ObjectNumbers.ecParameters, parameters),
-            ObjectAttribute(ObjectNumbers.ecPoint, Self.octetString(point)),
+            ObjectAttribute(CKA.EC_PARAMS, parameters),
+            ObjectAttribute(CKA.EC_POINT, Self.octetString(point)),
         ]
     }
 

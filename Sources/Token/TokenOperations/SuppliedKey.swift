@@ -20,7 +20,7 @@ package final class SuppliedKey: Sendable {
 
     /// Keeps the value of a C_CreateObject template only if the key is extractable.
     package init(createdWith template: [ObjectAttribute] = []) {
-        value = template.flag(ObjectNumbers.extractable) ? Self.value(in: template) : nil
+        value = template.flag(CKA.EXTRACTABLE) ? Self.value(in: template) : nil
     }
 
     /// Returns the number by which the node can have the object wrapped.
@@ -41,9 +41,9 @@ package final class SuppliedKey: Sendable {
 
     fileprivate static func value(in template: [ObjectAttribute]) -> SecretValue? {
         let found: [UInt8]? =
-            switch template.number(ObjectNumbers.objectClass) {
-            case ObjectNumbers.secretKeyClass: template.value(ObjectNumbers.value)
-            case ObjectNumbers.privateKeyClass: SoftwareVault.privateKeyInfo(template)
+            switch template.number(CKA.CLASS) {
+            case CKO.SECRET_KEY: template.value(CKA.VALUE)
+            case CKO.PRIVATE_KEY: SoftwareVault.privateKeyInfo(template)
             default: nil
             }
         guard var bytes = found, (1...EndpointLimits.blobBytes).contains(bytes.count) else { return nil }
@@ -54,7 +54,7 @@ package final class SuppliedKey: Sendable {
 extension TokenOperator {
     /// The attributes that hold a key's value, which C_UnwrapKey does not accept.
     private static let components =
-        [ObjectNumbers.value, ObjectNumbers.modulus, ObjectNumbers.ecParameters] + (0x122...0x128)
+        [CKA.VALUE, CKA.MODULUS, CKA.EC_PARAMS] + (CKA.PUBLIC_EXPONENT...CKA.COEFFICIENT)
 
     func wrapInSoftware(_ value: SecretValue, isPair: Bool, for destination: TransportPublicKey) throws
         -> WrappedKey

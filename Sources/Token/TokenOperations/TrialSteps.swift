@@ -16,9 +16,9 @@ extension TokenOperator {
     /// Errors that say nothing about what a token allows, including the connection errors of Primus.
     static let transient: Set<ReturnValue> = [
         .hostMemory, .deviceError, .deviceMemory, .deviceRemoved, .sessionClosed, .sessionHandleInvalid,
-        .objectHandleInvalid, .tokenNotPresent, .userNotLoggedIn, ReturnValue(0x8000_000C),
-        ReturnValue(0x8000_0018),
-        ReturnValue(0x8000_003B), ReturnValue(0x8000_5015),
+        .objectHandleInvalid, .tokenNotPresent, .userNotLoggedIn, ReturnValue(UInt(CKR.Primus.notLoggedIn)),
+        ReturnValue(UInt(CKR.Primus.tooManyConnections)),
+        ReturnValue(UInt(CKR.Primus.connectTimedOut)), ReturnValue(UInt(CKR.Primus.unreachable)),
     ]
 
     /// Why the token rejects `body`; nil if it does not. Throws if the token is not working.

@@ -38,8 +38,8 @@ struct UnwrapForms {
         case .attributeReadOnly where template[.extractable] == true: other[.extractable] = nil
         // NSS keeps the public point beside an EC key, in CKA_NSS_DB.
         case .templateIncomplete where template[.keyType] == .ec:
-            guard let point = publicHalf.value(ObjectNumbers.ecPoint) else { return nil }
-            other[AttributeKey<[UInt8]>(AttributeType(0xD5A0_DB00))] = point
+            guard let point = publicHalf.value(CKA.EC_POINT) else { return nil }
+            other[AttributeKey<[UInt8]>(AttributeType(UInt(CKA.NSS.database)))] = point
         // Thales Luna before firmware 7.9.3. Others refuse to be told a length.
         case .templateIncomplete:
             guard let secretBytes else { return nil }

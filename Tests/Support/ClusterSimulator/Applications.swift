@@ -72,8 +72,8 @@ extension Simulation {
         ApplicationKey(
             mechanism: 0x1080,
             template: [
-                ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
-                ObjectAttribute(ObjectNumbers.valueLength, number: 32),
+                ObjectAttribute(CKA.LABEL, Array(label.utf8)),
+                ObjectAttribute(CKA.VALUE_LEN, number: 32),
             ], publicTemplate: nil
         ).completed()
     }
@@ -116,6 +116,6 @@ extension ClientOperation.Kind {
             case .object(.generate(let key), _), .importObject(_, let key): key.template
             default: nil
             }
-        return template?.value(ObjectNumbers.label).map { String(decoding: $0, as: UTF8.self) }
+        return template?.value(CKA.LABEL).map { String(decoding: $0, as: UTF8.self) }
     }
 }

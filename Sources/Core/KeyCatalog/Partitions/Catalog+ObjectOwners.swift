@@ -71,7 +71,7 @@ extension Catalog {
     {
         guard KeyLabel.names(template) else { return }
         guard slot != Partition.defaultSlot else { throw .objectRefused(.masterLabel) }
-        let label = String(decoding: template.value(ObjectNumbers.label) ?? [], as: UTF8.self)
+        let label = String(decoding: template.value(CKA.LABEL) ?? [], as: UTF8.self)
         let isTaken = keyIndex.masterLabels.compactMap { keys[$0] }.contains {
             $0.partition == slot && $0.number != number && $0.hasMasterLabel && $0.applicationLabel == label
         }
@@ -83,8 +83,8 @@ extension Catalog {
         key.owner = owner
         // The cluster has no trusted wrapping keys.
         guard owner != nil, partitions[key.partition]?.allowsExport == true, !key.isSingleReplica,
-            let template = key.application?.template, template.flag(ObjectNumbers.extractable),
-            !template.flag(ObjectNumbers.wrapWithTrusted)
+            let template = key.application?.template, template.flag(CKA.EXTRACTABLE),
+            !template.flag(CKA.WRAP_WITH_TRUSTED)
         else { return }
         key.application?.isExportable = true
         // Every replica stays extractable, so that any HSM can serve C_WrapKey.
@@ -155,7 +155,7 @@ extension Catalog {
         if let (key, isPublicHalf) = shownKey(number), !isPublicHalf, key.isPublicHalfShown {
             parts.append(key.publicNumber)
         }
-        guard !parts.contains(where: { denies(ObjectNumbers.destroyable, ofObject: $0) }) else {
+        guard !parts.contains(where: { denies(CKA.DESTROYABLE, ofObject: $0) }) else {
             throw .objectRefused(.readOnly)
         }
         for part in parts { _ = try destroyObject(part, at: time, &changes) }
@@ -167,9 +167,9 @@ extension ApplicationKey {
     mutating func restrict(_ permission: ObjectAttribute) throws(CatalogRefusal) {
         let (type, isSet) = (permission.type, permission.value != [0])
         switch type {
-        case ObjectNumbers.sensitive:
+        case CKA.SENSITIVE:
             guard isSet else { throw .partition(.permissionAdded) }
-        case ObjectNumbers.extractable:
+        case CKA.EXTRACTABLE:
             guard !isSet || isExportable == true else { throw .partition(.permissionAdded) }
             if !isSet { isExportable = nil }
         default:

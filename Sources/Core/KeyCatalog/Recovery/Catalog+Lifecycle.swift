@@ -78,7 +78,7 @@ extension Catalog {
     /// Throws if applications now find another key in place of one that is to return.
     func demandFreeNames(of key: ManagedKey, _ advice: String) throws(CatalogRefusal) {
         func names(_ key: ManagedKey) -> [[UInt8]] {
-            [ObjectNumbers.label, ObjectNumbers.id].map { key.application?.template.value($0) ?? [] }
+            [CKA.LABEL, CKA.ID].map { key.application?.template.value($0) ?? [] }
         }
         let wanted = names(key)
         guard wanted.contains(where: { !$0.isEmpty }) else { return }
@@ -91,7 +91,7 @@ extension Catalog {
 
     private func demandUnused(_ key: ManagedKey, isForced: Bool) throws(CatalogRefusal) {
         let template = key.application?.template ?? key.template ?? []
-        guard template.value(ObjectNumbers.destroyable) != [0] else {
+        guard template.value(CKA.DESTROYABLE) != [0] else {
             throw .rule(
                 .keyState, "'\(key.displayName)' has CKA_DESTROYABLE set to false.", "Deactivate it instead.")
         }
@@ -154,7 +154,7 @@ extension Catalog {
         purged.giveUp(because: ManagedKey.destroyed)
         // The label remains so that the key's history can be found.
         purged.application?.template =
-            key.application?.template.filter { $0.type == ObjectNumbers.label } ?? []
+            key.application?.template.filter { $0.type == CKA.LABEL } ?? []
         if key.isQuarantined { purged.application?.publicTemplate = nil }
         if !purged.isPublicHalfShown { purged.application?.publicAttributes = [] }
         purged.sealed = nil

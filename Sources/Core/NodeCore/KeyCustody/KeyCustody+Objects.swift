@@ -19,8 +19,8 @@ extension KeyCustody {
             .destroy(let number)
         where catalog.partition(ofObject: number) ?? asking.partition != asking.partition:
             answer(asking.ticket, .refused(.catalog(.objectUnknown(number))))
-        case .change(let number, _) where catalog.denies(ObjectNumbers.modifiable, ofObject: number),
-            .destroy(let number) where catalog.denies(ObjectNumbers.destroyable, ofObject: number):
+        case .change(let number, _) where catalog.denies(CKA.MODIFIABLE, ofObject: number),
+            .destroy(let number) where catalog.denies(CKA.DESTROYABLE, ofObject: number):
             answer(asking.ticket, .refused(.catalog(.objectRefused(.readOnly))))
         // Whoever renames a key to a master key's label would get round the numbering.
         case .change(let number, let attributes)

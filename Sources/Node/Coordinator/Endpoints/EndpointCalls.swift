@@ -157,7 +157,7 @@ final class EndpointCalls: Sendable {
                 noteCrash(on: view.names[endpoint])
                 ways[place].ended(on: endpoint, .crashed, at: now)
             }
-            guard reply.returnValue == 0 else { return nil }
+            guard reply.returnValue == CKR.OK else { return nil }
             ways[place].ended(on: endpoint, .success, at: now)
             return reply
         }
@@ -240,7 +240,8 @@ final class EndpointCalls: Sendable {
                 let reply = (try? call.take()).flatMap { try? OperationReply(decoding: $0) }
                 let now = Clock.moment.now
                 view.router.probed(
-                    position, succeededIn: reply?.returnValue == 0 ? (now - begin).wholeNanoseconds : nil,
+                    position,
+                    succeededIn: reply?.returnValue == CKR.OK ? (now - begin).wholeNanoseconds : nil,
                     at: now)
             }
         }
@@ -287,7 +288,7 @@ private struct RingLine: EndpointLine {
             return .failure("the token host returned an invalid response", .unsuitable)
         }
         guard !reply.isCrashNotice else { return .failure("its token host crashed", .crashed) }
-        guard reply.returnValue != 0, !answers.contains(reply.returnValue) else { return .answer(reply) }
+        guard reply.returnValue != CKR.OK, !answers.contains(reply.returnValue) else { return .answer(reply) }
         let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
         // What the token host refuses says nothing about the HSM.

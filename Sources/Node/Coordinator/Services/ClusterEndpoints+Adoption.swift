@@ -125,17 +125,17 @@ extension Catalog {
             key.adopted.map {
                 ForeignObject(
                     objectClass: key.shape.kind.isPair
-                        ? ObjectNumbers.privateKeyClass : ObjectNumbers.secretKeyClass, name: $0.object)
+                        ? CKO.PRIVATE_KEY : CKO.SECRET_KEY, name: $0.object)
             }
         }
         return Set(
             adopted
                 + objects.values.map(\.attributes).map {
                     ForeignObject(
-                        objectClass: $0.number(ObjectNumbers.objectClass) ?? 0,
+                        objectClass: $0.number(CKA.CLASS) ?? 0,
                         name: ForeignKey(
-                            label: String(decoding: $0.value(ObjectNumbers.label) ?? [], as: UTF8.self),
-                            identity: $0.value(ObjectNumbers.id) ?? []))
+                            label: String(decoding: $0.value(CKA.LABEL) ?? [], as: UTF8.self),
+                            identity: $0.value(CKA.ID) ?? []))
                 })
     }
 }

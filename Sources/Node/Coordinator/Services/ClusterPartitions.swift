@@ -194,7 +194,9 @@ struct ClusterPartitions: PartitionService, ServicePart {
                         in: view, eligible: EndpointSet(position), within: .seconds(2),
                         answers: [Self.unknownRequest]
                     ) { _ in .listObjects(page: 0) }
-                    guard case .answer(let reply, _) = outcome, reply.returnValue != 0 else { return nil }
+                    guard case .answer(let reply, _) = outcome, reply.returnValue != CKR.OK else {
+                        return nil
+                    }
                     return "\(view.names[position])"
                 }
             }

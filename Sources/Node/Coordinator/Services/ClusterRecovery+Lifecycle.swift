@@ -72,7 +72,7 @@ extension ClusterRecovery {
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let signer = try await auditKey(of: node)
         guard let text = try? encoder.encode(report),
-            let pem = signer.application?.publicAttributes.value(ObjectNumbers.ecPoint).flatMap(
+            let pem = signer.application?.publicAttributes.value(CKA.EC_POINT).flatMap(
                 AuditSigner.pem)
         else { throw ManagementError(.internalError, detail: "The report cannot be encoded.") }
         var signed = SignedKeyHistory(

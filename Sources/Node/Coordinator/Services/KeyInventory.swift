@@ -68,9 +68,9 @@ struct KeyInventory {
 
     private func item(_ object: ApplicationObject) -> InventoryItem {
         let kind =
-            switch object.attributes.number(ObjectNumbers.objectClass) {
-            case ObjectNumbers.dataClass: "data"
-            case ObjectNumbers.certificateClass: "certificate"
+            switch object.attributes.number(CKA.CLASS) {
+            case CKO.DATA: "data"
+            case CKO.CERTIFICATE: "certificate"
             default: "public-key"
             }
         var item = item(object.number, object.owner, kind, object.attributes, object.createdAt)
@@ -88,7 +88,7 @@ struct KeyInventory {
             label: Self.label(attributes),
             kind: kind, createdAt: Timestamp.text(secondsSince1970: createdAt))
         item.creator = owner?.creator
-        if let identifier = attributes.value(ObjectNumbers.id), !identifier.isEmpty {
+        if let identifier = attributes.value(CKA.ID), !identifier.isEmpty {
             item.ckaID = Hex.encode(identifier)
         }
         item.uses = ApplicationKeyUse.allCases.filter { attributes.flag($0.attribute) }.map(\.rawValue)
@@ -118,6 +118,6 @@ struct KeyInventory {
     }
 
     private static func label(_ attributes: [ObjectAttribute]) -> String {
-        String(decoding: attributes.value(ObjectNumbers.label) ?? [], as: UTF8.self)
+        String(decoding: attributes.value(CKA.LABEL) ?? [], as: UTF8.self)
     }
 }

@@ -14,11 +14,19 @@ extension MasterKey {
         else { return }
         // ECB, CBC, and the derivations by ECB and CBC encryption. A CMAC can be built from each of them.
         var sufficient: [UInt64] =
-            algorithm.isTripleDES ? [0x132, 0x133, 0x1102, 0x1103] : [0x1081, 0x1082, 0x1104, 0x1105]
+            algorithm.isTripleDES
+            ? [CKM.DES3_ECB, CKM.DES3_CBC, CKM.DES3_ECB_ENCRYPT_DATA, CKM.DES3_CBC_ENCRYPT_DATA]
+            : [CKM.AES_ECB, CKM.AES_CBC, CKM.AES_ECB_ENCRYPT_DATA, CKM.AES_CBC_ENCRYPT_DATA]
         // CMAC and CMAC_GENERAL.
-        if !plan.isEncryption { sufficient += algorithm.isTripleDES ? [0x138, 0x137] : [0x108A, 0x108B] }
+        if !plan.isEncryption {
+            sufficient +=
+                algorithm.isTripleDES
+                ? [CKM.DES3_CMAC, CKM.DES3_CMAC_GENERAL] : [CKM.AES_CMAC, CKM.AES_CMAC_GENERAL]
+        }
         // CKM_SP800_108_COUNTER_KDF.
-        if request.method == .sp800108CMAC || request.method == .kdf3 { sufficient.append(0x3AC) }
+        if request.method == .sp800108CMAC || request.method == .kdf3 {
+            sufficient.append(CKM.SP800_108_COUNTER_KDF)
+        }
         guard !sufficient.contains(where: allowed.contains) else { return }
         throw .invalid(
             "CKA_ALLOWED_MECHANISMS of \(record.label) does not permit the method \(request.method.rawValue)",

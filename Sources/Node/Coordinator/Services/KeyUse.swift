@@ -11,14 +11,14 @@ struct KeyUse: KeyService, ServicePart {
     let handle: NodeHandle
 
     /// CKR_SIGNATURE_INVALID and CKR_SIGNATURE_LEN_RANGE: the endpoint has looked, and the signature is wrong.
-    private static let wrongSignature: Set<UInt64> = [0xC0, 0xC1]
+    private static let wrongSignature: Set<UInt64> = [CKR.SIGNATURE_INVALID, CKR.SIGNATURE_LEN_RANGE]
 
     package func sign(
         _ request: SignData, within patience: Duration
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
-        try handle.keyBoard.demandState(of: key, permits: ObjectNumbers.sign)
+        try handle.keyBoard.demandState(of: key, permits: CKA.SIGN)
         guard key.number >= ApplicationObjectLimits.firstNumber || request.mayRevealDerivedKeys else {
             throw ManagementError(
                 .revealNotAllowed,
@@ -44,7 +44,7 @@ struct KeyUse: KeyService, ServicePart {
         let view = try keyView()
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
-        try handle.keyBoard.demandState(of: key, permits: ObjectNumbers.verify)
+        try handle.keyBoard.demandState(of: key, permits: CKA.VERIFY)
         func check(_ reference: ObjectReference) -> OperationWire.Operation {
             .data(
                 .verify, key: reference, signed.mechanism.wire, input: signed.data,
@@ -55,14 +55,14 @@ struct KeyUse: KeyService, ServicePart {
                 in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature
             ) { view.table.reference(to: key, on: $0).map(check) }
             return CheckedSignature(
-                valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == 0)
+                valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
         }
         // The public half of a pair is on no token: an endpoint gets it for this one check.
         let end = Clock.moment.now + patience
         let made = await handle.calls.perform(in: view, eligible: view.usable, within: patience) { _ in
             .createObject(template: key.publicTemplate)
         }
-        guard case .answer(let reply, let endpoint) = made, reply.returnValue == 0,
+        guard case .answer(let reply, let endpoint) = made, reply.returnValue == CKR.OK,
             case .handles(let objects, let incarnation) = reply.body, let object = objects.first
         else {
             _ = try Self.reply(made, "verify with \(signed.key)")
@@ -74,7 +74,8 @@ struct KeyUse: KeyService, ServicePart {
             in: view, eligible: EndpointSet(endpoint), within: end - Clock.moment.now,
             answers: Self.wrongSignature
         ) { _ in check(reference) }
-        return CheckedSignature(valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == 0)
+        return CheckedSignature(
+            valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
     }
 
     /// Random bytes of an HSM.
@@ -262,7 +263,7 @@ extension KeyView {
     fileprivate func diversification(_ requests: [DiversifyKey]) -> EndpointCalls.Part? {
         guard let first = requests.first, let master = master(first.master) else { return nil }
         // `KeyUse.derive` checks restricted keys.
-        guard !master.key.attributes.contains(where: { $0.type == ObjectNumbers.allowedMechanisms }) else {
+        guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }) else {
             return nil
         }
         let holders = holders(of: master.key)
@@ -284,10 +285,13 @@ extension Directory.Key {
         func number(_ value: UInt64) -> [UInt8] {
             (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
         }
-        let parts: Set<UInt64> = [0x120, 0x122, 0x180, 0x181, ObjectNumbers.allowedMechanisms]
+        let parts: Set<UInt64> = [
+            CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT, CKA.ALLOWED_MECHANISMS,
+        ]
         return [
-            WireAttribute(0x0, bytes: number(objectClass)), WireAttribute(0x100, bytes: number(keyType)),
-            WireAttribute(0x10A, bytes: [1]),
+            WireAttribute(CKA.CLASS, bytes: number(objectClass)),
+            WireAttribute(CKA.KEY_TYPE, bytes: number(keyType)),
+            WireAttribute(CKA.VERIFY, bytes: [1]),
         ] + attributes.filter { parts.contains($0.type) }.map { WireAttribute($0.type, bytes: $0.value) }
     }
 }

@@ -15,8 +15,8 @@ struct PublicKeyInfo {
 
     /// Nil unless the attributes describe a public key.
     init?(_ attributes: [ObjectAttribute]) {
-        if let modulus = attributes.value(ObjectNumbers.modulus),
-            let exponent = attributes.value(ObjectNumbers.publicExponent)
+        if let modulus = attributes.value(CKA.MODULUS),
+            let exponent = attributes.value(CKA.PUBLIC_EXPONENT)
         {
             let digits = modulus.drop { $0 == 0 }
             type = "rsa\(digits.count * 8 - (digits.first?.leadingZeroBitCount ?? 0))"
@@ -24,10 +24,10 @@ struct PublicKeyInfo {
                 Self.rsaEncryption, Self.element(0x30, Self.integer(modulus) + Self.integer(exponent)))
             return
         }
-        guard let parameters = attributes.value(ObjectNumbers.ecParameters) else { return nil }
+        guard let parameters = attributes.value(CKA.EC_PARAMS) else { return nil }
         let known = ApplicationKeyType(curve: parameters)
         type = known?.rawValue ?? "ec"
-        pem = attributes.value(ObjectNumbers.ecPoint).map { value in
+        pem = attributes.value(CKA.EC_POINT).map { value in
             guard let known, known.kind == .edwards, let curve = known.curve else {
                 // Most tokens wrap the point in an OCTET STRING.
                 let point = [2, 3].map { Array(value.dropFirst($0)) }.first { Self.element(4, $0) == value }

@@ -106,7 +106,7 @@ struct RecoveryReport {
                 record: Hex.encode(try CBOREncoder.encode(key)))
             entry.bytes = key.master?.algorithm.keyBytes ?? key.application?.secretBytes
             entry.kcv = key.master?.generated?.proof.keyCheckValue
-            entry.modulus = key.application?.publicAttributes.value(ObjectNumbers.modulus).map {
+            entry.modulus = key.application?.publicAttributes.value(CKA.MODULUS).map {
                 Hex.encode(Array($0.drop { $0 == 0 }))
             }
             return entry

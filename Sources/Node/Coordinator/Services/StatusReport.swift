@@ -47,18 +47,18 @@ struct StatusReport {
     }
 
     private var publicDataObjects: [PublicDataObject] {
-        let sealedValue = ObjectNumbers.sealedValue
+        let sealedValue = CKA.sealedValue
         let objects: [PublicDataObject] = node.catalog.objectsInOrder.filter {
             $0.partition == Partition.defaultSlot
         }.map(\.attributes)
             .filter {
-                $0.number(ObjectNumbers.objectClass) == ObjectNumbers.dataClass
+                $0.number(CKA.CLASS) == CKO.DATA
                     && $0.value(sealedValue) == nil
             }
             .map { attributes in
                 PublicDataObject(
-                    label: String(decoding: attributes.value(ObjectNumbers.label) ?? [], as: UTF8.self),
-                    explicit: attributes.value(ObjectNumbers.isPrivate) != nil)
+                    label: String(decoding: attributes.value(CKA.LABEL) ?? [], as: UTF8.self),
+                    explicit: attributes.value(CKA.PRIVATE) != nil)
             }
         // Objects that are public on purpose must not push the others out of the list.
         return Array(

@@ -51,7 +51,7 @@ extension ProviderTests {
             #expect(key.template.value(0x90) == checkValue)
             #expect(key.template.value(0x110) == Array("20260101".utf8))
             #expect(!key.template.contains { $0.value == value })
-            #expect(key.template.flag(ObjectNumbers.sign) && !key.template.flag(ObjectNumbers.derive))
+            #expect(key.template.flag(CKA.SIGN) && !key.template.flag(CKA.DERIVE))
             expectNothingLeft(application)
         }
 
@@ -155,7 +155,7 @@ extension ProviderTests {
             #expect(copy(named, [token, WireAttribute(0x102, bytes: [9])]) == CKR_OK)
             let key = try kept(stub)
             #expect(key.template.value(3) == Array("till".utf8) && key.template.value(0x102) == [9])
-            #expect(key.template.flag(ObjectNumbers.derive) && !key.template.flag(ObjectNumbers.wrap))
+            #expect(key.template.flag(CKA.DERIVE) && !key.template.flag(CKA.WRAP))
 
             #expect(copy(try derive([WireAttribute(0x171, bytes: [0])]), [token]) == CKR_ACTION_PROHIBITED)
             var closed: CK_OBJECT_HANDLE = 0

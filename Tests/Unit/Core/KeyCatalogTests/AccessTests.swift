@@ -74,7 +74,7 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
         let id = RequestID(high: 9, low: 1)
         func adoption(of identity: UInt8, replicas: Int) -> CatalogCommand {
             let key = ApplicationKey(
-                mechanism: 0x1080, template: [ObjectAttribute(ObjectNumbers.id, [identity])],
+                mechanism: 0x1080, template: [ObjectAttribute(CKA.ID, [identity])],
                 publicTemplate: nil)
             let order = ObjectOrder(
                 requestID: id, operation: id, minimumReplicas: replicas, repairSources: 2, createdAt: 0)

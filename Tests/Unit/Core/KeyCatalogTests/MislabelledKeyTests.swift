@@ -13,9 +13,9 @@ import Testing
         let application = ApplicationKey(
             mechanism: 0x1080,
             template: [
-                ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
-                ObjectAttribute(ObjectNumbers.valueLength, number: 32),
-                ObjectAttribute(ObjectNumbers.encrypt, true),
+                ObjectAttribute(CKA.LABEL, Array(label.utf8)),
+                ObjectAttribute(CKA.VALUE_LEN, number: 32),
+                ObjectAttribute(CKA.ENCRYPT, true),
             ], publicTemplate: nil)
         ledger.apply(
             .object(

@@ -13,13 +13,13 @@ import Testing
         return .object(request, order)
     }
 
-    private func key(_ label: String, use: UInt64 = ObjectNumbers.encrypt) -> ObjectRequest {
+    private func key(_ label: String, use: UInt64 = CKA.ENCRYPT) -> ObjectRequest {
         .generate(
             ApplicationKey(
                 mechanism: 0x1080,
                 template: [
-                    ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
-                    ObjectAttribute(ObjectNumbers.valueLength, number: 32), ObjectAttribute(use, true),
+                    ObjectAttribute(CKA.LABEL, Array(label.utf8)),
+                    ObjectAttribute(CKA.VALUE_LEN, number: 32), ObjectAttribute(use, true),
                 ], publicTemplate: nil))
     }
 
@@ -31,19 +31,19 @@ import Testing
         let steps: [(CatalogCommand, CatalogRefusal?)] = [
             (create, nil), (create, nil),
             (.partitions(.delete(name: "web"), identifier(50)), .requestConflict(identifier(50))),
-            (object(.create([ObjectAttribute(ObjectNumbers.objectClass, number: 0)]), 1, in: nil), nil),
+            (object(.create([ObjectAttribute(CKA.CLASS, number: 0)]), 1, in: nil), nil),
             (object(.destroy(number: first), 2, in: 2), .objectUnknown(first)),
             (.partitions(.move(numbers: [first], to: "web"), identifier(51)), nil),
             (
-                object(.change(number: first, [ObjectAttribute(ObjectNumbers.label, [65])]), 3, in: nil),
+                object(.change(number: first, [ObjectAttribute(CKA.LABEL, [65])]), 3, in: nil),
                 .objectUnknown(first)
             ),
             (object(key("CMS MK 4099"), 4, in: 2), nil),
             (object(key("CMS MK 4099"), 4, in: 1), .requestConflict(identifier(4))),
             (object(key("CMS MK 4099"), 5, in: 2), .labelTaken("CMS MK 4099")),
             // Entries of older leaders have no owner, and replay with the result that they had.
-            (object(key("kek", use: ObjectNumbers.wrap), 6, in: nil), .objectRefused(.inconsistent)),
-            (object(key("kek", use: ObjectNumbers.wrap), 6, in: 2), nil),
+            (object(key("kek", use: CKA.WRAP), 6, in: nil), .objectRefused(.inconsistent)),
+            (object(key("kek", use: CKA.WRAP), 6, in: 2), nil),
             (object(key("third"), 7, in: 2), .partition(.quotaExceeded("web", limit: 2, isForKeys: true))),
             (
                 .partitions(.delete(name: "web"), identifier(52)),

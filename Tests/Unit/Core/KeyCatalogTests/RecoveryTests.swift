@@ -21,7 +21,7 @@ import Testing
         to ledger: inout Ledger
     ) -> KeyIdentity {
         var key = ApplicationKey.storageKey
-        if let label { key.template.set(ObjectAttribute(ObjectNumbers.label, Array(label.utf8))) }
+        if let label { key.template.set(ObjectAttribute(CKA.LABEL, Array(label.utf8))) }
         let id = identifier(number)
         var order = ObjectOrder(
             requestID: id, operation: id, minimumReplicas: 2, repairSources: 2, createdAt: 0)

@@ -12,9 +12,9 @@ import Testing
         ApplicationKey(
             mechanism: mechanism,
             template: [
-                ObjectAttribute(ObjectNumbers.label, Array(label.utf8)),
-                ObjectAttribute(ObjectNumbers.id, [7]),
-                ObjectAttribute(ObjectNumbers.valueLength, number: bytes),
+                ObjectAttribute(CKA.LABEL, Array(label.utf8)),
+                ObjectAttribute(CKA.ID, [7]),
+                ObjectAttribute(CKA.VALUE_LEN, number: bytes),
             ], publicTemplate: nil
         ).completed()
     }
@@ -36,7 +36,7 @@ import Testing
         #expect(made.application == nil && made.label == "CMS MK 4099" && made.verifiedEndpoints.count == 3)
         // Copies prove themselves by deriving; applications are held to what was asked for, and read it back.
         #expect(made.master?.usage == [.derive, .encrypt, .mac])
-        #expect(made.template?.value(ObjectNumbers.id) == [7])
+        #expect(made.template?.value(CKA.ID) == [7])
         let next = try key(cluster.generate(2, of: NodeID(2)))
         #expect(next.label == "CMS MK 4100")
         let leader = try #require(cluster.leader)
@@ -108,7 +108,7 @@ import Testing
         let plain = ClientRequest.objects(.generate(wanted("mine")), requestID: .init(high: 9, low: 2))
         let made = try key(cluster.reply(cluster.ask(plain, of: NodeID(1)), of: NodeID(1)))
         let rename = ClientRequest.objects(
-            .change(number: made.number, [ObjectAttribute(ObjectNumbers.label, Array("CMS MK 4099".utf8))]),
+            .change(number: made.number, [ObjectAttribute(CKA.LABEL, Array("CMS MK 4099".utf8))]),
             requestID: .init(high: 9, low: 3))
         #expect(cluster.reply(cluster.ask(rename, of: NodeID(1)), of: NodeID(1)) == refused)
     }

@@ -7,16 +7,15 @@ import Testing
 // own.
 
 @Suite struct ObjectTests {
-    private typealias Number = ObjectNumbers
     private static let pair = ApplicationKey(
         mechanism: 0x0000,
-        template: [ObjectAttribute(Number.sign, true), ObjectAttribute(Number.label, Array("web".utf8))],
+        template: [ObjectAttribute(CKA.SIGN, true), ObjectAttribute(CKA.LABEL, Array("web".utf8))],
         publicTemplate: [
-            ObjectAttribute(Number.modulusBits, number: 2_048), ObjectAttribute(Number.verify, true),
+            ObjectAttribute(CKA.MODULUS_BITS, number: 2_048), ObjectAttribute(CKA.VERIFY, true),
         ])
     private static let certificate = [
-        ObjectAttribute(Number.objectClass, number: Number.certificateClass),
-        ObjectAttribute(Number.certificateType, number: 0), ObjectAttribute(Number.value, [0x30, 0x00]),
+        ObjectAttribute(CKA.CLASS, number: CKO.CERTIFICATE),
+        ObjectAttribute(CKA.CERTIFICATE_TYPE, number: 0), ObjectAttribute(CKA.VALUE, [0x30, 0x00]),
     ]
 
     private func reply(
@@ -67,9 +66,9 @@ import Testing
             throw UnexpectedReply()
         }
         #expect(reply(.create(Self.certificate), 1, cluster, of: 3) == .object(object))
-        let name = [ObjectAttribute(Number.label, Array("site".utf8))]
+        let name = [ObjectAttribute(CKA.LABEL, Array("site".utf8))]
         #expect(reply(.change(number: object.number, name), 2, cluster) == .done)
-        let value = [ObjectAttribute(Number.value, [1])]
+        let value = [ObjectAttribute(CKA.VALUE, [1])]
         #expect(
             reply(.change(number: object.number, value), 3, cluster)
                 == .refused(.catalog(.objectRefused(.readOnly))))
@@ -80,13 +79,13 @@ import Testing
 
     @Test func whatIsSecretOrCannotBeCopiedIsRefused() {
         let cluster = TestCluster.ready()
-        let secret = [ObjectAttribute(Number.objectClass, number: Number.secretKeyClass)]
+        let secret = [ObjectAttribute(CKA.CLASS, number: CKO.SECRET_KEY)]
         #expect(reply(.create(secret), 1, cluster) == .refused(.catalog(.objectRefused(.secret))))
         var edwards = Self.pair
         edwards.mechanism = 0x1055
         #expect(reply(.generate(edwards), 2, cluster) == .refused(.catalog(.objectRefused(.mechanism))))
         let useless = ApplicationKey(
-            mechanism: 0x1080, template: [ObjectAttribute(Number.valueLength, number: 32)],
+            mechanism: 0x1080, template: [ObjectAttribute(CKA.VALUE_LEN, number: 32)],
             publicTemplate: nil)
         #expect(reply(.generate(useless), 3, cluster) == .refused(.catalog(.objectRefused(.useless))))
         #expect(useless.completed().problem == nil)

@@ -73,13 +73,13 @@ import Testing
         }
         let pair = ApplicationKey(
             mechanism: ApplicationKey.Kind.rsa.generation,
-            template: [ObjectAttribute(ObjectNumbers.sign, true)],
-            publicTemplate: [ObjectAttribute(ObjectNumbers.modulusBits, number: 2_048)])
+            template: [ObjectAttribute(CKA.SIGN, true)],
+            publicTemplate: [ObjectAttribute(CKA.MODULUS_BITS, number: 2_048)])
         let secret = ApplicationKey(
             mechanism: ApplicationKey.Kind.aes.generation,
             template: [
-                ObjectAttribute(ObjectNumbers.encrypt, true),
-                ObjectAttribute(ObjectNumbers.valueLength, number: 32),
+                ObjectAttribute(CKA.ENCRYPT, true),
+                ObjectAttribute(CKA.VALUE_LEN, number: 32),
             ], publicTemplate: nil)
         let made = cluster.ask(.objects(.generate(pair), requestID: .init(high: 8, low: 1)), of: NodeID(1))
         guard case .key(let key)? = cluster.reply(made, of: NodeID(1)) else {

@@ -11,8 +11,8 @@ import Testing
     }
 
     @Test func aLabelThatIsNoTextIsToldAsItIs() {
-        let name = ObjectAttribute(ObjectNumbers.label, Array("web".utf8))
-        let digest = ObjectAttribute(ObjectNumbers.label, [0x9C, 0x11, 0xFF])
+        let name = ObjectAttribute(CKA.LABEL, Array("web".utf8))
+        let digest = ObjectAttribute(CKA.LABEL, [0x9C, 0x11, 0xFF])
         #expect(DirectoryPublisher.further([name], beyond: DirectoryPublisher.managed).isEmpty)
         #expect(
             DirectoryPublisher.further([digest], beyond: DirectoryPublisher.managed).map { $0.value }

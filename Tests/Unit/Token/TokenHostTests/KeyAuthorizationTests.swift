@@ -5,15 +5,15 @@ import Testing
 // Requests go to the token host directly, so no check in the provider can hide a missing one there.
 
 @Suite struct KeyAuthorizationTests {
-    private let signs = ObjectAttribute(ObjectNumbers.sign, true)
-    private let derives = ObjectAttribute(ObjectNumbers.derive, true)
+    private let signs = ObjectAttribute(CKA.SIGN, true)
+    private let derives = ObjectAttribute(CKA.DERIVE, true)
     private let block = [UInt8](repeating: 7, count: 16)
 
     @Test func clusterKeysAreNeverCombinedOrDigested() async throws {
         try await PolicyHost.with { host in
             let key = try await host.key(1, rules: [derives])
             let application = try host.connect()
-            let template = secretKeyTemplate.filter { $0.type != ObjectNumbers.valueLength }
+            let template = secretKeyTemplate.filter { $0.type != CKA.VALUE_LEN }
             let own = try application.objects(.createObject(template: template + [attribute(0x11, block)]))[0]
             let joined = try application.objects(
                 .derive(base: own, WireMechanism(0x360, .object(own)), template: template))
@@ -82,9 +82,9 @@ import Testing
             let key = try await host.key(
                 1,
                 rules: [
-                    signs, ObjectAttribute(ObjectNumbers.decrypt, true),
-                    ObjectAttribute(ObjectNumbers.copyable, false),
-                    ObjectAttribute(ObjectNumbers.allowedMechanisms, number: Number.aesCMAC),
+                    signs, ObjectAttribute(CKA.DECRYPT, true),
+                    ObjectAttribute(CKA.COPYABLE, false),
+                    ObjectAttribute(CKA.ALLOWED_MECHANISMS, number: Number.aesCMAC),
                 ])
             let application = try host.connect()
             let ecb = WireMechanism(0x1081)
@@ -101,8 +101,8 @@ import Testing
     @Test func copiesInheritRestrictions() async throws {
         try await PolicyHost.with { host in
             let restrictions = [
-                ObjectAttribute(ObjectNumbers.allowedMechanisms, number: Number.aesCMAC),
-                ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true),
+                ObjectAttribute(CKA.ALLOWED_MECHANISMS, number: Number.aesCMAC),
+                ObjectAttribute(CKA.storedAlwaysAuthenticate, true),
             ]
             let key = try await host.key(1, rules: [signs] + restrictions)
             let application = try host.connect()
@@ -113,9 +113,9 @@ import Testing
                 return try application.code(.keep(RequestID(high: 1, low: 1), key, copy))
             }
             for weaker in [
-                derives, ObjectAttribute(ObjectNumbers.allowedMechanisms, []),
-                ObjectAttribute(ObjectNumbers.allowedMechanisms, number: 0x1081),
-                ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, false),
+                derives, ObjectAttribute(CKA.ALLOWED_MECHANISMS, []),
+                ObjectAttribute(CKA.ALLOWED_MECHANISMS, number: 0x1081),
+                ObjectAttribute(CKA.storedAlwaysAuthenticate, false),
             ] { #expect(try keep([signs, weaker]) == Number.attributeReadOnly) }
             #expect(try keep([signs]) == Number.ok)
             try await eventually("the node is asked") { !host.host.asked.all.isEmpty }
@@ -129,7 +129,7 @@ import Testing
     @Test func alwaysAuthenticateNeedsThePasswordForEachOperation() async throws {
         try await PolicyHost.with { host in
             let stored = try await host.key(
-                1, rules: [signs, ObjectAttribute(ObjectNumbers.storedAlwaysAuthenticate, true)])
+                1, rules: [signs, ObjectAttribute(CKA.storedAlwaysAuthenticate, true)])
             let application = try host.connect()
             let original = try application.objects(
                 .generateKey(

@@ -7,7 +7,7 @@ import TokenHostLink
 // Requests go to the token host directly, as a modified provider would send them.
 
 @Suite struct PartitionTests {
-    private let uses = (ObjectNumbers.encrypt...ObjectNumbers.derive).map { ObjectAttribute($0, true) }
+    private let uses = (CKA.ENCRYPT...CKA.DERIVE).map { ObjectAttribute($0, true) }
     private let keyWrap = WireMechanism(Number.aesKeyWrap)
 
     /// The user `shop` is in slot 2.
@@ -37,11 +37,11 @@ import TokenHostLink
         try await PolicyHost.with { host in
             try await host.enableStorage()
             try publish(to: host)
-            let rules = uses + [ObjectAttribute(ObjectNumbers.extractable, true)]
+            let rules = uses + [ObjectAttribute(CKA.EXTRACTABLE, true)]
             let keys = [
                 try await host.key(1, rules: rules),
                 try await host.key(
-                    2, rules: rules + [ObjectAttribute(ObjectNumbers.partitionRule, number: 2)]),
+                    2, rules: rules + [ObjectAttribute(CKA.partitionRule, number: 2)]),
             ]
             let clients = [try host.connect(), try host.connect(as: "shop", slot: 2)]
             for (index, key) in keys.enumerated() {
@@ -93,7 +93,7 @@ import TokenHostLink
         try await PolicyHost.with { host in
             try publish(to: host) { $0.masterKeyUsers = ["cms"] }
             let master = try await host.key(
-                1, rules: uses + [ObjectAttribute(ObjectNumbers.masterKeyRule, true)])
+                1, rules: uses + [ObjectAttribute(CKA.masterKeyRule, true)])
             let plain = try await host.key(2, rules: uses)
             try expect(Number.ok, from: try host.connect(), mac(master))
             try expect(Number.functionNotPermitted, from: try host.connect(as: "web"), mac(master))
@@ -103,27 +103,27 @@ import TokenHostLink
 
     @Test func anUnwrapTemplateCannotBeAvoided() async throws {
         try await PolicyHost.with { host in
-            let required = try [ObjectAttribute(ObjectNumbers.extractable, false)].packed()
+            let required = try [ObjectAttribute(CKA.EXTRACTABLE, false)].packed()
             let key = try await host.key(
-                1, rules: uses + [ObjectAttribute(ObjectNumbers.unwrapTemplate, required)])
+                1, rules: uses + [ObjectAttribute(CKA.UNWRAP_TEMPLATE, required)])
             let application = try host.connect()
             let wrapped = try application.bytes(
                 .wrap(wrappingKey: key, keyWrap, key: try application.makeKey()))
-            let template = secretKeyTemplate.filter { $0.type != ObjectNumbers.valueLength }
+            let template = secretKeyTemplate.filter { $0.type != CKA.VALUE_LEN }
             try expect(
                 0xD1, from: application,
                 .unwrap(unwrappingKey: key, keyWrap, wrapped: wrapped, template: template))
             let carrier = try application.objects(
                 .unwrap(
                     unwrappingKey: key, keyWrap, wrapped: wrapped,
-                    template: template + [attribute(ObjectNumbers.carrier, yes)]))[0]
+                    template: template + [attribute(CKA.carrier, yes)]))[0]
             try expect(
                 Number.actionProhibited, from: application, mac(carrier),
                 .getAttributes(carrier, types: [0x161, 0x11]),
                 .copyObject(carrier, template: []), .wrap(wrappingKey: key, keyWrap, key: carrier))
             let exportable = ApplicationKey(
                 mechanism: Number.aesKeyGeneration,
-                template: [ObjectAttribute(ObjectNumbers.extractable, true)], publicTemplate: nil)
+                template: [ObjectAttribute(CKA.EXTRACTABLE, true)], publicTemplate: nil)
             try expect(0xD1, from: application, .keep(RequestID(high: 1, low: 1), exportable, carrier))
         }
     }

@@ -8,7 +8,7 @@ import Testing
 // The module gives each new object and session the lowest free handle, so a stale handle names another key.
 
 @Suite struct ReusedHandleTests {
-    private let uses = (ObjectNumbers.encrypt...ObjectNumbers.derive).map { ObjectAttribute($0, true) }
+    private let uses = (CKA.ENCRYPT...CKA.DERIVE).map { ObjectAttribute($0, true) }
     private let ecb = WireMechanism(0x1081)
     private let block = [UInt8](repeating: 7, count: 16)
 

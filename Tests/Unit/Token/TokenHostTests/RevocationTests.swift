@@ -6,15 +6,14 @@ import TokenHostLink
 // Work that began before a revocation: open operations, session keys and their packages.
 
 @Suite struct RevocationTests {
-    private typealias Rule = ObjectNumbers
 
-    private let uses = (ObjectNumbers.encrypt...ObjectNumbers.derive).map { ObjectAttribute($0, true) }
-    private let master = [ObjectAttribute(ObjectNumbers.masterKeyRule, true)]
+    private let uses = (CKA.ENCRYPT...CKA.DERIVE).map { ObjectAttribute($0, true) }
+    private let master = [ObjectAttribute(CKA.masterKeyRule, true)]
     private let ecb = WireMechanism(0x1081)
     private let block = [UInt8](repeating: 7, count: 16)
 
     private func state(_ state: KeyState) -> [ObjectAttribute] {
-        [ObjectAttribute(Rule.stateRule, Array(state.rawValue.utf8))]
+        [ObjectAttribute(CKA.stateRule, Array(state.rawValue.utf8))]
     }
 
     /// A login makes the token host read the policy at once.
@@ -79,7 +78,7 @@ import TokenHostLink
                 #expect(try application.code(.streamBegin(number, .encrypt, key: key, ecb)) == Number.ok)
                 #expect(try application.bytes(.streamUpdate(number, block)).count == 16)
             }
-            let moved = uses + master + [ObjectAttribute(Rule.partitionRule, number: 2)]
+            let moved = uses + master + [ObjectAttribute(CKA.partitionRule, number: 2)]
             try setRules(["suspended": master + state(.suspended), "moved": moved][change], on: host)
 
             let direct = change == "suspended" ? Number.functionNotPermitted : Number.keyHandleInvalid
@@ -109,7 +108,7 @@ import TokenHostLink
             let unwrapped = try application.objects(
                 .unwrap(
                     unwrappingKey: key, keyWrap, wrapped: wrapped,
-                    template: secretKeyTemplate.filter { $0.type != Rule.valueLength }))[0]
+                    template: secretKeyTemplate.filter { $0.type != CKA.VALUE_LEN }))[0]
             try setRules(state(.deactivated), on: host)
             #expect(try application.code(use(.decrypt, derived)) == Number.ok)
             #expect(try application.code(use(.encrypt, derived)) == Number.functionNotPermitted)
@@ -128,7 +127,7 @@ import TokenHostLink
             let derived = try derive(from: key, application)
             try setRules(nil, on: host)
             #expect(try application.code(use(.encrypt, derived)) == Number.ok)
-            try setRules(state(.suspended) + [ObjectAttribute(Rule.destroyedRule, true)], on: host)
+            try setRules(state(.suspended) + [ObjectAttribute(CKA.destroyedRule, true)], on: host)
             #expect(try application.code(use(.encrypt, derived)) == Number.functionNotPermitted)
             #expect(try application.code(.getAttributes(key, types: [0x100])) == Number.keyHandleInvalid)
         }

@@ -8,8 +8,6 @@ import Testing
 
 @testable import TokenOperations
 
-private typealias Number = ObjectNumbers
-
 /// A key that an application might ask for.
 struct ApplicationCase: Sendable, CustomTestStringConvertible {
     let testDescription: String
@@ -18,11 +16,11 @@ struct ApplicationCase: Sendable, CustomTestStringConvertible {
     init(_ name: String, _ mechanism: UInt64, uses: [UInt64], bytes: UInt64? = nil, isPair: Bool = false) {
         testDescription = name
         var template = uses.map { ObjectAttribute($0, true) }
-        if let bytes { template.append(ObjectAttribute(Number.valueLength, number: bytes)) }
+        if let bytes { template.append(ObjectAttribute(CKA.VALUE_LEN, number: bytes)) }
         let publicTemplate =
             mechanism == 0
-            ? [ObjectAttribute(Number.modulusBits, number: 2_048)]
-            : [ObjectAttribute(Number.ecParameters, Self.prime256)]
+            ? [ObjectAttribute(CKA.MODULUS_BITS, number: 2_048)]
+            : [ObjectAttribute(CKA.EC_PARAMS, Self.prime256)]
         key = ApplicationKey(
             mechanism: mechanism, template: template, publicTemplate: isPair ? publicTemplate : nil)
     }
@@ -31,17 +29,17 @@ struct ApplicationCase: Sendable, CustomTestStringConvertible {
     static let prime256: [UInt8] = [0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07]
 
     static let all = [
-        ApplicationCase("AES that encrypts", 0x1080, uses: [Number.encrypt], bytes: 32),
-        ApplicationCase("AES that decrypts", 0x1080, uses: [Number.decrypt], bytes: 16),
-        ApplicationCase("AES that signs", 0x1080, uses: [Number.sign], bytes: 24),
-        ApplicationCase("AES that derives", 0x1080, uses: [Number.derive], bytes: 32),
-        ApplicationCase("triple DES that signs", 0x131, uses: [Number.sign]),
-        ApplicationCase("secret of 20 bytes", 0x350, uses: [Number.sign, Number.verify], bytes: 20),
-        ApplicationCase("RSA that signs", 0, uses: [Number.sign], isPair: true),
-        ApplicationCase("RSA that decrypts", 0, uses: [Number.decrypt], isPair: true),
-        ApplicationCase("RSA that unwraps", 0, uses: [Number.unwrap], isPair: true),
-        ApplicationCase("EC that signs", 0x1040, uses: [Number.sign], isPair: true),
-        ApplicationCase("EC that derives", 0x1040, uses: [Number.derive], isPair: true),
+        ApplicationCase("AES that encrypts", 0x1080, uses: [CKA.ENCRYPT], bytes: 32),
+        ApplicationCase("AES that decrypts", 0x1080, uses: [CKA.DECRYPT], bytes: 16),
+        ApplicationCase("AES that signs", 0x1080, uses: [CKA.SIGN], bytes: 24),
+        ApplicationCase("AES that derives", 0x1080, uses: [CKA.DERIVE], bytes: 32),
+        ApplicationCase("triple DES that signs", 0x131, uses: [CKA.SIGN]),
+        ApplicationCase("secret of 20 bytes", 0x350, uses: [CKA.SIGN, CKA.VERIFY], bytes: 20),
+        ApplicationCase("RSA that signs", 0, uses: [CKA.SIGN], isPair: true),
+        ApplicationCase("RSA that decrypts", 0, uses: [CKA.DECRYPT], isPair: true),
+        ApplicationCase("RSA that unwraps", 0, uses: [CKA.UNWRAP], isPair: true),
+        ApplicationCase("EC that signs", 0x1040, uses: [CKA.SIGN], isPair: true),
+        ApplicationCase("EC that derives", 0x1040, uses: [CKA.DERIVE], isPair: true),
     ]
 }
 

@@ -6,8 +6,6 @@ import Testing
 
 @testable import TokenOperations
 
-private typealias Number = ObjectNumbers
-
 extension Bench {
     private func offer(_ handle: ObjectHandle, as number: UInt64) {
         let key = SuppliedKey()
@@ -69,8 +67,8 @@ extension Bench {
     private static func key(
         _ mechanism: UInt64, bytes: UInt64? = nil, label: String = "till", uses: [UInt64] = []
     ) -> ApplicationKey {
-        var template = [ObjectAttribute(Number.label, Array(label.utf8))]
-        if let bytes { template.append(ObjectAttribute(Number.valueLength, number: bytes)) }
+        var template = [ObjectAttribute(CKA.LABEL, Array(label.utf8))]
+        if let bytes { template.append(ObjectAttribute(CKA.VALUE_LEN, number: bytes)) }
         template += uses.map { ObjectAttribute($0, true) }
         var key = ApplicationKey(mechanism: mechanism, template: template, publicTemplate: nil)
         key.isImported = true
@@ -78,8 +76,8 @@ extension Bench {
     }
 
     private static let secrets = [
-        key(0x1080, bytes: 32), key(0x1080, bytes: 16, uses: [Number.derive]), key(0x130), key(0x131),
-        key(0x131, uses: [Number.sign]), key(0x350, bytes: 20), key(0x350, bytes: 64),
+        key(0x1080, bytes: 32), key(0x1080, bytes: 16, uses: [CKA.DERIVE]), key(0x130), key(0x131),
+        key(0x131, uses: [CKA.SIGN]), key(0x350, bytes: 20), key(0x350, bytes: 64),
     ]
 
     /// The object identifiers of P-256, P-384, P-521 (RFC 5480 §2.1.1.1) and secp256k1 (SEC 2 §A.2.1).
@@ -104,32 +102,32 @@ extension Bench {
         #expect(key.problem == nil)
         _ = try source.offer(key, 77)
         let packaged = try source.package(key, 77, for: destination)
-        #expect(packaged.attributes.number(Number.valueLength).map { Int($0) } == key.secretBytes)
+        #expect(packaged.attributes.number(CKA.VALUE_LEN).map { Int($0) } == key.secretBytes)
         try expectCopy(of: key, packaged, on: destination)
     }
 
     @Test(arguments: curves) func thePublicPointFollowsFromSignatures(curve: [UInt8]) throws {
         let (source, destination) = (try Bench(), try Bench())
-        let key = Self.key(0x1040, uses: [Number.derive])
+        let key = Self.key(0x1040, uses: [CKA.DERIVE])
         let point = try source.offer(key, 78, curve: curve)
         let packaged = try source.package(key, 78, for: destination)
-        #expect(packaged.attributes.value(Number.ecPoint) == point)
+        #expect(packaged.attributes.value(CKA.EC_POINT) == point)
         try expectCopy(of: key, packaged, on: destination)
     }
 
     @Test func anRSAKeyTellsItsPublicHalfItself() throws {
         let (source, destination) = (try Bench(), try Bench())
-        let key = Self.key(0, uses: [Number.decrypt])
+        let key = Self.key(0, uses: [CKA.DECRYPT])
         let modulus = try source.offer(key, 79)
         let packaged = try source.package(key, 79, for: destination)
-        #expect(packaged.attributes.value(Number.modulus) == modulus)
+        #expect(packaged.attributes.value(CKA.MODULUS) == modulus)
         try expectCopy(of: key, packaged, on: destination)
     }
 
     /// What is a master key by its label is proved and imported as one.
     @Test(arguments: [(0x1080 as UInt64, KeyAlgorithm.aes256), (0x131, .desEDE3), (0x130, .desEDE2)])
     func aGivenMasterKeyRepeatsTheProofOfMasterKeys(mechanism: UInt64, algorithm: KeyAlgorithm) throws {
-        for uses in [[], [Number.derive], [Number.encrypt, Number.decrypt]] {
+        for uses in [[], [CKA.DERIVE], [CKA.ENCRYPT, CKA.DECRYPT]] {
             let (source, destination) = (try Bench(), try Bench())
             let key = Self.key(
                 mechanism, bytes: mechanism == 0x1080 ? 32 : nil, label: "CMS MK 00", uses: uses)

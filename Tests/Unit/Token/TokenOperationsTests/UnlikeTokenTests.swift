@@ -96,7 +96,7 @@ import Testing
         #expect(luna?[.valueLength] == 32)
         let pair = UnwrapForms(
             Template { $0[.keyType] = .ec },
-            publicHalf: [ObjectAttribute(ObjectNumbers.ecPoint, [4, 1, 9])])
+            publicHalf: [ObjectAttribute(CKA.EC_POINT, [4, 1, 9])])
         let point = AttributeKey<[UInt8]>(AttributeType(0xD5A0_DB00))
         let nss = try accepted(pair, refusing: .templateIncomplete) { $0[point] != nil }
         #expect(nss?[point] == [4, 1, 9])

@@ -3,7 +3,7 @@ import Testing
 
 // Endpoints of different makers in one cluster. SoftHSM does everything, NSS everything as well though it lists less,
 // opencryptoki encrypts with master keys where others derive, and no key ever comes to a TPM or leaves it
-// (docs/operate/hsms.md).
+// (docs/reference/hsm-compatibility.md).
 
 extension ClusterScenarios {
     @Suite struct UnlikeEndpointTests {

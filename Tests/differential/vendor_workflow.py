@@ -16,7 +16,7 @@ MIXED = {"hsm-a": "primus-import-only", "hsm-b": "luna", "hsm-c": "aws", "hsm-d"
 
 
 def documented(preset):
-    lines = (REPOSITORY / "docs/operate/hsms.md").read_text().splitlines()
+    lines = (REPOSITORY / "docs/reference/hsm-compatibility.md").read_text().splitlines()
     row = next(line for line in lines if line.startswith(f"| `{preset}` |"))
     return [cell.strip() for cell in row.split("|")[2:-1]]
 
@@ -148,4 +148,4 @@ def run_workflow(options, preset):
             work.read_derived_key,
             work.fail_over,
         )
-        expect(["Yes" if step() else "No" for step in steps], documented(preset), "the row in docs/operate/hsms.md")
+        expect(["Yes" if step() else "No" for step in steps], documented(preset), "the row in hsm-compatibility.md")

@@ -1,4 +1,4 @@
-// What a token must list before master keys can live on it (docs/PKCS11.md repeats the table for people).
+// What a token must list before master keys can live on it (see docs/reference/hsm-compatibility.md).
 // `EndpointProfile` says what it does with them.
 
 /// A mechanism that the cluster uses on every endpoint with master keys.

@@ -5,7 +5,7 @@
 //   3. Otherwise the token encrypts single blocks under the master (by derivation where it may derive, else by
 //      encryption) and they are chained here; what stands in between is zeroed.
 // A master key that may only derive is no barrier by itself: whoever can derive a readable key from chosen data has its
-// codebook (docs/THREAT_MODEL.md).
+// codebook (docs/operate/key-exposure.md).
 
 import ClusterModel
 import Diversification

@@ -30,7 +30,7 @@ extension Simulation {
         guard let pause = swarm.endpointWork.pause else { return }
         plan(after: faultDice.between(100_000, 2 * pause), "operator of endpoints") { simulation in
             guard simulation.isFaulty else { return }
-            // New commands are for clusters whose nodes all know them (docs/operate/upkeep.md).
+            // New commands are for clusters whose nodes all know them (docs/operate/upgrade.md).
             if !simulation.isUpgrading { simulation.changeEndpoints() }
             simulation.planEndpointWork()
         }

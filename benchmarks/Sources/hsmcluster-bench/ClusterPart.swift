@@ -145,7 +145,7 @@ struct ClusterPart {
         let before = kinds.map { $0.processes.map { ProcessCost(of: $0) } }
         try await Task.sleep(for: .seconds(seconds))
         var table = BenchReport.Table(columns: [
-            "program", "processes", "share of a core, each", "maximum resident MiB",
+            "program", "processes", "median share of a core", "maximum resident MiB",
         ])
         for (kind, before) in zip(kinds, before) {
             let after = kind.processes.map { ProcessCost(of: $0) }
@@ -161,7 +161,7 @@ struct ClusterPart {
             let isNode = kind.name == "hsmclusterd"
             if isNode {
                 section.ratios.append(
-                    .init("idle node: % of a core", of: [shares.max() ?? 0], goal: 2, isMost: true))
+                    .init("idle node: maximum % of a core", of: [shares.max() ?? 0], goal: 2, isMost: true))
             }
             section.ratios.append(
                 .init(

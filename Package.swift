@@ -157,6 +157,9 @@ let package = Package(
             name: "TransportSecurity", dependencies: ["ClusterModel", "COpenSSL"],
             path: "Sources/Links/TransportSecurity"),
         .target(
+            name: "HTTPSSecurity", dependencies: ["TransportSecurity", nioSSL],
+            path: "Sources/Links/HTTPSSecurity"),
+        .target(
             name: "ClusterTransport", dependencies: ["ClusterModel", "TransportSecurity"],
             path: "Sources/Links/ClusterTransport"),
         .target(
@@ -165,13 +168,18 @@ let package = Package(
             path: "Sources/Links/ApplicationLink"),
         .target(
             name: "TokenHostLink",
-            dependencies: ["ClusterModel", "ManagementModel", "WireFormat", "CProcess"],
+            dependencies: ["ClusterModel", "WireFormat", "CProcess"],
             path: "Sources/Links/TokenHostLink"),
         .target(
             name: "ClusterConfiguration",
             dependencies: [
-                "ClusterModel", "Failover", "ManagementModel", .product(name: "Yams", package: "Yams"),
+                "ClusterModel", "Failover", .product(name: "Yams", package: "Yams"),
             ], path: "Sources/Node/ClusterConfiguration"),
+        // Separate, so that the token host and the configuration do not depend on ManagementModel.
+        .target(
+            name: "ModuleDiscovery",
+            dependencies: ["ClusterConfiguration", "ManagementModel", "TokenHostLink"],
+            path: "Sources/Node/ModuleDiscovery"),
         .target(
             name: "SystemdNotify", dependencies: ["CSystemd", logging], path: "Sources/Node/SystemdNotify"),
         .target(
@@ -192,13 +200,13 @@ let package = Package(
         .target(
             name: "EtcdClient",
             dependencies: [
-                "ClusterModel", "ClusterConfiguration", "EtcdLog", asyncHTTPClient, nioCore, nioPosix,
-                nioHTTP1, nioSSL,
+                "ClusterModel", "ClusterConfiguration", "EtcdLog", "HTTPSSecurity", "TransportSecurity",
+                asyncHTTPClient, nioCore, nioPosix, nioHTTP1, nioSSL,
             ], path: "Sources/Node/EtcdClient"),
         .target(
             name: "Coordinator",
             dependencies: [
-                "EtcdClient", "EtcdLog",
+                "EtcdLog", "ModuleDiscovery",
                 "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
                 "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
                 "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
@@ -208,7 +216,7 @@ let package = Package(
         .target(
             name: "ManagementAPI",
             dependencies: [
-                "CardLists",
+                "CardLists", "HTTPSSecurity",
                 "ClusterModel", "ManagementModel", "TransportSecurity",
                 .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "HummingbirdCore", package: "hummingbird"),
@@ -220,8 +228,8 @@ let package = Package(
         .target(
             name: "ManagementClient",
             dependencies: [
-                "ClusterModel", "ManagementModel", "TransportSecurity", asyncHTTPClient, nioCore, nioPosix,
-                nioHTTP1, nioSSL,
+                "ClusterModel", "HTTPSSecurity", "ManagementModel", "TransportSecurity", asyncHTTPClient,
+                nioCore, nioPosix, nioHTTP1, nioSSL,
             ], path: "Sources/Clients/ManagementClient"),
         // Smart cards in this machine's readers.
         .target(
@@ -240,7 +248,7 @@ let package = Package(
         .executableTarget(
             name: "hsmclusterd",
             dependencies: [
-                "ClusterModel", "ClusterConfiguration", "Coordinator", "ManagementAPI",
+                "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "ManagementAPI",
                 "ManagementModel", "SystemdNotify", "TransportSecurity", "CProcess",
                 arguments, logging, lifecycle, nioCore,
             ], path: "Sources/Programs/hsmclusterd"),
@@ -252,7 +260,7 @@ let package = Package(
             dependencies: [
                 "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
                 "CProcess", "Failover",
-                "ManagementModel",
+                "ManagementModel", "ModuleDiscovery",
                 "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RecoveryKit", "RingLink",
                 "TokenHostLink",
                 "TransportSecurity",
@@ -360,6 +368,13 @@ let package = Package(
             dependencies: ["CertificateFixture", "ClusterModel", "ClusterTransport", "TransportSecurity"],
             path: "Tests/Unit/Links/ClusterTransportTests"),
         .testTarget(
+            name: "HTTPSSecurityTests",
+            dependencies: [
+                "CertificateFixture", "HTTPSSecurity", "TransportSecurity", nioCore, nioSSL,
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOTLS", package: "swift-nio"),
+            ], path: "Tests/Unit/Links/HTTPSSecurityTests"),
+        .testTarget(
             name: "CertificateAuthorityTests",
             dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"],
             path: "Tests/Unit/Clients/CertificateAuthorityTests"),
@@ -448,6 +463,9 @@ let package = Package(
             name: "ChildProcessTests", dependencies: ["ChildProcess"],
             path: "Tests/Unit/Support/ChildProcessTests"),
         .testTarget(
+            name: "ScriptTests", dependencies: ["ChildProcess", "Repository"],
+            path: "Tests/Unit/Repository/ScriptTests"),
+        .testTarget(
             name: "TidyTests", dependencies: ["Repository"] + pinnedOnly,
             path: "Tests/Unit/Repository/TidyTests"),
         .testTarget(
@@ -493,4 +511,31 @@ if Context.environment["HSMCLUSTER_STATIC_RUNTIME"] != nil {
     for target in package.targets where target.type == .executable {
         target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] + indirect.map { .linkedLibrary($0) }
     }
+}
+
+// `swift build --product` takes one name, and consecutive builds leave processors idle at the end of each. So
+// build_products (cluster/local/packages.sh) lists products in this variable, and the package then contains only those.
+if let names = Context.environment["HSMCLUSTER_PRODUCTS"]?.split(separator: " ").map(String.init) {
+    package.products.removeAll { !names.contains($0.name) }
+    var needed: Set<String> = []
+    var pending = names.flatMap { name in
+        (package.products.first { $0.name == name } as? Product.Library)?.targets ?? [name]
+    }
+    while let name = pending.popLast() {
+        guard needed.insert(name).inserted else { continue }
+        guard let target = package.targets.first(where: { $0.name == name }) else {
+            fatalError("HSMCLUSTER_PRODUCTS: no product or target is named \(name)")
+        }
+        for case .byNameItem(let dependency, _) in target.dependencies { pending.append(dependency) }
+    }
+    // A test target, which is not built, names the packages of the omitted targets to prevent warnings about them.
+    var external: [String: Target.Dependency] = [:]
+    for dependency in package.targets.flatMap(\.dependencies) {
+        if case .productItem(let name, _, _, _) = dependency { external[name] = dependency }
+    }
+    package.targets.removeAll { !needed.contains($0.name) && $0.type != .plugin }
+    package.targets.append(
+        .testTarget(
+            name: "TidyTests", dependencies: external.sorted { $0.key < $1.key }.map(\.value),
+            path: "Tests/Unit/Repository/TidyTests"))
 }

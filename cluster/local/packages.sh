@@ -101,7 +101,7 @@ is_installed() {
     esac
 }
 
-# install_missing ASSUME_YES LIST...: silent when nothing is missing.
+# install_missing ASSUME_YES LIST...: silent when nothing is missing. A failure ends the script.
 install_missing() {
     local assume_yes=$1 package witness why list answer
     local -a missing=() prefix=()
@@ -116,34 +116,58 @@ install_missing() {
     done
     if ((${#missing[@]} == 0)); then return; fi
     if ! command -v apt-get >/dev/null; then
-        fail "this is not a Debian system (no apt-get): install the equivalents of ${missing[*]} yourself"
+        abort_script "this is not a Debian system (no apt-get): install the equivalents of ${missing[*]} yourself"
     fi
     if ((EUID != 0)); then
         if ! command -v sudo >/dev/null; then
-            fail "installing needs root and there is no sudo; as root, run: apt-get install ${missing[*]}"
+            abort_script "installing needs root and there is no sudo; as root, run: apt-get install ${missing[*]}"
         fi
         prefix=(sudo)
     fi
     if [[ $assume_yes != yes && -t 0 && -t 1 ]]; then
         read -r -p "Install them now? [Y/n] " answer
-        if [[ $answer == [nN]* ]]; then fail "nothing installed; these are needed: ${missing[*]}"; fi
+        if [[ $answer == [nN]* ]]; then abort_script "nothing installed; these are needed: ${missing[*]}"; fi
     fi
     step "Installing ${missing[*]}"
-    apt_quietly "${prefix[@]}" apt-get update
-    apt_quietly "${prefix[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${missing[@]}"
+    run_apt "${prefix[@]}" env LC_ALL=C apt-get update
+    run_apt "${prefix[@]}" env LC_ALL=C DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y --no-install-recommends "${missing[@]}"
 }
 
-# apt's hundred lines interest nobody unless it fails.
-apt_quietly() {
-    local log
-    log=$(mktemp)
-    if ! "$@" </dev/null >"$log" 2>&1; then
-        tail -n 20 -- "$log" >&2
-        rm -f -- "$log"
-        fail "failed: $*"
-    fi
-    rm -f -- "$log"
+# run_apt COMMAND...: shows apt's output only if it fails, and repeats the command while another process holds one of
+# apt's locks. apt's own DPkg::Lock::Timeout does not cover the locks of the package lists and the download cache.
+run_apt() {
+    local output lock limit=${HSMCLUSTER_APT_LOCK_SECONDS:-600} start=$SECONDS announced=no
+    until output=$("$@" </dev/null 2>&1); do
+        if ! lock=$(grep -m 1 '^E: Could not get lock' <<<"$output"); then
+            tail -n 20 <<<"$output" >&2
+            abort_script "failed: $*"
+        fi
+        if ((SECONDS - start >= limit)); then
+            abort_script "the package manager is still locked after $limit seconds: ${lock#E: }"
+        fi
+        if [[ $announced == no ]]; then
+            warn "waiting up to $limit seconds for the package manager: ${lock#E: }"
+            announced=yes
+        fi
+        sleep 1
+    done
 }
+
+# Like fail, but in a subshell it also ends the enclosing subshells and the script, which might ignore an exit status.
+abort_script() {
+    local process=$BASHPID
+    local -a enclosing=()
+    warn "$*"
+    while ((process > 1 && process != $$)); do
+        process=$(awk '$1 == "PPid:" { print $2 }' "/proc/$process/status") || break
+        enclosing=("$process" "${enclosing[@]}")
+    done
+    # If the script has ended already, the ancestors belong to another program.
+    if ((process == $$ && ${#enclosing[@]} > 0)); then kill -USR1 "${enclosing[@]}"; fi
+    exit 1
+}
+trap 'exit 1' USR1
 
 check_swift() {
     local version
@@ -160,3 +184,12 @@ check_swift() {
 # The options of every build, the same everywhere so that one build serves `up` and the tests.
 # CI omits debug information, which takes minutes to generate and is stripped from the package in any case.
 readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error ${CI:+-debug-info-format none})
+
+# build_products CONFIGURATION 'PRODUCT...' [OPTION...]: builds the products in one invocation, so that their modules
+# compile in parallel, and prints the folder that contains them. Progress goes to standard error.
+build_products() {
+    local -a command=(env "HSMCLUSTER_PRODUCTS=$2" swift build --package-path "$REPOSITORY" -c "$1"
+        "${BUILD_OPTIONS[@]}" "${@:3}")
+    "${command[@]}" >&2 || fail "the build failed; the compiler's messages are above"
+    "${command[@]}" --show-bin-path
+}

@@ -1,6 +1,7 @@
 // Loads the client's certificate files before anything is sent, so that a missing or wrong file is named instead of
 // surfacing as a failed handshake.
 
+import HTTPSSecurity
 import NIOSSL
 import TransportSecurity
 
@@ -11,19 +12,13 @@ enum ClientCertificates {
     ) throws(ManagementClientError) -> (tls: TLSConfiguration, anchors: TrustAnchors) {
         do {
             let anchors = try TrustAnchors(configuration.authorityFile)
-            var tls = TLSConfiguration.makeClientConfiguration()
-            tls.minimumTLSVersion = .tlsv13
-            tls.trustRoots = .file(anchors.path)
-            tls.certificateVerification = .fullVerification
+            // A client with a token needs no certificate.
+            let identity =
+                configuration.certificateFile.isEmpty ? nil : try ExportedIdentity(configuration.identity)
+            var tls = try TLSConfiguration.client(
+                identity, trusting: anchors, minimumVersion: TLSPolicy.version)
             // A node that hangs does not say goodbye; nobody should wait for that.
             tls.shutdownTimeout = .milliseconds(200)
-            // Whoever has a token needs no certificate.
-            guard !configuration.certificateFile.isEmpty else { return (tls, anchors) }
-            let identity = try ExportedIdentity(configuration.identity)
-            tls.certificateChain = try identity.chain.map {
-                .certificate(try NIOSSLCertificate(bytes: $0, format: .der))
-            }
-            tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: identity.key.bytes(), format: .der))
             return (tls, anchors)
         } catch {
             throw ManagementClientError(

@@ -27,7 +27,8 @@ extension Library {
         filled.cryptokiVersion = CK_VERSION(major: 2, minor: 40)
         pad("HSMCluster", into: &filled.manufacturerID)
         pad("Cluster of HSMs", into: &filled.libraryDescription)
-        filled.libraryVersion = CK_VERSION(major: 0, minor: 1)
+        filled.libraryVersion = CK_VERSION(
+            major: SoftwareVersion.number.major, minor: SoftwareVersion.number.minor)
         info.pointee = filled
     }
 

@@ -11,9 +11,3 @@ extension Identifier128 {
         return Identifier128(high: high, low: low)
     }
 }
-
-/// The version of this software, as programs report it.
-package enum SoftwareVersion {
-    /// Semantic version of the source tree.
-    package static let current = "0.1.0"
-}

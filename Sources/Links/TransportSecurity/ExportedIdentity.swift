@@ -47,10 +47,30 @@
         private let descriptor: Int32
         package var path: String { "/proc/self/fd/\(descriptor)" }
 
-        package init(_ authorityPath: String) throws(TransportSetupError) {
+        package convenience init(_ authorityPath: String) throws(TransportSetupError) {
             let list = try CertificateList(path: authorityPath)
             defer { withExtendedLifetime(list) {} }
-            let text = list.certificates.flatMap { certificate in
+            try self.init(list.certificates, from: authorityPath)
+        }
+
+        /// Takes any number of certificates in DER. `authorityPath` names their source in errors.
+        package convenience init(der: [[UInt8]], from authorityPath: String) throws(TransportSetupError) {
+            let certificates = der.compactMap { bytes in
+                bytes.withUnsafeBufferPointer {
+                    var start = $0.baseAddress
+                    return d2i_X509(nil, &start, $0.count)
+                }
+            }
+            defer { for certificate in certificates { X509_free(certificate) } }
+            guard certificates.count == der.count else {
+                throw .notPEM(path: authorityPath, expected: "CERTIFICATE")
+            }
+            try self.init(certificates, from: authorityPath)
+        }
+
+        private init(_ certificates: [OpaquePointer], from authorityPath: String) throws(TransportSetupError)
+        {
+            let text = certificates.flatMap { certificate in
                 for purpose in [NID_server_auth, NID_client_auth] {
                     X509_add1_trust_object(certificate, OBJ_nid2obj(purpose))
                 }

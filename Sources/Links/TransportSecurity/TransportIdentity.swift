@@ -55,10 +55,6 @@ package final class TLSContext: @unchecked Sendable {
     /// When the own certificates end.
     package let validity: CertificateValidity
 
-    /// Longest chain between a node's certificate and the authority.
-    private static let maxChainDepth: Int32 = 4
-    private static let securityLevel: Int32 = 2
-
     /// Reads the files of a node.
     /// - Throws: the first thing wrong with them.
     package convenience init(
@@ -103,11 +99,11 @@ package final class TLSContext: @unchecked Sendable {
             throw .refusedByOpenSSL(path: "TLS", reason: OpenSSLErrors.text(of: OpenSSLErrors.first()))
         }
         pointer = context
-        SSL_CTX_set_security_level(context, TLSContext.securityLevel)
+        SSL_CTX_set_security_level(context, TLSPolicy.openSSLSecurityLevel)
         COpenSSL_forbid_resumption(context)
         COpenSSL_set_write_modes(context)
-        COpenSSL_require_peer_certificate(context, TLSContext.maxChainDepth)
-        guard COpenSSL_require_tls13(context) == 1 else {
+        COpenSSL_require_peer_certificate(context, TLSPolicy.openSSLChainDepth)
+        guard setVersion(), setSignatureSchemes() else {
             throw .refusedByOpenSSL(path: "TLS 1.3", reason: OpenSSLErrors.text(of: OpenSSLErrors.first()))
         }
         for authority in authorities.certificates
@@ -127,6 +123,23 @@ package final class TLSContext: @unchecked Sendable {
     }
 
     deinit { SSL_CTX_free(pointer) }
+
+    private func setVersion() -> Bool {
+        [SSL_CTRL_SET_MIN_PROTO_VERSION, SSL_CTRL_SET_MAX_PROTO_VERSION].allSatisfy {
+            SSL_CTX_ctrl(pointer, $0, .init(TLSPolicy.version.rawValue), nil) == 1
+        }
+    }
+
+    private func setSignatureSchemes() -> Bool {
+        func set(_ names: [String]) -> Bool {
+            var list = Array(names.joined(separator: ":").utf8) + [0]
+            return SSL_CTX_ctrl(pointer, SSL_CTRL_SET_SIGALGS_LIST, 0, &list) == 1
+        }
+        // One unknown name would fail the whole list.
+        let available = TLSPolicy.openSSLSignatureSchemes.filter { set([$0]) }
+        OpenSSLErrors.clear()
+        return set(TLSPolicy.signatureSchemes.map { $0.name } + available)
+    }
 
     private func refusal(of path: String) -> TransportSetupError {
         .refusedByOpenSSL(path: path, reason: OpenSSLErrors.text(of: OpenSSLErrors.first()))

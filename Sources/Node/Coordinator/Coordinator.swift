@@ -51,12 +51,13 @@ package final class Coordinator: Sendable {
     ///   - configuration: as read from its file.
     ///   - tokenHostProgram: the path of `hsmtokend`.
     ///   - tokenHostSocket: where a service manager starts it; nil for children of this process.
+    ///   - etcd: the client for `configuration.etcd`; nil if etcd is not configured.
     /// - Throws: `StorageError`, `RecoveryProblem`, `CatalogRowError`, `TransportSetupError` or `CoordinatorError`,
     ///   each
     ///   saying what to do.
     package init(
         configuration: NodeConfiguration, tokenHostProgram: String, tokenHostSocket: String? = nil,
-        logger: Logger
+        etcd: (any EtcdExecutor)?, logger: Logger
     ) throws {
         self.configuration = configuration
         self.logger = logger
@@ -100,7 +101,8 @@ package final class Coordinator: Sendable {
         let queue = DispatchQueue(
             label: "hsmcluster.node", qos: .userInitiated, target: ClusterTransport.sourceQueue)
         let loop = NodeLoop(
-            node: node, etcd: EtcdRuntime(configuration), access: AccessBoard(configuration),
+            node: node, etcd: EtcdRuntime(cluster: configuration.cluster, client: etcd),
+            access: AccessBoard(configuration),
             audit: AuditSpool(directory: stateDirectory, logger: logger), queue: queue, logger: logger)
         self.loop = loop
         let transport = try Self.transport(configuration, node, queue) { event in

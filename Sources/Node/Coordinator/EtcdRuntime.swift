@@ -1,6 +1,4 @@
-import ClusterConfiguration
 import Dispatch
-import EtcdClient
 import EtcdLog
 import LogModel
 import NodeCore
@@ -10,14 +8,12 @@ import NodeCore
 
 final class EtcdRuntime: Sendable {
     private let cluster: String
-    private let client: EtcdClient?
+    private let client: (any EtcdExecutor)?
     private static let checkPeriod = DispatchTimeInterval.seconds(2)
 
-    init(_ configuration: NodeConfiguration) {
-        cluster = configuration.cluster
-        client = configuration.etcd.map {
-            EtcdClient($0, cluster: configuration.cluster, node: configuration.node)
-        }
+    init(cluster: String, client: (any EtcdExecutor)?) {
+        self.cluster = cluster
+        self.client = client
     }
 
     var unreachableEndpoints: [String] { client?.unreachableEndpoints ?? [] }
@@ -25,7 +21,7 @@ final class EtcdRuntime: Sendable {
     func execute(_ calls: [any LogCall], for loop: NodeLoop) {
         for case let call as EtcdCall in calls {
             let id = call.id
-            let deliver: EtcdClient.Completion = { response in
+            let deliver: EtcdExecutor.Completion = { response in
                 loop.queue.async { loop.take(.logCallCompleted(EtcdResult(id: id, response: response))) }
             }
             if let client {

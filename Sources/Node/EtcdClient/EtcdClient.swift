@@ -10,9 +10,7 @@ import Synchronization
 
 // Executes the calls of `EtcdLog`. It uses one member until that fails, and then tries each of the others once.
 
-package final class EtcdClient: Sendable {
-    package typealias Completion = @Sendable (EtcdResult.Response) -> Void
-
+package final class EtcdClient: EtcdExecutor {
     private struct State {
         var connection: Result<EtcdConnection, EtcdFailure>
         var member = 0
@@ -47,12 +45,10 @@ package final class EtcdClient: Sendable {
         return "prefix \(configuration.prefix) of etcd cluster \(String(id, radix: 16))"
     }
 
-    /// The endpoints that failed the last `checkEndpoints`.
     package var unreachableEndpoints: [String] {
         state.withLock { $0.unreachable }.sorted().map { configuration.endpoints[$0] }
     }
 
-    /// Contacts every member, so that a wrong address is noticed before a failover needs it.
     package func checkEndpoints() {
         guard configuration.user == nil || state.withLock({ $0.login?.isDone == true }) else { return }
         for member in configuration.endpoints.indices {
@@ -69,7 +65,6 @@ package final class EtcdClient: Sendable {
         }
     }
 
-    /// Reconnects if the certificates or the password have changed and are usable. Blocks on the file system.
     package func reloadCredentials() {
         let current = state.withLock { try? $0.connection.get() }
         do throws(EtcdFailure) {
@@ -82,7 +77,6 @@ package final class EtcdClient: Sendable {
         }
     }
 
-    /// Does not block. `completion` runs on another thread.
     package func execute(_ request: EtcdCall.Request, _ completion: @escaping Completion) {
         Self.loop.execute { self.begin(request, completion) }
     }

@@ -3,10 +3,12 @@ import ClusterConfiguration
 import ClusterModel
 import EtcdLog
 import Foundation
+import HTTPSSecurity
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
+import TransportSecurity
 
 // HTTP connections to etcd with one set of credentials. The client replaces the object when the files change.
 
@@ -75,14 +77,18 @@ final class EtcdConnection: Sendable {
 
     let credentials: Credentials
     let http: HTTPClient
+    /// `http` reads these when it connects.
+    private let anchors: TrustAnchors?
 
     init(_ credentials: Credentials, on loop: any EventLoop) throws(EtcdFailure) {
-        var tls = TLSConfiguration.makeClientConfiguration()
-        tls.minimumTLSVersion = .tlsv12
+        var tls: TLSConfiguration
         do {
-            tls.trustRoots =
-                try credentials.authority.map { .certificates(try NIOSSLCertificate.fromPEMBytes($0)) }
-                ?? .default
+            anchors = try credentials.authority.map {
+                try TrustAnchors(
+                    der: NIOSSLCertificate.fromPEMBytes($0).map { try $0.toDERBytes() },
+                    from: "controlPlane.etcd.tls")
+            }
+            tls = try .client(trusting: anchors, minimumVersion: TLSPolicy.legacyVersion)
             if let certificate = credentials.certificate, let key = credentials.key {
                 tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map {
                     .certificate($0)
@@ -105,7 +111,7 @@ final class EtcdConnection: Sendable {
         http = HTTPClient(eventLoopGroup: loop, configuration: settings)
     }
 
-    deinit { http.shutdown { _ in } }
+    deinit { http.shutdown { [anchors] _ in withExtendedLifetime(anchors) {} } }
 
     static func request(_ url: String, _ body: String, token: String?) throws -> HTTPClient.Request {
         // With this metadata, a member without a leader fails at once and closes its watches.

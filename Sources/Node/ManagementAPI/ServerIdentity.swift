@@ -1,6 +1,7 @@
 // What the server proves itself with, and whom it trusts. Certificates end and authorities change while the node goes
 // on for years, so each connection takes what is the latest when it comes.
 
+import HTTPSSecurity
 import HummingbirdCore
 import Logging
 import NIOCore
@@ -47,20 +48,13 @@ final class ServerIdentity: Sendable {
         defer { withExtendedLifetime(anchors) {} }
         let unsupported = ManagementServerError(
             description:
-                "HTTPS cannot use \(configuration.certificateFile). Issue it for an RSA, P-256, P-384 or Ed25519 key."
+                "HTTPS cannot use \(configuration.certificateFile). Issue it for an RSA, P-256, P-384, P-521 or Ed25519 key."
         )
-        guard let chain = try? identity.chain.map({ try NIOSSLCertificate(bytes: $0, format: .der) }),
-            let key = try? NIOSSLPrivateKey(bytes: identity.key.bytes(), format: .der)
+        let minimum = configuration.allowsTLS12 ? TLSPolicy.legacyVersion : TLSPolicy.version
+        guard var tls = try? TLSConfiguration.server(identity, trusting: anchors, minimumVersion: minimum)
         else { throw unsupported }
-        var tls = TLSConfiguration.makeServerConfiguration(
-            certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
-        tls.minimumTLSVersion = configuration.allowsTLS12 ? .tlsv12 : .tlsv13
-        tls.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
-        tls.trustRoots = .file(anchors.path)
         // A client that went away does not say goodbye; stopping the node should not wait for that.
         tls.shutdownTimeout = .seconds(1)
-        // Whoever has no certificate may have a token.
-        tls.certificateVerification = .optionalVerification
         guard let context = try? NIOSSLContext(configuration: tls) else { throw unsupported }
         return context
     }

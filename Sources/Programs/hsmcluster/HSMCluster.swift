@@ -3,6 +3,7 @@
 
 import ArgumentParser
 import CProcess
+import ClusterModel
 import ManagementModel
 
 /// `hsmcluster`.

@@ -1,7 +1,7 @@
 // Where the program starts. Service files written for earlier versions give no subcommand.
 
 import ArgumentParser
-import ManagementModel
+import ClusterModel
 
 /// `hsmclusterd`: the node, and what operators do to the state of one that does not run.
 @main

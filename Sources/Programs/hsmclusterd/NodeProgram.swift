@@ -1,8 +1,10 @@
 import ArgumentParser
 import CProcess
 import ClusterConfiguration
+import ClusterModel
 import Coordinator
 import Dispatch
+import EtcdClient
 import Glibc
 import Logging
 import ManagementAPI
@@ -93,9 +95,12 @@ struct NodeProgram: AsyncParsableCommand {
     private func serve(_ configuration: NodeConfiguration, _ logger: Logger) async throws {
         let notifier = SystemdNotifier()
         let program = tokenHostProgram ?? Self.besideThisProgram("hsmtokend")
+        let etcd = configuration.etcd.map {
+            EtcdClient($0, cluster: configuration.cluster, node: configuration.node)
+        }
         let coordinator = try Coordinator(
             configuration: configuration, tokenHostProgram: program, tokenHostSocket: tokenHostSocket,
-            logger: logger)
+            etcd: etcd, logger: logger)
         // Not only once there is a leader: that takes a majority, and a machine that boots must not wait for others.
         let server = try ManagementServer(
             configuration: Self.api(configuration), service: coordinator.service, logger: logger,

@@ -2,7 +2,7 @@
 // don't judge, and no test depends on them. benchmarks/README.md says how to run them.
 
 import ArgumentParser
-import ManagementModel
+import ClusterModel
 
 @main
 struct BenchProgram: AsyncParsableCommand {

@@ -1,6 +1,7 @@
 // Everything that benchmarks/run measures, and the report.
 
 import ArgumentParser
+import ClusterModel
 import Foundation
 import Glibc
 import ManagementModel

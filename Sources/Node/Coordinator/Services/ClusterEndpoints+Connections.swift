@@ -1,6 +1,7 @@
 import ClusterConfiguration
 import KeyCatalog
 import ManagementModel
+import ModuleDiscovery
 import Synchronization
 import TokenHostLink
 

@@ -4,6 +4,7 @@ import ArgumentParser
 import ClusterConfiguration
 import ClusterModel
 import ManagementModel
+import ModuleDiscovery
 
 extension Endpoints {
     struct Templates: ParsableCommand {

@@ -6,6 +6,7 @@ import ClusterConfiguration
 import ClusterModel
 import Foundation
 import ManagementModel
+import ModuleDiscovery
 import TokenHostLink
 
 struct ScanOptions: ParsableArguments {

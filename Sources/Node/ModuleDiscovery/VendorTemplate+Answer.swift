@@ -1,5 +1,6 @@
 // Vendor presets as the interfaces show them.
 
+import ClusterConfiguration
 import ManagementModel
 
 extension ConnectionTemplate {

@@ -1,4 +1,5 @@
 import ManagementModel
+import TokenHostLink
 
 // A listing as the interfaces show it.
 

@@ -21,12 +21,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-// Allows TLS 1.3 and nothing else. Returns 1 on success.
-static inline int COpenSSL_require_tls13(SSL_CTX *context) {
-    return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
-           SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) == 1;
-}
-
 // Switches resumption off: every link proves its certificate anew.
 static inline void COpenSSL_forbid_resumption(SSL_CTX *context) {
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -44,7 +38,7 @@ static inline void COpenSSL_set_write_modes(SSL_CTX *context) {
 static inline void COpenSSL_require_peer_certificate(SSL_CTX *context, int depth) {
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_verify_depth(context, depth);
-    // An issuing CA can be the trust anchor; its root would also admit the other CAs below it.
+    // An issuing CA can be the trust anchor; see TLSPolicy.
     X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
 }
 

@@ -74,7 +74,8 @@ extension LocalCluster {
             } catch {
                 last = error
                 // A ticket ends with its update, of which the client may not have heard.
-                if ticket != nil, let info = try? await client.credential(name), info.update == nil,
+                if ticket != nil, let info = try? await client.call(API.getCredential, name),
+                    info.update == nil,
                     !info.updateNeeded
                 {
                     await client.shutdown()
@@ -187,14 +188,14 @@ extension ClusterScenarios {
                 let other = CredentialName(type: name.type, serial: "0B")
                 _ = try await cluster.credentials("register", name.type, "0B", as: RegistrationAnswer.self)
                 await #expect(throws: ManagementClientError.self) {
-                    try await client.beginUpdate(
-                        other, ticket: issued.ticket, requestID: RequestID(high: 1, low: 1))
+                    try await client.call(
+                        API.beginUpdate, other, ticket: issued.ticket, requestID: RequestID(high: 1, low: 1))
                 }
                 let info = try await client.update(name, card: &card, ticket: issued.ticket)
                 #expect(info.masterKey == "CMS MK 4099")
                 await #expect(throws: ManagementClientError.self) {
-                    try await client.beginUpdate(
-                        name, ticket: issued.ticket, requestID: RequestID(high: 1, low: 2))
+                    try await client.call(
+                        API.beginUpdate, name, ticket: issued.ticket, requestID: RequestID(high: 1, low: 2))
                 }
                 await client.shutdown()
             }

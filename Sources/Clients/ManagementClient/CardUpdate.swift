@@ -50,7 +50,7 @@ extension ManagementClient {
     package func update<Card: UpdatableCard>(
         _ name: CredentialName, card: inout Card, ticket: String? = nil
     ) async throws -> CredentialInfo {
-        let info = try await beginUpdate(name, ticket: ticket, requestID: Self.freshID())
+        let info = try await call(API.beginUpdate, name, ticket: ticket, requestID: Self.freshID())
         return try await finish(info, name, card: &card, ticket: ticket)
     }
 
@@ -60,7 +60,7 @@ extension ManagementClient {
     package func reset<Card: UpdatableCard>(
         _ name: CredentialName, card: inout Card
     ) async throws -> CredentialInfo {
-        let info = try await beginReset(name, requestID: Self.freshID())
+        let info = try await call(API.resetCard, name, requestID: Self.freshID())
         return try await finish(info, name, card: &card, ticket: nil)
     }
 
@@ -82,8 +82,9 @@ extension ManagementClient {
             }
             guard info.update != nil else { return info }
             let key = try await telling(name, proved.attempt, isKeyTaken: false, ticket) {
-                let key = try await newKey(
-                    name, NewKeyRequest(attempt: proved.attempt), ticket: ticket, requestID: Self.freshID())
+                let key = try await call(
+                    API.getNewCardKey, name, body: NewKeyRequest(attempt: proved.attempt), ticket: ticket,
+                    requestID: Self.freshID())
                 try await card.demandPresence()
                 return key
             }
@@ -108,7 +109,8 @@ extension ManagementClient {
         } catch {
             if let attempt {
                 let outcome = CardOutcome(attempt: attempt, accepted: true, isKeyTaken: isKeyTaken)
-                _ = try? await reportCard(name, outcome, ticket: ticket, requestID: Self.freshID())
+                _ = try? await call(
+                    API.reportCard, name, body: outcome, ticket: ticket, requestID: Self.freshID())
             }
             throw error
         }
@@ -122,13 +124,15 @@ extension ManagementClient {
     ) async throws -> (isAccepted: Bool, attempt: UInt32, info: CredentialInfo) {
         let request = CardChallenge(
             challenge: try await card.challenge(), triesLeft: try await card.triesLeft())
-        let answer = try await answerCard(name, request, ticket: ticket, requestID: Self.freshID())
+        let answer = try await call(
+            API.answerCard, name, body: request, ticket: ticket, requestID: Self.freshID())
         guard let response = Hex.decode(answer.response) else { throw CardUpdateError.unexpectedAnswer }
         let verdict = try await card.authenticate(
             response: response, challenge: answer.challenge.flatMap { Hex.decode($0) })
         let outcome = CardOutcome(
             attempt: answer.attempt, accepted: verdict.isAccepted, proof: verdict.proof)
-        let info = try await reportCard(name, outcome, ticket: ticket, requestID: Self.freshID())
+        let info = try await call(
+            API.reportCard, name, body: outcome, ticket: ticket, requestID: Self.freshID())
         return (verdict.isAccepted, answer.attempt, info)
     }
 

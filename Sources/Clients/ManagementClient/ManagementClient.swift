@@ -100,118 +100,39 @@ package struct ManagementClient: Sendable {
         try? await http.shutdown()
     }
 
-    /// The view of the first node that answers. Needs no quorum.
-    package func status() async throws(ManagementClientError) -> ClusterStatus {
-        try await ask("/v1/status")
-    }
-
-    /// The nodes as the first node that answers sees them. Needs no quorum.
-    package func nodes() async throws(ManagementClientError) -> [NodeStatus] {
-        try await ask("/v1/nodes")
-    }
-
-    /// Lets another node lead.
-    package func transferLeadership(
-        to node: NodeID?, requestID: RequestID
-    ) async throws(ManagementClientError) -> [NodeStatus] {
-        try await change("/v1/nodes/transfer-leadership", body: TransferLeadership(to: node), requestID)
-    }
-
-    /// Lets a node take part as a learner.
-    package func addNode(
-        _ request: AddNode, requestID: RequestID
-    ) async throws(ManagementClientError) -> [NodeStatus] {
-        try await change("/v1/nodes", body: request, requestID)
-    }
-
-    /// Lets a learner vote.
-    package func promoteNode(
-        _ id: NodeID, requestID: RequestID
-    ) async throws(ManagementClientError) -> [NodeStatus] {
-        try await change("/v1/nodes/\(id)/promote", body: String?.none, requestID)
-    }
-
-    /// Lets a node take part no more.
-    package func removeNode(
-        _ id: NodeID, requestID: RequestID
-    ) async throws(ManagementClientError) -> [NodeStatus] {
-        try await change("/v1/nodes/\(id)/remove", body: String?.none, requestID)
-    }
-
-    package func keyStores() async throws(ManagementClientError) -> [KeyStoreStatus] {
-        try await ask("/v1/key-stores")
-    }
-
-    /// The master keys, pending and failed ones included.
-    package func masterKeys() async throws(ManagementClientError) -> [MasterKeyStatus] {
-        try await ask("/v1/master-keys")
-    }
-
-    /// The long work that the request started.
-    package func operation(_ id: RequestID) async throws(ManagementClientError) -> OperationStatus {
-        try await ask("/v1/operations/\(id)")
-    }
-
-    /// Makes a key store and makes it the active one.
-    package func createKeyStore(
-        _ request: CreateKeyStore, requestID: RequestID
-    ) async throws(ManagementClientError) -> KeyStoreStatus {
-        try await change("/v1/key-stores", body: request, requestID)
-    }
-
-    /// Generates a master key and waits until it is active. Cannot be undone.
-    package func generateMasterKey(
-        _ request: GenerateMasterKey, requestID: RequestID
-    ) async throws(ManagementClientError) -> MasterKeyStatus {
-        try await change("/v1/master-keys", body: request, requestID)
-    }
-
-    /// Puts a master key together from components and waits until it is active. Cannot be undone.
-    package func importMasterKey(
-        _ request: ImportMasterKey, requestID: RequestID
-    ) async throws(ManagementClientError) -> MasterKeyStatus {
-        try await change("/v1/master-keys/import", body: request, requestID)
-    }
-
-    /// Derives a card's key from a master key.
-    package func diversify(
-        _ request: DiversifyKey, requestID: RequestID
-    ) async throws(ManagementClientError) -> DiversifiedKey {
-        try await change("/v1/diversifications", body: request, requestID)
-    }
-
-    /// Derives keys of cards, at most `DiversificationList.items` at a time. Each has its own answer, in the same
-    /// order.
-    package func diversify(
-        _ requests: [DiversifyKey], requestID: RequestID
-    ) async throws(ManagementClientError) -> [DiversifiedItem] {
-        let path = "/v1/diversifications"
-        let items: [DiversifiedItem] = try await change(path, body: requests, requestID)
-        guard items.count == requests.count else { throw unreadable(path, requestID) }
-        return items
-    }
-
-    func ask<Answer: Decodable>(_ path: String, ticket: String? = nil) async throws(ManagementClientError)
-        -> Answer
-    {
-        try await call(Call(method: .GET, path: path, body: nil, requestID: nil, ticket: ticket))
-    }
-
-    func change<Answer: Decodable>(
-        _ path: String, body: (some Encodable)?, ticket: String? = nil, _ requestID: RequestID
-    ) async throws(ManagementClientError) -> Answer {
-        // Encoding values of numbers and texts cannot fail.
-        let data = body.flatMap { try? JSONEncoder().encode($0) }
-        let call = Call(method: .POST, path: path, body: data, requestID: requestID, ticket: ticket)
+    /// Calls an operation. A change that needs approval waits for it if `onApprovalNeeded` is set.
+    ///
+    /// - Parameters:
+    ///   - operation: One of `API`.
+    ///   - parameters: The values in its path and query.
+    ///   - body: Its request body.
+    ///   - ticket: An update ticket.
+    ///   - requestID: Identifies a change, so that it can be repeated. The default is a new ID.
+    /// - Returns: The response of the first node that gives one.
+    /// - Throws: The cluster's error, or the reason why no node responded.
+    package func call<Parameters, Body: Encodable, Response>(
+        _ operation: ManagementOperation<Parameters, Body, Response>, _ parameters: Parameters,
+        body: Body, ticket: String? = nil, requestID: RequestID? = nil
+    ) async throws(ManagementClientError) -> Response {
+        var call = Call(
+            method: .GET, path: operation.parameters.write(parameters).target(operation.info.path),
+            ticket: ticket)
+        if operation.info.method == .post {
+            var generator = SystemRandomNumberGenerator()
+            call.method = .POST
+            call.requestID = requestID ?? .version4(using: &generator)
+            // Encoding values of numbers and texts cannot fail.
+            call.body = body is NoBody ? nil : try? JSONEncoder().encode(body)
+        }
         do throws(ManagementClientError) {
-            return try await self.call(call)
+            return try decode(try await answer(to: call).data, call)
         } catch {
-            guard case .problem(let problem) = error.kind, problem.code == .approvalNeeded,
+            guard let problem = error.clusterError, problem.code == .approvalNeeded,
                 let approval = problem.approval, let onApprovalNeeded = configuration.onApprovalNeeded
             else { throw error }
             onApprovalNeeded(approval)
             try await awaitApproval(approval)
-            return try await self.call(call)
+            return try decode(try await answer(to: call).data, call)
         }
     }
 
@@ -233,7 +154,7 @@ package struct ManagementClient: Sendable {
     /// The catalog of the first node that answers, as a file to keep. Needs no quorum.
     package func backup() async throws(ManagementClientError) -> Backup {
         let call = Call(
-            method: .GET, path: "/v1/backup", body: nil, requestID: nil, answerBytes: Self.backupBytes)
+            method: .GET, path: API.getBackup.info.path, answerBytes: Self.backupBytes)
         let answer = try await self.answer(to: call)
         guard let index = answer.headers.first(name: StaleHeader.asOf).flatMap({ UInt64($0) }) else {
             throw unreadable(call.path, nil)
@@ -246,7 +167,7 @@ package struct ManagementClient: Sendable {
     /// Carries out what has been approved, exactly as it was asked for.
     /// - Returns: The API's answer, JSON.
     package func carryOut(_ id: RequestID) async throws(ManagementClientError) -> Data {
-        guard let approval = try await approvals().first(where: { $0.id == id }) else {
+        guard let approval = try await call(API.listApprovals).first(where: { $0.id == id }) else {
             throw ManagementClientError(
                 ManagementError(.approvalUnknown, detail: "Approval request \(id) was not found."),
                 requestID: id)
@@ -265,10 +186,6 @@ package struct ManagementClient: Sendable {
         }
         let body = request.body.isEmpty ? nil : Data(request.body.utf8)
         return try await answer(to: Call(method: .POST, path: request.path, body: body, requestID: id)).data
-    }
-
-    private func call<Value: Decodable>(_ call: Call) async throws(ManagementClientError) -> Value {
-        try decode(try await answer(to: call).data, call)
     }
 
     /// Asks the nodes in order until one answers; again while they say that an election goes on.
@@ -351,7 +268,7 @@ package struct ManagementClient: Sendable {
         }
     }
 
-    private func unreadable(_ path: String, _ requestID: RequestID?) -> ManagementClientError {
+    func unreadable(_ path: String, _ requestID: RequestID?) -> ManagementClientError {
         ManagementClientError(
             .unexpectedAnswer, title: "Invalid response",
             detail:

@@ -128,3 +128,10 @@ extension ManagementClientError {
         }
     }
 }
+
+extension ManagementClientError {
+    /// The error that the cluster returned, if it responded.
+    package var clusterError: ManagementError? {
+        if case .problem(let problem) = kind { problem } else { nil }
+    }
+}

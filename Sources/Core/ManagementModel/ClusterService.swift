@@ -1,129 +1,130 @@
-// The seam between the interfaces (HTTP now; whatever comes later) and the coordinator. The interfaces know
-// these protocols and the values of this target, nothing of consensus or PKCS#11, so they can be tested
-// against a scripted cluster and the coordinator can be rebuilt behind it.
+// The boundary between the HTTP server and the coordinator. The coordinator registers one handler for each operation.
+// The server knows nothing of consensus or PKCS#11, so that tests can put other handlers behind it.
 
 import ClusterModel
 
-/// What a node offers. Every node takes every call and passes on what needs the leader.
-///
-/// Calls arrive concurrently, from any task. Reads that throw need a leader; `nodes.status` does not. A call that
-/// changes something names its request: the same request again returns the same outcome, the same id with
-/// other parameters is refused with `request-id-conflict`. When the calling task is cancelled (the caller's
-/// deadline passed), a call may return early with `timeout` or `generation-pending`; work that has been
-/// logged goes on regardless.
-package struct ClusterService: Sendable {
-    package var nodes: any NodeService
-    package var endpoints: any EndpointService
-    /// Key stores and master keys.
-    package var keys: any KeyStoreService
-    /// Computing with keys.
-    package var keyUse: any KeyService
-    package var cards: any CredentialService
-    package var access: any AccessService
-    package var partitions: any PartitionService
-    package var recovery: any RecoveryService
+/// The input of an operation's handler.
+package struct OperationCall<Parameters: Sendable, Body: Sendable>: Sendable {
+    package var parameters: Parameters
+    package var body: Body
+    /// The same ID returns the same outcome; with other parameters it fails with `request-id-conflict`. Zero for reads.
+    package var id: RequestID
+    /// The caller's update ticket, for an operation that accepts one. The handler must check it.
+    package var ticket: TicketValue?
+    /// The time that a cryptographic operation may wait for an HSM.
+    package var timeLimit: Duration
 
     package init(
-        nodes: any NodeService, endpoints: any EndpointService, keys: any KeyStoreService,
-        keyUse: any KeyService, cards: any CredentialService, access: any AccessService,
-        partitions: any PartitionService,
-        recovery: any RecoveryService
+        _ parameters: Parameters, _ body: Body, id: RequestID = RequestID(high: 0, low: 0),
+        ticket: TicketValue? = nil,
+        timeLimit: Duration = .seconds(5)
     ) {
-        self.nodes = nodes
-        self.endpoints = endpoints
-        self.keys = keys
-        self.keyUse = keyUse
-        self.cards = cards
-        self.access = access
-        self.partitions = partitions
-        self.recovery = recovery
+        self.parameters = parameters
+        self.body = body
+        self.id = id
+        self.ticket = ticket
+        self.timeLimit = timeLimit
+    }
+
+    package func requiredTicket() throws(ManagementError) -> TicketValue {
+        if let ticket { return ticket }
+        throw .invalid("the Update-Ticket header is missing", "Send the ticket in that header.")
     }
 }
 
-/// The nodes, and what a node tells of itself. Load balancers, monitoring and people who watch ask for the latter many
-/// times a minute: it is cheap, and needs neither a leader nor a quorum.
-package protocol NodeService: Sendable {
-    /// This node's own view. Never fails, needs neither leader nor quorum.
+/// What a node offers. Every node accepts every call, and forwards to the leader what needs it.
+///
+/// Calls arrive concurrently, from any task. When the calling task is cancelled because its deadline has passed, a
+/// handler may return early with `timeout` or `generation-pending`. Work that has been logged continues.
+package struct ClusterService: Sendable {
+    package typealias Handler<Parameters, Body, Response> =
+        @Sendable (OperationCall<Parameters, Body>) async throws
+        -> Response where Parameters: Sendable, Body: Sendable
+
+    private struct Registration<Parameters: Sendable, Body: Sendable, Response>: Sendable {
+        let handler: Handler<Parameters, Body, Response>
+    }
+
+    package let node: any LocalNode
+    package let access: any AccessControl
+    private var registrations: [String: any Sendable] = [:]
+
+    package init(node: any LocalNode, access: any AccessControl) {
+        self.node = node
+        self.access = access
+    }
+
+    /// Sets or replaces the handler of an operation. It should throw only `ManagementError`.
+    package mutating func handle<Parameters, Body, Response>(
+        _ operation: ManagementOperation<Parameters, Body, Response>,
+        _ handler: @escaping Handler<Parameters, Body, Response>
+    ) {
+        registrations[operation.info.id] = Registration(handler: handler)
+    }
+
+    package func handles(_ operation: OperationInfo) -> Bool { registrations[operation.id] != nil }
+
+    package func call<Parameters, Body, Response>(
+        _ operation: ManagementOperation<Parameters, Body, Response>, _ call: OperationCall<Parameters, Body>
+    ) async throws(ManagementError) -> Response {
+        guard let found = registrations[operation.info.id] as? Registration<Parameters, Body, Response> else {
+            throw ManagementError(
+                .internalError, detail: "The operation \(operation.info.id) has no handler.")
+        }
+        do {
+            return try await found.handler(call)
+        } catch {
+            throw ManagementError(wrapping: error)
+        }
+    }
+
+    /// Calls an operation that takes no input.
+    package func call<Response>(_ operation: ManagementOperation<Void, NoBody, Response>)
+        async throws(ManagementError) -> Response
+    {
+        try await call(operation, OperationCall((), NoBody()))
+    }
+}
+
+extension ManagementError {
+    /// The error itself, or an internal error. Another error's text is omitted, because it could quote a secret.
+    package init(wrapping error: any Error) {
+        self =
+            error as? ManagementError
+            ?? Self(.internalError, detail: "The node failed with \(type(of: error)).")
+    }
+}
+
+/// This node's own view, for health checks, metrics, events and stale reads. It is cheap and needs no quorum.
+package protocol LocalNode: Sendable {
     func status() async -> ClusterStatus
 
-    /// The nodes as this node sees them. Needs neither leader nor quorum.
-    func nodes() async -> [NodeStatus]
-
-    /// This node's catalog as a file to keep. Needs neither leader nor quorum; `not-ready` before the node has a
-    /// catalog.
-    func backup() async throws(ManagementError) -> Backup
-
-    /// Lets another node lead and waits until it does. `node-unknown` when the named node does not vote,
-    /// `transfer-failed` when leadership stayed where it was. Without a name, a repeated call may move it once more.
-    func transferLeadership(
-        _ request: TransferLeadership, requestID: RequestID
-    ) async throws(ManagementError) -> [NodeStatus]
-
-    /// Lets a node take part as a learner and waits until that is agreed. `membership-conflict` while another change
-    /// is under way.
-    func addNode(_ request: AddNode, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
-
-    /// Declares a site down, so that new keys need no replica there, or withdraws that. Returns all sites.
-    func declareSite(_ name: String, isDown: Bool, requestID: RequestID) async throws(ManagementError)
-        -> [SiteStatus]
-
-    /// Moves the log to another engine.
-    func migrate(_ request: MigrateControlPlane, requestID: RequestID) async throws(ManagementError)
-        -> ControlPlaneStatus
-
-    /// Lets a learner vote. `membership-conflict` when it has not caught up.
-    func promoteNode(_ id: NodeID, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
-
-    /// Lets a node take part no more. `membership-conflict` when no majority of the others can be reached.
-    func removeNode(_ id: NodeID, requestID: RequestID) async throws(ManagementError) -> [NodeStatus]
-
-    /// Whether it can be used.
+    /// Whether it can sign and derive, and whether it leads.
     func fitness() async -> NodeFitness
 
     /// What it has measured since its start.
     func measures() async -> NodeMeasures
 
-    /// The campaigns as this node has heard of them, oldest first.
+    /// The campaigns that it has heard of, oldest first.
     func knownCampaigns() async -> [CampaignInfo]
+
+    /// Its catalog as a file. Throws `not-ready` before it has a catalog.
+    func backup() async throws(ManagementError) -> Backup
 }
 
-/// The HSM endpoints, and what an operator looks at before one exists.
-package protocol EndpointService: Sendable {
-    /// The endpoints with what every node observes of them.
-    func endpoints() async throws(ManagementError) -> [EndpointStatus]
+/// What the server needs to authenticate and audit requests.
+package protocol AccessControl: Sendable {
+    /// The rights of a credential; nil if it is unknown. The leader is asked only if the local catalog lacks the
+    /// credential, which may have been added just now. Throws if this node has no catalog yet.
+    func rights(of proof: CallerProof) async throws(ManagementError) -> CallerRights?
 
-    /// Lets a new endpoint take part. `endpoint-exists` when the name is taken, `endpoint-token-taken` when another
-    /// endpoint opens the same token.
-    func addEndpoint(
-        _ request: AddEndpoint, requestID: RequestID
-    ) async throws(ManagementError) -> EndpointStatus
+    /// Throws `unauthorized` if the certificate is revoked or its account is suspended. Needs no quorum.
+    func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError)
 
-    /// Changes an endpoint. `endpoint-unknown` when none has this name.
-    func changeEndpoint(
-        _ name: EndpointName, _ change: EndpointChange, requestID: RequestID
-    ) async throws(ManagementError) -> EndpointStatus
+    /// Replaces the token with this hash, which expires at once. Throws `unauthorized` if there is none.
+    func renewToken(hash: [UInt8], _ request: IssueToken, requestID: RequestID) async throws(ManagementError)
+        -> IssuedToken
 
-    /// Looks at an endpoint from the node that is asked: module, token, login, mechanisms, master keys. Needs neither
-    /// leader nor quorum, tries no PIN, and takes a few seconds when the endpoint is not well.
-    func checkEndpoint(_ name: EndpointName) async throws(ManagementError) -> EndpointCheck
-    /// Tries each operation that the cluster needs, and updates the endpoint's profile.
-    func qualifyEndpoint(_ name: EndpointName, requestID: RequestID) async throws(ManagementError)
-        -> EndpointCheck
-    /// The keys and certificates of other applications on the endpoint.
-    func tokenObjects(_ name: EndpointName) async throws(ManagementError) -> [TokenObject]
-    func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
-        async throws(ManagementError) -> TokenObject
-
-    /// Says what would come of an endpoint that is not there yet, from all nodes. Tries its PIN once, and never one
-    /// that its token has rejected, unless the request says that it was corrected. `endpoint-exists` and
-    /// `endpoint-token-taken` as for adding it.
-    func tryEndpoint(_ request: TryEndpoint, requestID: RequestID) async throws(ManagementError)
-        -> EndpointCheck
-
-    /// The vendors' presets, and whether the node that is asked has their modules.
-    func connectionTemplates() async -> [ConnectionTemplate]
-
-    /// Loads a module in a process of its own on the node that is asked, and lists its slots. What the module itself
-    /// does not manage stands in the answer; `busy` while another one is looked at.
-    func scanModule(_ request: ScanModule) async throws(ManagementError) -> ModuleScan
+    /// Adds an event to the audit log. The node stores it until the cluster has a quorum.
+    func record(_ event: AuditEvent) async
 }

@@ -13,6 +13,13 @@ package enum DiversificationList {
 package enum DiversifiedItem: Hashable, Sendable {
     case result(DiversifiedKey)
     case problem(ManagementError)
+
+    package init(_ result: Result<DiversifiedKey, ManagementError>) {
+        switch result {
+        case .success(let key): self = .result(key)
+        case .failure(let error): self = .problem(error)
+        }
+    }
 }
 
 extension DiversifiedItem: Codable {

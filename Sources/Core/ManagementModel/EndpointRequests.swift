@@ -149,30 +149,6 @@ private struct PINBody: Codable {
     }
 }
 
-/// What an operator does to an endpoint that is there.
-package enum EndpointChange: Hashable, Sendable {
-    /// Takes it out of service until it is enabled.
-    case drain
-    /// Lets it take part again that was drained or removed.
-    case enable
-    /// Takes it out of the cluster. `endpoint-needed` when usable keys need it and the request does not force.
-    case remove(RemoveEndpoint)
-    /// Tries its rejected PIN once more, since it was corrected.
-    case retryLogin
-    case share(ShareEndpoint)
-
-    /// The last part of the route.
-    package var verb: String {
-        switch self {
-        case .drain: "drain"
-        case .enable: "enable"
-        case .remove: "remove"
-        case .retryLogin: "retry-login"
-        case .share: "share"
-        }
-    }
-}
-
 /// The body of POST /v1/endpoints/NAME/remove.
 package struct RemoveEndpoint: Hashable, Sendable {
     /// True to remove it even though keys are left below their minimum of replicas.

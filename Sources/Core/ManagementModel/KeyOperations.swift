@@ -144,32 +144,6 @@ package struct MadeRandom: Hashable, Sendable, Codable {
     package init(_ bytes: [UInt8]) { random = Hex.encode(bytes) }
 }
 
-/// What a node does with the cluster's keys for callers. Its own token hosts answer, without leader or quorum, and
-/// never later than `patience` allows: `timeout` then, `busy` when they have too much to do.
-package protocol KeyService: Sendable {
-    /// Signs. `key-unknown` when no key that signs has the label.
-    func sign(_ request: SignData, within patience: Duration) async throws(ManagementError) -> MadeSignature
-
-    /// Checks a signature.
-    func verify(
-        _ request: VerifySignature, within patience: Duration
-    ) async throws(ManagementError) -> CheckedSignature
-
-    /// Random bytes of an HSM.
-    func random(_ request: RandomBytes, within patience: Duration) async throws(ManagementError) -> MadeRandom
-
-    /// Derives a card's key from a master key. Whether the caller may see the key has been checked before.
-    /// `master-key-unknown` when no usable key has this label.
-    func diversify(
-        _ request: DiversifyKey, within patience: Duration
-    ) async throws(ManagementError) -> DiversifiedKey
-
-    /// Derives many at once, which costs far less for each. The results are in the order of the requests.
-    func diversify(
-        _ requests: [DiversifyKey], within patience: Duration
-    ) async -> [Result<DiversifiedKey, ManagementError>]
-}
-
 // MARK: - JSON
 
 extension SignData: Codable {

@@ -2,30 +2,6 @@ import ClusterModel
 
 // Requests about recovery keys, token ownership and the key lifecycle.
 
-package protocol RecoveryService: Sendable {
-    func recoveryStatus() async throws(ManagementError) -> RecoveryStatus
-    func change(_ change: RecoveryChange, requestID: RequestID) async throws(ManagementError)
-        -> RecoveryStatus
-    /// Adds the keys that are on the HSMs but not in the catalog. It changes nothing on the HSMs.
-    func recoverKeys(_ request: RecoverKeys, requestID: RequestID) async throws(ManagementError)
-        -> KeyRecovery
-    /// Unwraps a key from a backup on the HSMs and verifies each replica.
-    func restoreKey(_ request: RestoreKey, requestID: RequestID) async throws(ManagementError)
-        -> KeyLifecycleInfo
-    func keyStates() async throws(ManagementError) -> [KeyLifecycleInfo]
-    func changeState(_ request: ChangeKeyState, requestID: RequestID) async throws(ManagementError)
-        -> KeyLifecycleInfo
-    func history(ofKey name: String) async throws(ManagementError) -> SignedKeyHistory
-}
-
-package enum RecoveryChange: Sendable {
-    case addKey(AddRecoveryKey)
-    case removeKey(RemoveRecoveryKey)
-    case takeOver(EndpointSelection)
-    case refill(EndpointSelection)
-    case policy(ChangeLifecyclePolicy)
-}
-
 /// A request body with a synthesized decoder. `Strict` rejects the members that it does not list.
 package protocol StrictBody: Hashable, Sendable, Codable {
     static var members: [String] { get }

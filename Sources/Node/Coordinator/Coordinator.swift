@@ -148,12 +148,14 @@ package final class Coordinator: Sendable {
         cards = ClusterCards(handle: handle)
         keys = ClusterKeys(handle: handle)
         access = ClusterAccess(handle: handle)
-        service = ClusterService(
-            nodes: ClusterNodes(
-                handle: handle, elections: elections, rings: ownRings, auditReader: auditReader),
-            endpoints: ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys: keys,
-            keyUse: cards.keyUse, cards: cards, access: access, partitions: ClusterPartitions(handle: handle),
-            recovery: ClusterRecovery(handle: handle))
+        let nodes = ClusterNodes(
+            handle: handle, elections: elections, rings: ownRings, auditReader: auditReader)
+        let parts: [any ServicePart] = [
+            nodes, ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys, cards.keyUse,
+            cards,
+            access, ClusterPartitions(handle: handle), ClusterRecovery(handle: handle),
+        ]
+        service = parts.reduce(into: ClusterService(node: nodes, access: access)) { $1.register(in: &$0) }
     }
 
     /// Opens the stores; on a full disk, once more with the room of the reserve.

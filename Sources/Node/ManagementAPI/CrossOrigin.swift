@@ -76,7 +76,7 @@ final class KnownOrigins: Sendable {
         guard
             let nodes = try? await gate.run(
                 deadline: Self.life, expired: expired,
-                { [service] () async throws(ManagementError) in await service.nodes.nodes() })
+                { [service] in try await service.call(API.listNodes) })
         else { return present?.origins.contains(Self.plain(origin)) ?? false }
         let origins = Set(nodes.compactMap(\.api).map(Self.plain))
         known.withLock { $0 = (origins, .now) }

@@ -18,7 +18,7 @@ final class CallGate: Sendable {
     /// `expired` returns when the time is over.
     func run<Value: Sendable>(
         deadline: Duration, expired: ManagementError,
-        _ call: @escaping @Sendable () async throws(ManagementError) -> Value
+        _ call: @escaping @Sendable () async throws -> Value
     ) async throws(ManagementError) -> Value {
         guard enter() else {
             throw ManagementError(
@@ -27,10 +27,10 @@ final class CallGate: Sendable {
         let race = Race<Value>()
         let work = Task(executorPreference: ReadingThreads.shared) {
             let result: Result<Value, ManagementError>
-            do throws(ManagementError) {
+            do {
                 result = .success(try await call())
             } catch {
-                result = .failure(error)
+                result = .failure(ManagementError(wrapping: error))
             }
             self.leave()
             race.settle(result)

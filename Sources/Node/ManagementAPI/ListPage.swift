@@ -8,23 +8,12 @@ import ManagementModel
 
 /// Which part of a plain list a request asks for.
 struct ListPage {
-    /// The most items of a page.
-    static let most = 1_000
-
     private let after: String?
     let limit: Int?
 
-    /// Throws `invalid-request` when the limit is no number from 1 to `most`.
-    init(_ request: Request) throws(ManagementError) {
-        after = request.uri.queryParameters["after"].map { String($0) }
-        guard let text = request.uri.queryParameters["limit"] else {
-            limit = nil
-            return
-        }
-        guard let number = Int(text), (1...Self.most).contains(number) else {
-            throw .invalid("the limit is invalid", "Request 1 to \(Self.most) items at a time.")
-        }
-        limit = number
+    init(_ arguments: RequestArguments) throws(ManagementError) {
+        after = arguments["after"]
+        limit = try arguments.pageLimit()
     }
 
     /// False when the whole list is asked for.

@@ -10,7 +10,6 @@ import ManagementModel
 extension Routes {
     /// A node holds the whole list in memory, so its limits are lower than those of the command line.
     private enum Limits {
-        static let fileBytes = 4 << 20
         static let unpackedBytes = 32 << 20
         static let rows = 20_000
         static let exportedCards = 100_000
@@ -18,9 +17,7 @@ extension Routes {
     }
 
     func previewList(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let body = try await RequestReading.body(
-            UploadedList.self, of: request, context: context, within: longest,
-            upTo: Limits.fileBytes / 3 * 4 + ManagementLimits.bodyBytes)
+        let body: UploadedList = try await body(of: API.previewCardList.info, request, context)
         let json = try await processList { directory in
             var preview = ListPreview()
             do {
@@ -51,7 +48,7 @@ extension Routes {
     }
 
     func exportList(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let query = try Self.query(of: request)
+        let query = try OperationParameters.cardQuery.read(RequestArguments(request, context))
         guard let format = ListFormat(rawValue: String(request.uri.queryParameters["format"] ?? "csv")) else {
             throw ManagementError.invalid("the format is unknown", "Use csv or xlsx.")
         }
@@ -73,7 +70,7 @@ extension Routes {
     private func processList(_ work: @escaping @Sendable (NodeDirectory) async throws -> Data) async throws
         -> Data
     {
-        try await read(through: Limits.gate) { [service] () async throws(ManagementError) in
+        try await read(through: Limits.gate) { [service] in
             do {
                 return try await withTaskExecutorPreference(globalConcurrentExecutor) {
                     try await work(NodeDirectory(service: service))
@@ -89,7 +86,10 @@ extension Routes {
 }
 
 /// A supplier's list may contain keys.
-private struct UploadedList: Decodable, Sendable, SecretBody {
+struct UploadedList: Decodable, Sendable, SecretBody {
+    /// A file of 4 MiB in Base64, and the options.
+    static let bodyBytes = (4 << 20) / 3 * 4 + ManagementLimits.bodyBytes
+
     var name: String
     var content: Data
     var defaults: ImportList.Group
@@ -117,7 +117,7 @@ private struct UploadedList: Decodable, Sendable, SecretBody {
     }
 }
 
-private struct ListPreview: Encodable {
+struct ListPreview: Codable, Sendable {
     var problems: [String] = []
     var unusedColumns: [String] = []
     var added = 0
@@ -129,15 +129,17 @@ private struct ListPreview: Encodable {
 private struct NodeDirectory: CardDirectory {
     let service: ClusterService
 
-    func types() async throws -> [CredentialTypeInfo] { try await service.cards.credentialTypes() }
-    func masterKeyLabels() async throws -> [String] { try await service.keys.masterKeys().map(\.label) }
+    func types() async throws -> [CredentialTypeInfo] { try await service.call(API.listCredentialTypes) }
+    func masterKeyLabels() async throws -> [String] {
+        try await service.call(API.listMasterKeys).map(\.label)
+    }
     func page(_ query: ListCredentials) async throws -> CredentialListPage {
-        try await service.cards.credentials(query)
+        try await service.call(API.listCredentials, OperationCall(query, NoBody()))
     }
 
     func card(_ name: CredentialName) async throws -> CredentialInfo? {
         do throws(ManagementError) {
-            return try await service.cards.credential(name)
+            return try await service.call(API.getCredential, OperationCall(name, NoBody()))
         } catch {
             guard error.code == .credentialUnknown else { throw error }
             return nil
@@ -147,7 +149,8 @@ private struct NodeDirectory: CardDirectory {
     func problem(with request: RegisterCredentials) async throws -> ManagementError? {
         var generator = SystemRandomNumberGenerator()
         do throws(ManagementError) {
-            _ = try await service.cards.registerCredentials(request, requestID: .version4(using: &generator))
+            _ = try await service.call(
+                API.registerCredentials, OperationCall((), request, id: .version4(using: &generator)))
             return nil
         } catch {
             guard !error.retryable else { throw error }

@@ -13,15 +13,18 @@ extension Routes {
     private static let usualForLists = Duration.seconds(30)
 
     func diversify(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        try await operate(request, context, upTo: DiversificationList.bodyBytes) {
-            (body: DiversificationBody, time) throws(ManagementError) in
-            switch body {
-            case .one(let item):
-                if item.reveals { try demandReveal(context.caller) }
-                let key = try await service.keyUse.diversify(item, within: time)
-                await record([(item, key)], context)
-                return key
-            case .list(let items): return try await diversify(items, context)
+        try await withRequestID(of: request) { id in
+            let body: DiversificationBody = try await body(of: API.diversify.info, request, context)
+            return try await compute(id) {
+                switch body {
+                case .one(let item):
+                    if item.reveals { try demandReveal(context.caller) }
+                    let key = try await service.call(
+                        API.diversify, OperationCall((), item, timeLimit: hsmTimeLimit))
+                    await record([(item, key)], context)
+                    return key
+                case .list(let items): return try await diversify(items, context)
+                }
             }
         }
     }
@@ -75,13 +78,14 @@ extension Routes {
                 .timeout, detail: "The request timed out before this item was processed.")
             return items.map { _ in .problem(late) }
         }
-        var results = await service.keyUse.diversify(
-            items.compactMap { try? $0.get() }, within: min(left, Self.usual))[...]
-        return items.map { item in
-            switch item.flatMap({ _ in results.removeFirst() }) {
-            case .success(let key): .result(key)
-            case .failure(let error): .problem(error)
+        let call = OperationCall((), items.compactMap { try? $0.get() }, timeLimit: min(left, Self.usual))
+        do throws(ManagementError) {
+            var results = try await service.call(API.diversifyBatch, call)[...]
+            return items.map { item in
+                if case .failure(let error) = item { .problem(error) } else { results.removeFirst() }
             }
+        } catch {
+            return items.map { _ in .problem(error) }
         }
     }
 

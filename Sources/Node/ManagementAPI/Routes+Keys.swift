@@ -1,23 +1,27 @@
-// Routes that key material passes through. Their bodies are never logged; answers are not to be kept by anybody on the
-// way (no-store), like all answers of this API.
+// Routes that record the use of a key, and the node's rules on who may import and see key material.
 
 import ClusterModel
 import Hummingbird
 import ManagementModel
 
 extension Routes {
-    func importMasterKey(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        try await change(request, status: .created, expired: .generationPending) { id in
-            try demandImport(context.caller)
-            let body = try await RequestReading.body(
-                ImportMasterKey.self, of: request, context: context, within: longest)
-            return { () async throws(ManagementError) in
-                try await service.keys.importMasterKey(body, requestID: id)
-            }
-        }
+    var keyRoutes: [(OperationInfo, Handler)] {
+        [
+            route(API.sign) { call, context in
+                var call = call
+                call.body.mayRevealDerivedKeys = mayReveal(context.caller)
+                let signature = try await service.call(API.sign, call)
+                await service.access.record(context.event(.keyUse, "key.use", signature.key))
+                return signature
+            },
+            route(API.verify) { call, context in
+                let result = try await service.call(API.verify, call)
+                await service.access.record(context.event(.keyUse, "key.use", call.body.signed.key))
+                return result
+            },
+        ]
     }
 
-    /// Before the body is read: components of somebody who may not import them come no further.
     func demandImport(_ caller: Caller?) throws(ManagementError) {
         let client: String? = if case .client(let name)? = caller?.identity { name } else { nil }
         if mayImportMasterKeys(client) { return }

@@ -5,7 +5,8 @@ import HTTPTypes
 import Hummingbird
 import ManagementModel
 
-private struct Readiness: Encodable {
+/// The result of a health check.
+struct Health: Codable, Sendable {
     var status: String
     var routes: NodeFitness.RouteCounts?
     /// The nodes through which each endpoint is reached. Anonymous callers learn no names.
@@ -13,15 +14,28 @@ private struct Readiness: Encodable {
 }
 
 extension Routes {
+    var observationRoutes: [(OperationInfo, Handler)] {
+        [
+            (API.isAlive.info, { _, _ in try JSONResponse.make(Health(status: "alive")) }),
+            (API.isReady.info, ready),
+            (API.isLeader.info, leader), (API.getStatus.info, status), (API.watchEvents.info, watch),
+        ]
+    }
+
+    private func status(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        let status = try await read(through: statusGate) { await service.node.status() }
+        return try JSONResponse.make(status, unchanged: status.settled)
+    }
+
     /// 200 while the node can sign and derive.
     func ready(_ request: Request, _ context: ManagementContext) async throws -> Response {
         let fitness = try await fitness()
         guard let obstacle = fitness.obstacle else {
-            var readiness = Readiness(status: "ready", routes: fitness.routes)
+            var readiness = Health(status: "ready", routes: fitness.routes)
             if context.caller?.roles.isEmpty == false {
                 readiness.endpoints = try await read(through: statusGate) {
-                    [service] () async throws(ManagementError) in
-                    await service.nodes.status().endpoints.reduce(into: [:]) {
+                    [service] in
+                    await service.node.status().endpoints.reduce(into: [:]) {
                         $0[$1.name.rawValue] = $1.routes ?? []
                     }
                 }
@@ -36,12 +50,12 @@ extension Routes {
         guard try await fitness().isLeader else {
             throw ManagementError(.notLeader, detail: "This node is not the leader.")
         }
-        return try JSONResponse.make(["status": "leader"])
+        return try JSONResponse.make(Health(status: "leader"))
     }
 
     private func fitness() async throws -> NodeFitness {
-        try await read(through: statusGate) { () async throws(ManagementError) in
-            await service.nodes.fitness()
+        try await read(through: statusGate) {
+            await service.node.fitness()
         }
     }
 

@@ -6,18 +6,31 @@ import Hummingbird
 import ManagementModel
 
 extension Routes {
+    var staleRoutes: [(OperationInfo, Handler)] {
+        [
+            (API.getBackup.info, backup),
+            (
+                API.listEndpoints.info,
+                { request, _ in try await read(API.listEndpoints, request, stale: \.endpoints) }
+            ),
+            (
+                API.listKeyStores.info,
+                { request, _ in try await read(API.listKeyStores, request, stale: \.keyStores) }
+            ),
+            (API.listMasterKeys.info, masterKeys),
+        ]
+    }
+
     /// A linearizable read, or the node's own `stale` view of the same.
-    func read<Value: Codable & Sendable>(
-        _ request: Request, stale part: @escaping @Sendable (ClusterStatus) -> Value,
-        _ call: @escaping @Sendable () async throws(ManagementError) -> Value
+    private func read<Value>(
+        _ operation: ManagementOperation<Void, NoBody, Value>, _ request: Request,
+        stale part: (ClusterStatus) -> Value
     ) async throws -> Response {
         guard try Self.consistency(of: request) == .stale else {
-            return try JSONResponse.make(try await read(call))
+            return try JSONResponse.make(try await read { try await service.call(operation) })
         }
         // Through the gate of the status, since it is asked for just when all else hangs.
-        let status = try await read(through: statusGate) { () async throws(ManagementError) in
-            await service.nodes.status()
-        }
+        let status = try await read(through: statusGate) { await service.node.status() }
         var response = try JSONResponse.make(StaleAnswer(status, part(status)))
         Self.date(&response, status.appliedIndex, status.ageMilliseconds)
         return response
@@ -33,9 +46,9 @@ extension Routes {
     }
 
     /// The node's catalog as a file.
-    func backup(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let backup = try await read(through: statusGate) { () async throws(ManagementError) in
-            try await service.nodes.backup()
+    private func backup(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        let backup = try await read(through: statusGate) {
+            try await service.node.backup()
         }
         await service.access.record(
             context.event(.action, "cluster.backup", "log index \(backup.index), \(backup.file.count) bytes"))
@@ -46,16 +59,13 @@ extension Routes {
         return response
     }
 
-    /// The same for a page of a list that can grow.
-    func read<Item: Codable & Sendable>(
-        _ request: Request, _ page: ListPage, by name: (Item) -> String,
-        stale part: @escaping @Sendable (ClusterStatus) -> [Item],
-        _ call: @escaping @Sendable () async throws(ManagementError) -> [Item]
-    ) async throws -> Response {
+    private func masterKeys(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        let page = try ListPage(RequestArguments(request, context))
         guard page.isWanted, try Self.consistency(of: request) == .linearizable else {
-            return try await read(request, stale: part, call)
+            return try await read(API.listMasterKeys, request, stale: \.masterKeys)
         }
-        let (items, next) = try page.cut(try await read(call), by: name)
+        let (items, next) = try page.cut(
+            try await read { try await service.call(API.listMasterKeys) }, by: \.label)
         return try JSONResponse.make(items, next: next, of: request)
     }
 

@@ -40,7 +40,7 @@ final class ChaosLoad: Sendable {
         let client = try ManagementClient(configuration(for: 0, deadline: .seconds(30)))
         let began = Self.now()
         let result: Result<[MasterKeyStatus], any Error>
-        do { result = .success(try await client.masterKeys()) } catch { result = .failure(error) }
+        do { result = .success(try await client.call(API.listMasterKeys)) } catch { result = .failure(error) }
         await client.shutdown()
         let keys = try result.get()
         history.withLock { $0.read(keys, asked: began, answered: Self.now()) }
@@ -88,8 +88,9 @@ final class ChaosLoad: Sendable {
             let answer: Result<MasterKeyStatus, ChaosFailure>
             do throws(ManagementClientError) {
                 answer = .success(
-                    try await client.generateMasterKey(
-                        GenerateMasterKey(algorithm: .aes256), requestID: request))
+                    try await client.call(
+                        API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: request
+                    ))
             } catch {
                 answer = .failure(ChaosFailure(error))
             }
@@ -112,7 +113,9 @@ final class ChaosLoad: Sendable {
         history.withLock { $0.willCreate(name, request, asked: asked) }
         let answer: Result<KeyStoreStatus, ChaosFailure>
         do throws(ManagementClientError) {
-            answer = .success(try await client.createKeyStore(CreateKeyStore(name: name), requestID: request))
+            answer = .success(
+                try await client.call(
+                    API.createKeyStore, body: CreateKeyStore(name: name), requestID: request))
         } catch {
             answer = .failure(ChaosFailure(error))
         }
@@ -123,11 +126,11 @@ final class ChaosLoad: Sendable {
     private func read(_ client: ManagementClient, keyStores: Bool) async {
         let asked = Self.now()
         if keyStores {
-            guard let stores = try? await client.keyStores() else { return }
+            guard let stores = try? await client.call(API.listKeyStores) else { return }
             let answered = Self.now()
             history.withLock { $0.read(stores, asked: asked, answered: answered) }
         } else {
-            guard let keys = try? await client.masterKeys() else { return }
+            guard let keys = try? await client.call(API.listMasterKeys) else { return }
             let answered = Self.now()
             history.withLock { $0.read(keys, asked: asked, answered: answered) }
         }

@@ -23,8 +23,11 @@ package final class RunningServer: Sendable {
     /// service group, so that only `cancel` stops it.
     package init(
         _ cluster: ScriptedCluster, _ certificate: TransportIdentity, isAlone: Bool = false,
-        adjust: (inout ManagementServerConfiguration) -> Void = { _ in }
+        adjust: (inout ManagementServerConfiguration) -> Void = { _ in },
+        stub: (inout ClusterService) -> Void = { _ in }
     ) async throws {
+        var service = cluster.service
+        stub(&service)
         var configuration = ManagementServerConfiguration(
             cluster: "local", host: "127.0.0.1", port: 0, authorityFile: certificate.authorityPath,
             certificateFile: certificate.certificateChainPath, keyFile: certificate.privateKeyPath)
@@ -34,7 +37,7 @@ package final class RunningServer: Sendable {
         logger.logLevel = .critical
         let (ports, continuation) = AsyncStream.makeStream(of: Int.self)
         let server = try ManagementServer(
-            configuration: configuration, service: cluster.service, logger: logger
+            configuration: configuration, service: service, logger: logger
         ) {
             port in
             continuation.yield(port)
@@ -72,13 +75,14 @@ package final class RunningServer: Sendable {
         _ = await task.result
     }
 
-    /// Runs `body` with a server and stops it.
+    /// Runs `body` with a server and stops it. `stub` can replace the handlers of single operations.
     package static func with(
         _ cluster: ScriptedCluster, adjust: (inout ManagementServerConfiguration) -> Void = { _ in },
+        stub: (inout ClusterService) -> Void = { _ in },
         _ body: (RunningServer, TestCertificates) async throws -> Void
     ) async throws {
         let certificates = try await TestCertificates.shared.value
-        let server = try await RunningServer(cluster, certificates.node, adjust: adjust)
+        let server = try await RunningServer(cluster, certificates.node, adjust: adjust, stub: stub)
         do {
             try await body(server, certificates)
         } catch {

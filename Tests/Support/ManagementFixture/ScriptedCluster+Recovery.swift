@@ -3,16 +3,14 @@ import ManagementModel
 
 // Scripted responses about recovery and key states.
 
-extension ScriptedCluster: RecoveryService {
+extension ScriptedCluster {
     private static let keyState = KeyLifecycleInfo(
         id: OperationID(high: 1, low: 1), number: 4_099, label: "CMS MK 4099", kind: "master", state: "active"
     )
 
     package func recoveryStatus() -> RecoveryStatus { RecoveryStatus() }
 
-    package func change(_ change: RecoveryChange, requestID: RequestID) async throws(ManagementError)
-        -> RecoveryStatus
-    {
+    func changeRecovery(_ requestID: RequestID) async throws(ManagementError) -> RecoveryStatus {
         try await note(requestID)
         return RecoveryStatus()
     }

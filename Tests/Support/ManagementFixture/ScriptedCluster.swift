@@ -6,16 +6,7 @@ import Foundation
 import ManagementModel
 
 /// An in-memory `ClusterService` that does what its script says.
-package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, KeyService, CredentialService,
-    AccessService
-{
-    /// All of it.
-    package nonisolated var service: ClusterService {
-        ClusterService(
-            nodes: self, endpoints: self, keys: self, keyUse: self, cards: self, access: self,
-            partitions: ScriptedPartitions(), recovery: self)
-    }
-
+package actor ScriptedCluster: LocalNode, AccessControl {
     /// What to do with the next calls.
     package enum Script: Sendable {
         case answer
@@ -357,22 +348,19 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
         return try known(request.name)
     }
 
-    /// Remembers it, and keeps hsm-a, which its key needs, unless forced.
-    package func changeEndpoint(
-        _ name: EndpointName, _ change: EndpointChange, requestID: RequestID
-    ) async throws(ManagementError) -> EndpointStatus {
-        switch change {
-        case .drain: return try await move(name, to: .drained, requestID)
-        case .enable: return try await move(name, to: .inService, requestID)
-        case .remove(let removal):
-            guard name != EndpointName("hsm-a") || removal.force else {
-                throw ManagementError(.endpointNeeded, detail: "CMS MK 4099 needs \(name).")
-            }
-            return try await move(name, to: .removed, requestID)
-        case .retryLogin, .share:
-            try await act()
-            return try known(name)
+    /// Keeps hsm-a, which its key needs, unless forced.
+    func removeEndpoint(_ name: EndpointName, _ removal: RemoveEndpoint, _ requestID: RequestID)
+        async throws(ManagementError) -> EndpointStatus
+    {
+        guard name != EndpointName("hsm-a") || removal.force else {
+            throw ManagementError(.endpointNeeded, detail: "CMS MK 4099 needs \(name).")
         }
+        return try await move(name, to: .removed, requestID)
+    }
+
+    func unchanged(_ name: EndpointName) async throws(ManagementError) -> EndpointStatus {
+        try await act()
+        return try known(name)
     }
 
     /// hsm-a is well, the others lack a mechanism.
@@ -390,7 +378,7 @@ package actor ScriptedCluster: NodeService, EndpointService, KeyStoreService, Ke
         return EndpointCheck(endpoint: name, node: node, steps: [step])
     }
 
-    private func move(
+    func move(
         _ name: EndpointName, to state: EndpointState, _ requestID: RequestID
     ) async throws(ManagementError) -> EndpointStatus {
         requestIDs.append(requestID)

@@ -6,8 +6,46 @@ import NodeCore
 // Accounts, tokens, policy and approvals, for the management API.
 
 /// Who may do what, and who did what.
-struct ClusterAccess: AccessService, ServicePart {
+struct ClusterAccess: AccessControl, ServicePart {
     let handle: NodeHandle
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listAccounts) { _ in try await accounts() }
+        service.handle(API.createAccount) { try await createAccount($0.body, requestID: $0.id) }
+        service.handle(API.changeAccount) {
+            try await changeAccount($0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.removeAccount) { try await removeAccount($0.parameters, requestID: $0.id) }
+        service.handle(API.issueToken) { try await issueToken($0.parameters, $0.body, requestID: $0.id) }
+        service.handle(API.revokeToken) {
+            try await revokeToken($0.parameters.account, id: $0.parameters.id, requestID: $0.id)
+        }
+        service.handle(API.enrol) { try await enrol($0.body, requestID: $0.id) }
+        service.handle(API.suspendAccount) { try await setSuspended($0.parameters, true, requestID: $0.id) }
+        service.handle(API.resumeAccount) { try await setSuspended($0.parameters, false, requestID: $0.id) }
+        service.handle(API.listRevocations) { _ in try await revocations() }
+        service.handle(API.revokeCertificate) {
+            try await revoke($0.body.certificate, requestID: $0.id)
+            return $0.body.certificate
+        }
+        service.handle(API.listApprovals) { _ in try await approvals() }
+        service.handle(API.approve) { try await decide($0.parameters, approves: true, requestID: $0.id) }
+        service.handle(API.refuse) { try await decide($0.parameters, approves: false, requestID: $0.id) }
+        service.handle(API.getSecurityReview) { _ in await review() }
+        service.handle(API.confirmAuditExport) {
+            try await confirmExport($0.body, requestID: $0.id)
+            return $0.body
+        }
+        service.handle(API.getPolicy) { try await policy().shown($0.parameters) }
+        service.handle(API.setPolicy) { try await setPolicy($0.body, requestID: $0.id).shown($0.parameters) }
+        service.handle(API.getAudit) { try await audit($0.parameters) }
+        service.handle(API.listCeremonies) { _ in try await ceremonies() }
+        service.handle(API.startCeremony) { try await startCeremony($0.body, requestID: $0.id) }
+        service.handle(API.enterComponent) {
+            try await enter($0.body.component, in: $0.parameters, requestID: $0.id)
+        }
+        service.handle(API.cancelCeremony) { try await cancelCeremony($0.parameters, requestID: $0.id) }
+    }
 
     /// What somebody may do who shows this.
     package func rights(of proof: CallerProof) async throws(ManagementError) -> CallerRights? {

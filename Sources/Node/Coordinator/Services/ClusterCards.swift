@@ -7,10 +7,61 @@ import NodeCore
 // checked here before a change is proposed, since the catalog knows no cipher.
 
 /// Types of cards, and cards.
-struct ClusterCards: CredentialService, ServicePart {
+struct ClusterCards: ServicePart {
     let handle: NodeHandle
     /// What cards' keys are computed with.
     var keyUse: KeyUse { KeyUse(handle: handle) }
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listCredentialTypes) { _ in try await credentialTypes() }
+        service.handle(API.defineCredentialType) {
+            try await $0.body.replaces
+                ? replaceCredentialType($0.body, requestID: $0.id)
+                : defineCredentialType($0.body, requestID: $0.id)
+        }
+        service.handle(API.setDiversification) {
+            try await setDiversification(type: $0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.changeCardKey) {
+            try await changeCardKey(type: $0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.setReaderSerials) {
+            try await setReaderSerials(type: $0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.removeCredentialType) {
+            try await removeCredentialType($0.parameters, requestID: $0.id)
+        }
+        service.handle(API.listCredentials) { try await credentials($0.parameters) }
+        service.handle(API.registerCredentials) { try await registerCredentials($0.body, requestID: $0.id) }
+        service.handle(API.getCredential) { try await credential($0.parameters) }
+        service.handle(API.getCredentialHistory) { try await cardHistory($0.parameters) }
+        service.handle(API.changeCredential) {
+            try await changeCredential($0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.beginUpdate) {
+            try await beginUpdate($0.parameters, ticket: $0.ticket, requestID: $0.id)
+        }
+        service.handle(API.abandonUpdate) { try await abandonUpdate($0.parameters, requestID: $0.id) }
+        service.handle(API.resetCard) { try await beginReset($0.parameters, requestID: $0.id) }
+        service.handle(API.answerCard) {
+            try await answerCard($0.parameters, $0.body, ticket: $0.ticket, requestID: $0.id)
+        }
+        service.handle(API.reportCard) {
+            try await reportCard($0.parameters, $0.body, ticket: $0.ticket, requestID: $0.id)
+        }
+        service.handle(API.getNewCardKey) {
+            try await newKey($0.parameters, $0.body, ticket: $0.ticket, requestID: $0.id)
+        }
+        service.handle(API.recordAlgorithm) {
+            try await recordAlgorithm($0.parameters, $0.body, ticket: $0.ticket, requestID: $0.id)
+        }
+        service.handle(API.getTicketCard) { try await card(of: $0.requiredTicket()) }
+        service.handle(API.tryAgain) { try await tryAgain($0.parameters, $0.body, requestID: $0.id) }
+        service.handle(API.issueTicket) { try await issueTicket($0.parameters, $0.body, requestID: $0.id) }
+        service.handle(API.listCampaigns) { _ in try await campaigns() }
+        service.handle(API.startCampaign) { try await startCampaign($0.body, requestID: $0.id) }
+        service.handle(API.cancelCampaign) { try await cancelCampaign($0.parameters, requestID: $0.id) }
+    }
 
     /// The types in the order of their definition.
     package func credentialTypes() async throws(ManagementError) -> [CredentialTypeInfo] {

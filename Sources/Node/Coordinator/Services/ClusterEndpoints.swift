@@ -8,7 +8,7 @@ import Synchronization
 // The endpoints as people see and change them while the cluster runs.
 
 /// The HSM endpoints.
-final class ClusterEndpoints: EndpointService, ServicePart {
+final class ClusterEndpoints: ServicePart {
     let handle: NodeHandle
     let tokenHostProgram: String
     /// True while a module is looked at for somebody.
@@ -17,6 +17,36 @@ final class ClusterEndpoints: EndpointService, ServicePart {
     init(handle: NodeHandle, tokenHostProgram: String) {
         self.handle = handle
         self.tokenHostProgram = tokenHostProgram
+    }
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listEndpoints) { [self] _ in try await endpoints() }
+        service.handle(API.addEndpoint) { [self] in try await addEndpoint($0.body, requestID: $0.id) }
+        service.handle(API.tryEndpoint) { [self] in try await tryEndpoint($0.body, requestID: $0.id) }
+        service.handle(API.checkEndpoint) { [self] in try await checkEndpoint($0.parameters) }
+        service.handle(API.qualifyEndpoint) { [self] in
+            try await qualifyEndpoint($0.parameters, requestID: $0.id)
+        }
+        service.handle(API.listTokenObjects) { [self] in try await tokenObjects($0.parameters) }
+        service.handle(API.adoptObject) { [self] in
+            try await adoptObject($0.parameters, $0.body, requestID: $0.id)
+        }
+        service.handle(API.listConnectionTemplates) { [self] _ in await connectionTemplates() }
+        service.handle(API.scanModule) { [self] in try await scanModule($0.body) }
+        service.handle(API.shareEndpoint) { [self] in try await share($0.parameters, $0.body, $0.id) }
+        service.handle(API.drainEndpoint) { [self] in
+            try await done(.drainEndpoint($0.parameters.name), to: $0.parameters.name, $0.id)
+        }
+        service.handle(API.enableEndpoint) { [self] in
+            try await done(.enableEndpoint($0.parameters), to: $0.parameters, $0.id)
+        }
+        service.handle(API.removeEndpoint) { [self] in
+            try await done(.removeEndpoint($0.parameters, isForced: $0.body.force), to: $0.parameters, $0.id)
+        }
+        // No request ID, because each request asks for one more attempt.
+        service.handle(API.retryLogin) { [self] in
+            try await done(.retryLogin($0.parameters), to: $0.parameters, nil)
+        }
     }
 
     /// The endpoints: the agreed part linearizable, the observations as this node has them. One that was removed is
@@ -60,24 +90,12 @@ final class ClusterEndpoints: EndpointService, ServicePart {
             requestID: requestID)
     }
 
-    /// Changes an endpoint as an operator wants it.
-    package func changeEndpoint(
-        _ name: EndpointName, _ change: EndpointChange, requestID: RequestID
-    ) async throws(ManagementError) -> EndpointStatus {
-        if case .share(let share) = change, let store = share.store {
-            try await checkPaths([name] + share.with, to: store, requestID)
-        }
-        return switch change {
-        case .drain: try await done(.drainEndpoint(name), to: name, requestID)
-        case .share(let share):
-            try await done(
-                .change(.hsm(.share([name] + share.with, store: share.store))), to: name, requestID)
-        case .enable: try await done(.enableEndpoint(name), to: name, requestID)
-        case .remove(let removal):
-            try await done(.removeEndpoint(name, isForced: removal.force), to: name, requestID)
-        // Each asks for one more try.
-        case .retryLogin: try await done(.retryLogin(name), to: name, nil)
-        }
+    private func share(_ name: EndpointName, _ request: ShareEndpoint, _ requestID: RequestID)
+        async throws(ManagementError) -> EndpointStatus
+    {
+        if let store = request.store { try await checkPaths([name] + request.with, to: store, requestID) }
+        return try await done(
+            .change(.hsm(.share([name] + request.with, store: request.store))), to: name, requestID)
     }
 
     private func done(

@@ -6,8 +6,25 @@ import NodeCore
 // Master keys: what there is, and making new ones.
 
 /// Key stores and master keys.
-struct ClusterKeys: KeyStoreService, ServicePart {
+struct ClusterKeys: ServicePart {
     let handle: NodeHandle
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listKeyStores) { _ in try await keyStores() }
+        service.handle(API.createKeyStore) { try await createKeyStore($0.body, requestID: $0.id) }
+        service.handle(API.activateKeyStore) { try await activateKeyStore($0.body, requestID: $0.id) }
+        service.handle(API.changePassphrase) { try await changePassphrase($0.body, requestID: $0.id) }
+        service.handle(API.removeKeyStore) { try await removeKeyStore($0.body, requestID: $0.id) }
+        service.handle(API.listMasterKeys) { _ in try await masterKeys() }
+        service.handle(API.generateMasterKey) { try await generateMasterKey($0.body, requestID: $0.id) }
+        service.handle(API.activateMasterKey) { try await activateMasterKey($0.body) }
+        service.handle(API.commentMasterKey) { try await commentMasterKey($0.body, requestID: $0.id) }
+        service.handle(API.importMasterKey) { try await importMasterKey($0.body, requestID: $0.id) }
+        service.handle(API.importWrappedKey) { try await importWrappedKey($0.body, requestID: $0.id) }
+        service.handle(API.discoverMasterKeys) { _ in try await discoverMasterKeys() }
+        service.handle(API.adoptMasterKey) { try await adoptMasterKey($0.body, requestID: $0.id) }
+        service.handle(API.decideNumbering) { try await decideNumbering($0.body, requestID: $0.id) }
+    }
 
     package func keyStores() async throws(ManagementError) -> [KeyStoreStatus] {
         let view = try await catalogView()

@@ -7,11 +7,28 @@ import NodeCore
 // The nodes as people see and move them.
 
 /// The nodes, and what this one tells of itself.
-struct ClusterNodes: NodeService, ServicePart {
+struct ClusterNodes: LocalNode, ServicePart {
     let handle: NodeHandle
     let elections: ElectionCount
     let rings: OwnRings
     let auditReader: AuditReader
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listNodes) { _ in await nodes() }
+        service.handle(API.getStatus) { _ in await status() }
+        service.handle(API.listSites) { _ in await status().sites ?? [] }
+        service.handle(API.addNode) { try await addNode($0.body, requestID: $0.id) }
+        service.handle(API.declareSiteDown) {
+            try await declareSite($0.parameters, isDown: true, requestID: $0.id)
+        }
+        service.handle(API.declareSiteUp) {
+            try await declareSite($0.parameters, isDown: false, requestID: $0.id)
+        }
+        service.handle(API.promoteNode) { try await promoteNode($0.parameters, requestID: $0.id) }
+        service.handle(API.removeNode) { try await removeNode($0.parameters, requestID: $0.id) }
+        service.handle(API.transferLeadership) { try await transferLeadership($0.body, requestID: $0.id) }
+        service.handle(API.migrateControlPlane) { try await migrate($0.body, requestID: $0.id) }
+    }
 
     /// This node's own view; needs neither leader nor quorum.
     package func status() async -> ClusterStatus {

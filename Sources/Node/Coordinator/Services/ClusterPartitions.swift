@@ -8,7 +8,7 @@ import OperationWire
 
 // Partitions, application users and the key inventory for the API.
 
-struct ClusterPartitions: PartitionService, ServicePart {
+struct ClusterPartitions: ServicePart {
     let handle: NodeHandle
 
     /// Followers learn of a commit with the next heartbeat, and token hosts reread the policy every 100 ms. Waiting for
@@ -16,6 +16,100 @@ struct ClusterPartitions: PartitionService, ServicePart {
     private static let propagation = Duration.milliseconds(300)
     /// CKR_ARGUMENTS_BAD, with which a token host answers a request that it cannot decode.
     private static let unknownRequest: UInt64 = 7
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.listPartitions) { _ in try await partitions() }
+        service.handle(API.getPartition) { try await partition(named: $0.parameters) }
+        service.handle(API.createPartition) { call in
+            try await apply(call.id) { try await command(for: call.body) }
+            return try await partition(named: call.body.name)
+        }
+        service.handle(API.changePartition) { call in
+            try await apply(call.id) { try await command(for: call.body, of: call.parameters) }
+            return try await partition(named: call.parameters)
+        }
+        service.handle(API.removePartition) { call in
+            try await apply(call.id) { .delete(name: call.parameters) }
+            return RemovedName(removed: call.parameters)
+        }
+        registerUsers(in: &service)
+        registerKeys(in: &service)
+    }
+
+    private func registerUsers(in service: inout ClusterService) {
+        /// Registers a change that responds with the user's new state.
+        func change<Body>(
+            _ operation: ManagementOperation<String, Body, ApplicationUserInfo>,
+            _ command: @escaping @Sendable (String, Body) async throws -> PartitionCommand
+        ) {
+            service.handle(operation) { call in
+                try await apply(call.id) { try await command(call.parameters, call.body) }
+                return try await user(named: call.parameters)
+            }
+        }
+        change(API.setUserPassword) {
+            .setPassword(
+                user: $0, hash: $1.passwordHash, overlapSeconds: $1.overlapSeconds ?? 0,
+                at: Clock.wallClockSeconds)
+        }
+        change(API.changeUser) {
+            .changeUser($0, role: $1.role, partition: $1.partition, certificate: $1.certificate)
+        }
+        change(API.enableUser) { name, _ in .enableUser(name, revokes: await revokes()) }
+        change(API.disableUser) { name, _ in
+            try await demandSupportForUsers()
+            return .disableUser(name, configured: configured.first { $0.name == name })
+        }
+        service.handle(API.listUsers) { _ in try await applicationUsers() }
+        service.handle(API.addUser) { call in
+            try await apply(call.id) { try await command(for: call.body) }
+            return try await user(named: call.body.name)
+        }
+        service.handle(API.importUsers) { call in
+            try await apply(call.id) {
+                try await demandSupportForUsers()
+                return .importUsers(configured)
+            }
+            return try await applicationUsers()
+        }
+        service.handle(API.removeUser) { call in
+            let name = call.parameters
+            try await apply(call.id) {
+                try await demandSupportForUsers()
+                return .removeUser(name, isConfigured: configured.contains { $0.name == name })
+            }
+            return RemovedName(removed: name)
+        }
+    }
+
+    private func registerKeys(in service: inout ClusterService) {
+        service.handle(API.listKeys) { try await inventory($0.parameters) }
+        service.handle(API.generateKey) { try await generateKey($0.body, requestID: $0.id) }
+        service.handle(API.getKey) { call in
+            if let item = try await items([call.parameters]).first { return item }
+            throw ManagementError(
+                .keyUnknown, detail: "No key has the ID \(call.parameters).",
+                whatToDo: "See 'hsmcluster keys list --all'.")
+        }
+        service.handle(API.moveKeys) { call in
+            guard call.body.ids.allSatisfy({ $0 >= ApplicationObjectLimits.firstNumber }) else {
+                throw ManagementError.invalid(
+                    "master keys stay in the default partition", "Move the other applications instead.")
+            }
+            try await apply(call.id) { .move(numbers: Set(call.body.ids).sorted(), to: call.body.to) }
+            return try await items(call.body.ids)
+        }
+        service.handle(API.destroyKey) { call in
+            let number = call.parameters
+            guard number >= ApplicationObjectLimits.firstNumber else {
+                throw ManagementError.invalid(
+                    "\(number) is not the ID of an application object",
+                    "For master keys, use 'hsmcluster masterkey destroy'.")
+            }
+            try await apply(call.id) { .destroy(number: number, at: Clock.wallClockSeconds) }
+            return DestroyedObject(destroyed: number)
+        }
+    }
 
     func partitions() async throws(ManagementError) -> [PartitionInfo] {
         let catalog = try await currentCatalog()
@@ -92,14 +186,13 @@ struct ClusterPartitions: PartitionService, ServicePart {
         return KeyInventory(catalog: catalog).item(try made.get())
     }
 
-    func apply(_ change: PartitionChange, requestID: RequestID) async throws(ManagementError) {
+    private func apply(_ requestID: RequestID, _ command: () async throws -> PartitionCommand) async throws {
         // An older leader could not decode the request, and would not respond.
         let older = await onLoop { $0.snapshot.members(olderThan: PartitionCommand.version) }
         guard older.isEmpty else {
             throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
         }
-        _ = try await ask(
-            .change(.partitions(try await command(for: change), requestID)), requestID: requestID)
+        _ = try await ask(.change(.partitions(try await command(), requestID)), requestID: requestID)
         try? await Task.sleep(for: Self.propagation)
     }
 
@@ -109,75 +202,63 @@ struct ClusterPartitions: PartitionService, ServicePart {
             ? true : nil
     }
 
-    private func command(for change: PartitionChange) async throws(ManagementError) -> PartitionCommand {
-        switch change {
-        case .create(let request):
-            let label = request.tokenLabel ?? request.name
-            guard label != DirectoryPublisher.label(configuration.cluster) else {
-                throw ManagementError(PartitionRefusal.exists(Partition.defaultName), requestID: nil)
-            }
-            guard try await currentCatalog().partitions.requiresLogin || !configured.isEmpty else {
-                throw .invalid(
-                    "the default partition has no users, so any application could use its keys",
-                    "Run 'hsmcluster users add NAME --partition default', and have its applications log in.")
-            }
-            try await demandCurrentTokenHosts()
-            return .create(
-                name: request.name, tokenLabel: label,
-                PartitionSettings(
-                    quota: request.quota ?? PartitionLimits.defaultQuota, allowsExport: request.allowExport,
-                    allowsSingleReplica: request.singleReplica))
-        case .change(let name, let request):
-            if request.publicDirectory == false { try await demandCurrentTokenHosts() }
-            return .change(
-                name: name,
-                PartitionSettings(
-                    quota: request.quota, allowsExport: request.allowExport,
-                    allowsSingleReplica: request.singleReplica, publicDirectory: request.publicDirectory))
-        case .delete(let name): return .delete(name: name)
-        case .addUser(let request):
-            let registry = try await currentCatalog().partitions
-            if configured.contains(where: { $0.name == request.name }), registry.users[request.name] == nil,
-                !registry.removedUsers.contains(request.name)
-            {
-                throw ManagementError(PartitionRefusal.userExists(request.name), requestID: nil)
-            }
-            try await demandSupportForUsers()
-            var user = ApplicationUser(
-                name: request.name, role: request.role ?? .user, passwordHash: request.passwordHash)
-            user.certificate = request.certificate
-            return .addUser(user, partition: request.partition, revokes: await revokes())
-        case .importUsers:
-            try await demandSupportForUsers()
-            return .importUsers(configured)
-        case .setPassword(let name, let request):
-            return .setPassword(
-                user: name, hash: request.passwordHash, overlapSeconds: request.overlapSeconds ?? 0,
-                at: Clock.wallClockSeconds)
-        case .changeUser(let name, let request):
-            return .changeUser(
-                name, role: request.role, partition: request.partition, certificate: request.certificate)
-        case .disableUser(let name):
-            try await demandSupportForUsers()
-            return .disableUser(name, configured: configured.first { $0.name == name })
-        case .enableUser(let name): return .enableUser(name, revokes: await revokes())
-        case .removeUser(let name):
-            try await demandSupportForUsers()
-            return .removeUser(name, isConfigured: configured.contains { $0.name == name })
-        case .move(let request):
-            guard request.ids.allSatisfy({ $0 >= ApplicationObjectLimits.firstNumber }) else {
-                throw .invalid(
-                    "master keys stay in the default partition", "Move the other applications instead.")
-            }
-            return .move(numbers: Set(request.ids).sorted(), to: request.to)
-        case .destroy(let number):
-            guard number >= ApplicationObjectLimits.firstNumber else {
-                throw .invalid(
-                    "\(number) is not the ID of an application object",
-                    "For master keys, use 'hsmcluster masterkey destroy'.")
-            }
-            return .destroy(number: number, at: Clock.wallClockSeconds)
+    private func command(for request: CreatePartition) async throws(ManagementError) -> PartitionCommand {
+        let label = request.tokenLabel ?? request.name
+        guard label != DirectoryPublisher.label(configuration.cluster) else {
+            throw ManagementError(PartitionRefusal.exists(Partition.defaultName), requestID: nil)
         }
+        guard try await currentCatalog().partitions.requiresLogin || !configured.isEmpty else {
+            throw .invalid(
+                "the default partition has no users, so any application could use its keys",
+                "Run 'hsmcluster users add NAME --partition default', and have its applications log in.")
+        }
+        try await demandCurrentTokenHosts()
+        return .create(
+            name: request.name, tokenLabel: label,
+            PartitionSettings(
+                quota: request.quota ?? PartitionLimits.defaultQuota, allowsExport: request.allowExport,
+                allowsSingleReplica: request.singleReplica))
+    }
+
+    private func command(for request: ChangePartition, of name: String) async throws(ManagementError)
+        -> PartitionCommand
+    {
+        if request.publicDirectory == false { try await demandCurrentTokenHosts() }
+        return .change(
+            name: name,
+            PartitionSettings(
+                quota: request.quota, allowsExport: request.allowExport,
+                allowsSingleReplica: request.singleReplica, publicDirectory: request.publicDirectory))
+    }
+
+    private func command(for request: AddApplicationUser) async throws(ManagementError) -> PartitionCommand {
+        let registry = try await currentCatalog().partitions
+        if configured.contains(where: { $0.name == request.name }), registry.users[request.name] == nil,
+            !registry.removedUsers.contains(request.name)
+        {
+            throw ManagementError(PartitionRefusal.userExists(request.name), requestID: nil)
+        }
+        try await demandSupportForUsers()
+        var user = ApplicationUser(
+            name: request.name, role: request.role ?? .user, passwordHash: request.passwordHash)
+        user.certificate = request.certificate
+        return .addUser(user, partition: request.partition, revokes: await revokes())
+    }
+
+    private func partition(named name: String) async throws(ManagementError) -> PartitionInfo {
+        if let found = try await partitions().first(where: { $0.name == name }) { return found }
+        throw ManagementError(.partitionUnknown, detail: "No partition is named '\(name.quotable)'.")
+    }
+
+    private func user(named name: String) async throws(ManagementError) -> ApplicationUserInfo {
+        if let found = try await applicationUsers().first(where: { $0.name == name }) { return found }
+        throw ManagementError(.userUnknown, detail: "No application user is named '\(name.quotable)'.")
+    }
+
+    private func items(_ ids: [UInt64]) async throws(ManagementError) -> [InventoryItem] {
+        var query = KeyListQuery(includesAll: true)
+        query.ids = Set(ids)
+        return try await inventory(query).keys
     }
 
     /// An older token host serves no keys once the catalog has users.

@@ -5,45 +5,64 @@ import NodeCore
 
 // Recovery keys, token ownership and the lifecycle policy.
 
-struct ClusterRecovery: RecoveryService, ServicePart {
+struct ClusterRecovery: ServicePart {
     let handle: NodeHandle
 
     /// The deadline of one call to an HSM.
     static let callDeadline = Duration.seconds(10)
 
+    func register(in service: inout ClusterService) {
+        service.handle(API.getRecovery) { _ in try await recoveryStatus() }
+        service.handle(API.recoverKeys) { try await recoverKeys($0.body, requestID: $0.id) }
+        service.handle(API.restoreKey) { try await restoreKey($0.body, requestID: $0.id) }
+        service.handle(API.listKeyStates) { _ in try await keyStates() }
+        service.handle(API.changeKeyState) { try await changeState($0.body, requestID: $0.id) }
+        service.handle(API.getKeyHistory) { try await history(ofKey: $0.parameters) }
+
+        /// Registers a change that responds with the new status.
+        func change<Body>(
+            _ operation: ManagementOperation<Void, Body, RecoveryStatus>,
+            _ perform: @escaping @Sendable (Body, RequestID) async throws -> Void
+        ) {
+            service.handle(operation) {
+                try await perform($0.body, $0.id)
+                return try await recoveryStatus()
+            }
+        }
+        change(API.addRecoveryKey) { try await addKey($0, $1) }
+        change(API.removeRecoveryKey) {
+            try await submit(.removeRecoveryKey(name: $0.name, isForced: $0.force == true), $1)
+        }
+        change(API.takeOverEndpoints) { try await takeOver(names($0), $1) }
+        change(API.refillEndpoints) { try await refill(names($0), $1) }
+        change(API.setLifecyclePolicy) {
+            try await submit(
+                .setPolicy(
+                    deletionDelay: $0.deletionDelaySeconds, deletedKeyLimit: $0.deletedKeyLimit,
+                    rotationPeriod: $0.rotationPeriodSeconds), $1)
+        }
+    }
+
     func recoveryStatus() async throws(ManagementError) -> RecoveryStatus {
         RecoveryReport(try await currentNode()).status
     }
 
-    func change(_ change: RecoveryChange, requestID id: RequestID) async throws(ManagementError)
-        -> RecoveryStatus
-    {
-        switch change {
-        case .addKey(let request):
-            guard let modulus = Hex.decode(request.modulus) else {
-                throw .invalid("the modulus is not hexadecimal", "Send the modulus of an RSA public key.")
-            }
-            let key = TransportPublicKey(modulus: modulus, publicExponent: [1, 0, 1])
-            try await submit(.enrolRecoveryKey(name: request.name, key), id)
-            try await waitBriefly { node in
-                !node.catalog.keys.values.contains { $0.state == .usable && node.catalog.awaitsEscrow($0) }
-            }
-        case .removeKey(let request):
-            try await submit(.removeRecoveryKey(name: request.name, isForced: request.force == true), id)
-        case .policy(let policy):
-            try await submit(
-                .setPolicy(
-                    deletionDelay: policy.deletionDelaySeconds, deletedKeyLimit: policy.deletedKeyLimit,
-                    rotationPeriod: policy.rotationPeriodSeconds), id)
-        case .takeOver(let selection):
-            let names = try names(selection)
-            try await submit(.takeOver(names), id)
-            try await waitBriefly { node in
-                names.allSatisfy { node.catalog.endpoints[$0]?.standing?.isTakingOver != true }
-            }
-        case .refill(let selection): try await refill(try names(selection), id)
+    private func addKey(_ request: AddRecoveryKey, _ id: RequestID) async throws(ManagementError) {
+        guard let modulus = Hex.decode(request.modulus) else {
+            throw .invalid("the modulus is not hexadecimal", "Send the modulus of an RSA public key.")
         }
-        return try await recoveryStatus()
+        let key = TransportPublicKey(modulus: modulus, publicExponent: [1, 0, 1])
+        try await submit(.enrolRecoveryKey(name: request.name, key), id)
+        try await waitBriefly { node in
+            !node.catalog.keys.values.contains { $0.state == .usable && node.catalog.awaitsEscrow($0) }
+        }
+    }
+
+    private func takeOver(_ names: [EndpointName], _ id: RequestID) async throws(ManagementError) {
+        try await submit(.takeOver(names), id)
+        try await waitBriefly { node in
+            names.allSatisfy { node.catalog.endpoints[$0]?.standing?.isTakingOver != true }
+        }
     }
 
     private func names(_ selection: EndpointSelection) throws(ManagementError) -> [EndpointName] {

@@ -7,11 +7,21 @@ import OperationWire
 // Signing, checking, deriving and random bytes for callers of the API, with the token hosts of any node.
 
 /// Computing with the cluster's keys.
-struct KeyUse: KeyService, ServicePart {
+struct KeyUse: ServicePart {
     let handle: NodeHandle
 
     /// CKR_SIGNATURE_INVALID and CKR_SIGNATURE_LEN_RANGE: the endpoint has looked, and the signature is wrong.
     private static let wrongSignature: Set<UInt64> = [CKR.SIGNATURE_INVALID, CKR.SIGNATURE_LEN_RANGE]
+
+    func register(in service: inout ClusterService) {
+        service.handle(API.sign) { try await sign($0.body, within: $0.timeLimit) }
+        service.handle(API.verify) { try await verify($0.body, within: $0.timeLimit) }
+        service.handle(API.makeRandomBytes) { try await random($0.body, within: $0.timeLimit) }
+        service.handle(API.diversify) { try await diversify($0.body, within: $0.timeLimit) }
+        service.handle(API.diversifyBatch) {
+            await diversify($0.body, within: $0.timeLimit).map(DiversifiedItem.init)
+        }
+    }
 
     package func sign(
         _ request: SignData, within patience: Duration

@@ -24,9 +24,11 @@ struct NodeHandle: Sendable {
     let validity: @Sendable () -> CertificateValidity
 }
 
-/// A part of `ClusterService`.
+/// Implements the operations on one topic.
 protocol ServicePart: Sendable {
     var handle: NodeHandle { get }
+
+    func register(in service: inout ClusterService)
 }
 
 extension ServicePart {

@@ -37,8 +37,8 @@ extension Routes {
 
     private func nodeOrigins() async -> [String] {
         // A node that does not know the others can still show what it knows.
-        let nodes = try? await read(through: statusGate) { () async throws(ManagementError) in
-            await service.nodes.nodes()
+        let nodes = try? await read(through: statusGate) {
+            try await service.call(API.listNodes)
         }
         return (nodes ?? []).compactMap(\.api).filter(ConsoleHeaders.isOrigin)
     }

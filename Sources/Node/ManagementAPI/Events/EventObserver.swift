@@ -18,12 +18,12 @@ struct EventObserver {
     /// - Parameter isFullSecond: Whether the load and a sign of life are due.
     mutating func look(isFullSecond: Bool) async -> EventNews {
         var news = EventNews()
-        let now = await service.nodes.status()
+        let now = await service.node.status()
         let isFirst = status == nil
         if now.settled != status?.settled { news.status = Self.event("status", now) }
         status = now
         var present: [ClusterModel.RequestID: OperationStatus] = [:]
-        for operation in now.operations + (await service.nodes.knownCampaigns()).map(OperationStatus.init) {
+        for operation in now.operations + (await service.node.knownCampaigns()).map(OperationStatus.init) {
             present[operation.id] = operation
             // What was over before anybody looked is no news.
             guard operation != operations[operation.id], !isFirst || operation.state == .running else {
@@ -34,7 +34,7 @@ struct EventObserver {
         }
         operations = present
         guard isFullSecond else { return news }
-        let (measured, instant) = (await service.nodes.measures(), ContinuousClock.now)
+        let (measured, instant) = (await service.node.measures(), ContinuousClock.now)
         if let (earlier, since) = measures {
             let seconds = (instant - since) / .seconds(1)
             news.load = Self.event("load", LoadReport(from: earlier, to: measured, seconds: seconds))

@@ -7,8 +7,8 @@ import ManagementModel
 
 extension Routes {
     func metrics(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let (status, measures) = try await read(through: statusGate) { () async throws(ManagementError) in
-            (await service.nodes.status(), await service.nodes.measures())
+        let (status, measures) = try await read(through: statusGate) {
+            (await service.node.status(), await service.node.measures())
         }
         var text = MetricsText()
         Self.write(status, into: &text)

@@ -87,7 +87,7 @@ extension Access {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let me = try await client.me()
+                let me = try await client.call(API.getMe)
                 if options.output == .json { return Output.json(me) }
                 let roles = me.roles.map(\.rawValue).joined(separator: ", ")
                 let end = me.expiresAt.map { ", until \($0)" } ?? ""
@@ -110,7 +110,7 @@ extension Access {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Access.show(try await client.accounts(), options)
+                Access.show(try await client.call(API.listAccounts), options)
             }
         }
     }
@@ -139,7 +139,7 @@ extension Access {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
                 let body = CreateAccount(name: name, roles: role)
-                Access.show([try await client.createAccount(body, requestID: id)], options)
+                Access.show([try await client.call(API.createAccount, body: body, requestID: id)], options)
             }
         }
     }
@@ -168,7 +168,8 @@ extension Access {
             try await check.perform(on: name, keeping: role, options) {
                 client throws(ManagementClientError) in
                 let body = ChangeAccount(roles: role)
-                Access.show([try await client.changeAccount(name, body, requestID: id)], options)
+                Access.show(
+                    [try await client.call(API.changeAccount, name, body: body, requestID: id)], options)
             }
         }
     }
@@ -192,7 +193,7 @@ extension Access {
         func run() async throws {
             let id = request.idOrNew
             try await check.perform(on: name, options) { client throws(ManagementClientError) in
-                Access.show(try await client.removeAccount(name, requestID: id), options)
+                Access.show(try await client.call(API.removeAccount, name, requestID: id), options)
             }
         }
     }
@@ -235,7 +236,7 @@ extension Access {
             let body = IssueToken(comment: comment, seconds: days * 86_400)
             var issued: IssuedToken?
             try await options.perform { client throws(ManagementClientError) in
-                issued = try await client.issueToken(name, body, requestID: id)
+                issued = try await client.call(API.issueToken, name, body: body, requestID: id)
             }
             if let issued { try Access.deliver(issued, to: to, options) }
         }
@@ -261,7 +262,7 @@ extension Access {
         func run() async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                Access.show([try await client.revokeToken(name, id: token, requestID: id)], options)
+                Access.show([try await client.call(API.revokeToken, (name, token), requestID: id)], options)
             }
         }
     }
@@ -312,7 +313,7 @@ extension Access {
             var issued: IssuedToken?
             try await options.perform(access: try options.resolved(withoutIdentity: true)) {
                 client throws(ManagementClientError) in
-                issued = try await client.enrol(body, requestID: id)
+                issued = try await client.call(API.enrol, body: body, requestID: id)
             }
             if let issued { try Access.deliver(issued, to: to, options) }
         }

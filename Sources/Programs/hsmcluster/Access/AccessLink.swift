@@ -41,8 +41,8 @@ extension Access {
             let id = request.idOrNew
             let body = IssueToken(comment: AccessLimits.signInLinkComment, seconds: minutes * 60)
             try await options.perform { client throws(ManagementClientError) in
-                let issued = try await client.issueToken(name, body, requestID: id)
-                let nodes = try await client.nodes()
+                let issued = try await client.call(API.issueToken, name, body: body, requestID: id)
+                let nodes = try await client.call(API.listNodes)
                 let node =
                     nodes.first { $0.state == .alive && $0.api != nil } ?? nodes.first { $0.api != nil }
                 let link = "\(node?.api ?? "")/console#/sign-in?token=\(issued.token)"

@@ -22,8 +22,8 @@ struct ApproverCheck: ParsableArguments {
     ) async throws {
         var isAccepted = true
         try await options.perform { client throws(ManagementClientError) in
-            if let policy = try? await client.policy(), !policy.approvals.isEmpty,
-                let account = try? await client.accounts().first(where: { $0.name == name }),
+            if let policy = try? await client.call(API.getPolicy, .full), !policy.approvals.isEmpty,
+                let account = try? await client.call(API.listAccounts).first(where: { $0.name == name }),
                 account.suspendedBy == nil
             {
                 isAccepted = accepts(policy.shortages(losing: account.roles.filter { !kept.contains($0) }))
@@ -55,7 +55,8 @@ extension Access {
 
         func run() async throws {
             try await check.perform(on: name, options) { client throws(ManagementClientError) in
-                Access.show([try await client.setSuspended(name, true, requestID: request.idOrNew)], options)
+                Access.show(
+                    [try await client.call(API.suspendAccount, name, requestID: request.idOrNew)], options)
             }
         }
     }
@@ -78,7 +79,8 @@ extension Access {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Access.show([try await client.setSuspended(name, false, requestID: request.idOrNew)], options)
+                Access.show(
+                    [try await client.call(API.resumeAccount, name, requestID: request.idOrNew)], options)
             }
         }
     }

@@ -43,7 +43,7 @@ struct Approvals: ParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Approvals.show(try await client.approvals(), options)
+                Approvals.show(try await client.call(API.listApprovals), options)
             }
         }
     }
@@ -114,7 +114,9 @@ struct Approvals: ParsableCommand {
     ) async throws {
         let requestID = request.idOrNew
         try await options.perform { client throws(ManagementClientError) in
-            show([try await client.decide(id, approves: approves, requestID: requestID)], options)
+            show(
+                [try await client.call(approves ? API.approve : API.refuse, id, requestID: requestID)],
+                options)
         }
     }
 }
@@ -153,7 +155,7 @@ struct Policy: ParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Policy.show(try await client.policy(), options)
+                Policy.show(try await client.call(API.getPolicy, .full), options)
             }
         }
     }
@@ -195,12 +197,12 @@ struct Policy: ParsableCommand {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
                 let policy = AccessPolicy(approvals: Set(actions).sorted(), requiredApprovals: approvals)
-                var preview = (try? await client.policy()) ?? policy
+                var preview = (try? await client.call(API.getPolicy, .full)) ?? policy
                 (preview.approvals, preview.requiredApprovals) = (
                     actions, approvals ?? preview.requiredApprovals
                 )
                 for warning in preview.shortages() { Terminal.note("warning: \(warning).") }
-                Policy.show(try await client.setPolicy(policy, requestID: id), options)
+                Policy.show(try await client.call(API.setPolicy, .full, body: policy, requestID: id), options)
             }
         }
     }

@@ -55,8 +55,8 @@ struct Audit: ParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let list = try await client.audit(
-                    AuditQuestion(after: after ?? 0, limit: limit, isNewest: after == nil))
+                let list = try await client.call(
+                    API.getAudit, AuditQuestion(after: after ?? 0, limit: limit, isNewest: after == nil))
                 if options.output == .json { return Output.json(list) }
                 var table = Table("NUMBER", "TIME", "WHO", "ACTION", "WHAT", "OUTCOME")
                 for record in list.records {
@@ -117,7 +117,8 @@ struct Audit: ParsableCommand {
             try await options.perform { client throws(ManagementClientError) in
                 var after: UInt64? = 0
                 while let position = after {
-                    let list = try await client.audit(AuditQuestion(after: position, limit: Audit.page))
+                    let list = try await client.call(
+                        API.getAudit, AuditQuestion(after: position, limit: Audit.page))
                     // The oldest may go while the others are read: then the chain begins anew behind them.
                     if chain == nil || list.records.first.map({ $0.number > position + 1 }) == true {
                         let reported: SignatureKey? = list.publicKey.flatMap { SignatureKey(pem: $0) }
@@ -206,7 +207,7 @@ struct Audit: ParsableCommand {
         func run() async throws {
             var key: String?
             try await options.perform { client throws(ManagementClientError) in
-                key = try await client.audit(AuditQuestion(limit: 1, isNewest: true)).publicKey
+                key = try await client.call(API.getAudit, AuditQuestion(limit: 1, isNewest: true)).publicKey
             }
             guard let key else {
                 return try options.fail(
@@ -273,8 +274,9 @@ struct Audit: ParsableCommand {
             guard let last = archive.chain.last else { return }
             // Only silences the alert about unexported records; older nodes do not have the route.
             _ = try? await ManagementClient.with(access) { client throws(ManagementClientError) in
-                try await client.confirmExport(
-                    AuditMark(number: last, hash: Hex.encode(archive.chain.hash)),
+                try await client.call(
+                    API.confirmAuditExport,
+                    body: AuditMark(number: last, hash: Hex.encode(archive.chain.hash)),
                     requestID: RequestOptions.fresh)
             }
         }
@@ -284,7 +286,8 @@ struct Audit: ParsableCommand {
         {
             var (records, after): ([AuditList.Record], UInt64?) = ([], start)
             while let position = after {
-                let list = try await client.audit(AuditQuestion(after: position, limit: Audit.page))
+                let list = try await client.call(
+                    API.getAudit, AuditQuestion(after: position, limit: Audit.page))
                 records += list.linked
                 after = list.next
             }

@@ -40,7 +40,7 @@ struct CeremonyCommand: ParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let all = try await client.ceremonies()
+                let all = try await client.call(API.listCeremonies)
                 if options.output == .json { Output.json(all) } else { print(CeremonyCommand.text(all)) }
             }
         }
@@ -83,7 +83,8 @@ struct CeremonyCommand: ParsableCommand {
                 return try options.fail(CommandFailure(local: error))
             }
             try await options.perform { client throws(ManagementClientError) in
-                let ceremony = try await client.startCeremony(body, requestID: request.idOrNew)
+                let ceremony = try await client.call(
+                    API.startCeremony, body: body, requestID: request.idOrNew)
                 CeremonyCommand.show(ceremony, options)
                 Terminal.note("Each custodian now runs: hsmcluster ceremony enter \(ceremony.id)")
             }
@@ -111,7 +112,7 @@ struct CeremonyCommand: ParsableCommand {
             let access = try options.resolved()
             var found: CeremonyInfo?
             try await options.perform(access: access) { client throws(ManagementClientError) in
-                found = try await client.ceremonies().first { $0.id == id }
+                found = try await client.call(API.listCeremonies).first { $0.id == id }
             }
             guard let found, found.state == "open" || request.requestID != nil else {
                 return try options.fail(
@@ -123,7 +124,9 @@ struct CeremonyCommand: ParsableCommand {
             let component = try options.reading(ComponentFile.ask)
             try await options.perform(access: access) { client throws(ManagementClientError) in
                 CeremonyCommand.show(
-                    try await client.enter(component, in: id, requestID: request.idOrNew), options)
+                    try await client.call(
+                        API.enterComponent, id, body: EnterComponent(component), requestID: request.idOrNew),
+                    options)
             }
         }
     }
@@ -144,7 +147,8 @@ struct CeremonyCommand: ParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                CeremonyCommand.show(try await client.cancelCeremony(id, requestID: request.idOrNew), options)
+                CeremonyCommand.show(
+                    try await client.call(API.cancelCeremony, id, requestID: request.idOrNew), options)
             }
         }
     }

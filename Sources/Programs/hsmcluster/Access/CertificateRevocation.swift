@@ -47,7 +47,8 @@ extension Certificates {
                 guard Terminal.confirms("\(effect) Revoke it?") else { return try options.fail(.declined) }
             }
             try await options.perform(access: access) { client throws(ManagementClientError) in
-                let revoked = try await client.revoke(body, requestID: request.idOrNew)
+                let revoked = try await client.call(
+                    API.revokeCertificate, body: body, requestID: request.idOrNew)
                 if options.output == .json {
                     Output.json(revoked)
                 } else {
@@ -89,7 +90,7 @@ extension Certificates {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let all = try await client.revocations()
+                let all = try await client.call(API.listRevocations)
                 if options.output == .json { return Output.json(all) }
                 var table = Table("HOLDER", "SERIAL", "REVOKED BY", "TIME")
                 for one in all { table.add(one.holder, one.serial, one.revokedBy, one.revokedAt) }

@@ -23,7 +23,7 @@ struct Partitions: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                options.present(try await client.partitions(), as: Partitions.table)
+                options.present(try await client.call(API.listPartitions), as: Partitions.table)
             }
         }
     }
@@ -43,7 +43,7 @@ struct Partitions: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                options.present(try await client.partition(name), as: Partitions.details)
+                options.present(try await client.call(API.getPartition, name), as: Partitions.details)
             }
         }
     }
@@ -81,7 +81,7 @@ struct Partitions: AsyncParsableCommand {
             let body = CreatePartition(
                 name: name, tokenLabel: label, quota: quota, allowExport: allowExport,
                 singleReplica: singleReplica)
-            try await options.apply(.create(body), request, as: Partitions.details)
+            try await options.apply(API.createPartition, (), body, request, as: Partitions.details)
         }
     }
 
@@ -117,7 +117,7 @@ struct Partitions: AsyncParsableCommand {
             let body = ChangePartition(
                 quota: quota, allowExport: allowExport, singleReplica: singleReplica,
                 publicDirectory: publicDirectory)
-            try await options.apply(.change(name, body), request, as: Partitions.details)
+            try await options.apply(API.changePartition, name, body, request, as: Partitions.details)
         }
     }
 
@@ -141,7 +141,7 @@ struct Partitions: AsyncParsableCommand {
         func run() async throws {
             try options.confirm(
                 yes, "Its slot number will not be used again.", "Delete partition \(name.printable)?")
-            try await options.apply(.delete(name), request) { (_: [String: String]) in
+            try await options.apply(API.removePartition, name, NoBody(), request) { _ in
                 "Deleted partition \(name)."
             }
         }
@@ -185,12 +185,14 @@ extension GlobalOptions {
         if output == .json { Output.json(value) } else { print(text(value)) }
     }
 
-    func apply<Value: Codable>(
-        _ change: PartitionChange, _ request: RequestOptions, as text: (Value) -> String
+    /// Calls an operation that changes something, and prints its result.
+    func apply<Parameters, Body: Encodable, Value>(
+        _ operation: ManagementOperation<Parameters, Body, Value>, _ parameters: Parameters, _ body: Body,
+        _ request: RequestOptions, as text: (Value) -> String
     ) async throws {
         let id = request.idOrNew
         try await perform { client throws(ManagementClientError) in
-            present(try await client.apply(change, requestID: id), as: text)
+            present(try await client.call(operation, parameters, body: body, requestID: id), as: text)
         }
     }
 }

@@ -23,9 +23,9 @@ extension Users {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                if let partition { _ = try await client.partition(partition) }
+                if let partition { _ = try await client.call(API.getPartition, partition) }
                 options.present(
-                    try await client.applicationUsers().filter { partition ?? $0.partition == $0.partition },
+                    try await client.call(API.listUsers).filter { partition ?? $0.partition == $0.partition },
                     as: Users.table)
             }
         }
@@ -63,7 +63,7 @@ extension Users {
             var isAmbiguous = false
             if partition == nil {
                 try await options.perform { client throws(ManagementClientError) in
-                    isAmbiguous = try await client.partitions().count > 1
+                    isAmbiguous = try await client.call(API.listPartitions).count > 1
                 }
             }
             if isAmbiguous {
@@ -73,7 +73,7 @@ extension Users {
             let body = AddApplicationUser(
                 name: name, passwordHash: try options.reading(UsersHash.make),
                 partition: partition ?? Partition.defaultName, role: role, certificate: certificate)
-            try await options.apply(.addUser(body), request, as: Users.row)
+            try await options.apply(API.addUser, (), body, request, as: Users.row)
         }
     }
 
@@ -102,7 +102,7 @@ extension Users {
         func run() async throws {
             let body = SetUserPassword(
                 passwordHash: try options.reading(UsersHash.make), overlapSeconds: overlap)
-            try await options.apply(.setPassword(name, body), request, as: Users.row)
+            try await options.apply(API.setUserPassword, name, body, request, as: Users.row)
         }
     }
 
@@ -133,7 +133,7 @@ extension Users {
 
         func run() async throws {
             let body = ChangeApplicationUser(role: role, partition: partition, certificate: certificate)
-            try await options.apply(.changeUser(name, body), request, as: Users.row)
+            try await options.apply(API.changeUser, name, body, request, as: Users.row)
         }
     }
 
@@ -152,7 +152,7 @@ extension Users {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await options.apply(.disableUser(name), request, as: Users.row)
+            try await options.apply(API.disableUser, name, NoBody(), request, as: Users.row)
         }
     }
 
@@ -171,7 +171,7 @@ extension Users {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await options.apply(.enableUser(name), request, as: Users.row)
+            try await options.apply(API.enableUser, name, NoBody(), request, as: Users.row)
         }
     }
 
@@ -198,7 +198,7 @@ extension Users {
             try options.confirm(
                 yes, "Applications that are logged in as this user lose access.",
                 "Remove user \(name.printable)?")
-            try await options.apply(.removeUser(name), request) { (_: [String: String]) in
+            try await options.apply(API.removeUser, name, NoBody(), request) { _ in
                 "Removed user \(name.printable)."
             }
         }
@@ -219,7 +219,7 @@ extension Users {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await options.apply(.importUsers, request, as: Users.table)
+            try await options.apply(API.importUsers, (), NoBody(), request, as: Users.table)
         }
     }
 

@@ -56,12 +56,13 @@ extension Credentials {
                 if check { return try await count() }
                 let id = request.idOrNew
                 try await options.perform { client throws(ManagementClientError) in
-                    var campaign = try await client.startCampaign(StartCampaign(type: type), requestID: id)
+                    var campaign = try await client.call(
+                        API.startCampaign, body: StartCampaign(type: type), requestID: id)
                     var progress = Progress(total: campaign.total)
                     while options.wait, campaign.state == "running" {
                         progress.show(campaign.done + campaign.failed)
                         try? await Task.sleep(for: Self.pause)
-                        campaign = try await client.campaigns().first { $0.id == id } ?? campaign
+                        campaign = try await client.call(API.listCampaigns).first { $0.id == id } ?? campaign
                     }
                     progress.end()
                     options.show([campaign])
@@ -81,7 +82,7 @@ extension Credentials {
 
             func run() async throws {
                 try await options.perform { client throws(ManagementClientError) in
-                    options.show(try await client.campaigns())
+                    options.show(try await client.call(API.listCampaigns))
                 }
             }
         }
@@ -102,7 +103,7 @@ extension Credentials {
 
             func run() async throws {
                 try await options.perform { client throws(ManagementClientError) in
-                    options.show([try await client.cancelCampaign(id, requestID: request.idOrNew)])
+                    options.show([try await client.call(API.cancelCampaign, id, requestID: request.idOrNew)])
                 }
             }
         }

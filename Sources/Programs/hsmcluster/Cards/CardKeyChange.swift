@@ -56,14 +56,15 @@ struct CardKeyChange: ParsableArguments {
         _ algorithm: CardAlgorithm, of name: CredentialName, ticket: String?, _ client: ManagementClient
     ) async throws {
         do throws(ManagementClientError) {
-            _ = try await client.recordAlgorithm(
-                name, algorithm, ticket: ticket, requestID: RequestOptions.fresh)
+            _ = try await client.call(
+                API.recordAlgorithm, name, body: algorithm, ticket: ticket, requestID: RequestOptions.fresh)
         } catch {
             // Until all nodes are upgraded, only cards with the algorithm of their type can be updated.
             guard [.notFound, .unauthorized, .upgradePending].contains(error.clusterError?.code) else {
                 throw error
             }
-            if ticket == nil, let known = try? await client.credential(name), known.update == nil,
+            if ticket == nil, let known = try? await client.call(API.getCredential, name),
+                known.update == nil,
                 let recorded = known.key, recorded != algorithm.key.rawValue
             {
                 throw ReaderError(

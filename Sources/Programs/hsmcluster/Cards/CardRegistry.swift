@@ -12,7 +12,7 @@ struct CardRegistry {
 
     init(_ client: ManagementClient) async throws(ManagementClientError) {
         directory = RemoteDirectory(client: client)
-        types = try await client.credentialTypes()
+        types = try await client.call(API.listCredentialTypes)
     }
 
     /// Nil if the card is not registered.

@@ -64,19 +64,20 @@ extension Credentials {
             }
             try await options.perform { client throws(ManagementClientError) in
                 if let newKey {
-                    let key = try await client.newKey(
-                        card.name, NewKeyRequest(attempt: newKey), ticket: ticket.ticket,
-                        requestID: request.idOrNew)
+                    let key = try await client.call(
+                        API.getNewCardKey, card.name, body: NewKeyRequest(attempt: newKey),
+                        ticket: ticket.ticket, requestID: request.idOrNew)
                     switch options.output {
                     case .json: Output.json(key)
                     case .text: print("\(key.form) (\(key.key)): \(key.value)".printable)
                     }
                 } else if abandon {
-                    options.show(try await client.abandonUpdate(card.name, requestID: request.idOrNew))
+                    options.show(
+                        try await client.call(API.abandonUpdate, card.name, requestID: request.idOrNew))
                 } else {
                     options.show(
-                        try await client.beginUpdate(
-                            card.name, ticket: ticket.ticket, requestID: request.idOrNew))
+                        try await client.call(
+                            API.beginUpdate, card.name, ticket: ticket.ticket, requestID: request.idOrNew))
                 }
             }
         }
@@ -152,8 +153,9 @@ extension Credentials {
             let outcome = CardOutcome(attempt: attempt, accepted: accepted, proof: bytes)
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.reportCard(
-                        card.name, outcome, ticket: ticket.ticket, requestID: request.idOrNew))
+                    try await client.call(
+                        API.reportCard, card.name, body: outcome, ticket: ticket.ticket,
+                        requestID: request.idOrNew))
             }
         }
     }
@@ -181,8 +183,9 @@ extension Credentials {
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.tryAgain(
-                        card.name, TryAgain(triesLeft: triesLeft), requestID: request.idOrNew))
+                    try await client.call(
+                        API.tryAgain, card.name, body: TryAgain(triesLeft: triesLeft),
+                        requestID: request.idOrNew))
             }
         }
     }
@@ -212,8 +215,9 @@ extension Credentials {
                 return try options.fail(.usage("--hours must be 1 to \(longest)."))
             }
             try await options.perform { client throws(ManagementClientError) in
-                let ticket = try await client.issueTicket(
-                    card.name, IssueTicket(seconds: Int64(hours) * 3_600), requestID: request.idOrNew)
+                let ticket = try await client.call(
+                    API.issueTicket, card.name, body: IssueTicket(seconds: Int64(hours) * 3_600),
+                    requestID: request.idOrNew)
                 switch options.output {
                 case .json: Output.json(ticket)
                 case .text:
@@ -255,9 +259,8 @@ enum CardAnswers {
         try await options.perform { client throws(ManagementClientError) in
             var body = CardChallenge(challenge: bytes, triesLeft: triesLeft)
             body.isManual = isManual
-            let answer = try await client.answerCard(
-                card.name, body, ticket: ticket,
-                requestID: request.idOrNew)
+            let answer = try await client.call(
+                API.answerCard, card.name, body: body, ticket: ticket, requestID: request.idOrNew)
             switch options.output {
             case .json: Output.json(answer)
             case .text:

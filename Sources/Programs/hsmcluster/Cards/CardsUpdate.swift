@@ -103,7 +103,7 @@ struct CardUpdates {
     /// Returns whether every update was completed.
     mutating func work(endsWhenDone: Bool) async throws(ManagementClientError) -> Bool {
         // Reports a missing permission before the first card is inserted.
-        if ticket == nil { _ = try await client.credentialTypes() }
+        if ticket == nil { _ = try await client.call(API.listCredentialTypes) }
         var retries = 0
         // Which insertion of a card in each reader is done.
         var done: [String: UInt] = [:]

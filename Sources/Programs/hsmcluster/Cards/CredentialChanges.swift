@@ -83,8 +83,9 @@ extension Credentials {
                     }
                     outcome = try await options.each(list.items, using: directory.client, name: \.name) {
                         client, item throws(ManagementClientError) in
-                        try await client.changeCredential(
-                            item.name, item.change, requestID: RequestOptions.fresh)
+                        try await client.call(
+                            API.changeCredential, item.name, body: item.change,
+                            requestID: RequestOptions.fresh)
                     } done: { _ in
                     }
                 }

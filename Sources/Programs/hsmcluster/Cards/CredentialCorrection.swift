@@ -65,7 +65,7 @@ extension Credentials {
         }
         var result: RegistrationResult?
         try await options.perform { client throws(ManagementClientError) in
-            result = try await client.registerCredentials(body, requestID: request.idOrNew)
+            result = try await client.call(API.registerCredentials, body: body, requestID: request.idOrNew)
         }
         guard let result else { return }
         guard result.proven ?? 0 == 0 else {

@@ -215,7 +215,7 @@ struct BulkRegistration {
         var done = 0
         let failure = await SeveralAtOnce.run(batches, atOnce: parallel) {
             batch async throws(ManagementClientError) in
-            try await client.registerCredentials(batch, requestID: RequestOptions.fresh)
+            try await client.call(API.registerCredentials, body: batch, requestID: RequestOptions.fresh)
         } done: { place, part in
             sum.add(part)
             done += batches[place].credentials.count

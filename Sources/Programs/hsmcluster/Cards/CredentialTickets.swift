@@ -87,7 +87,7 @@ extension Credentials {
             let request = IssueTicket(seconds: days * 86_400)
             return try await options.each(names, using: client, name: \.self) {
                 client, name throws(ManagementClientError) in
-                try await client.issueTicket(name, request, requestID: RequestOptions.fresh)
+                try await client.call(API.issueTicket, name, body: request, requestID: RequestOptions.fresh)
             } done: { ticket throws(CommandFailure) in
                 try WholeFile.write(
                     Output.encoded(ticket) + Data("\n".utf8),

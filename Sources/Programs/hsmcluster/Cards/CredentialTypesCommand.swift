@@ -23,7 +23,7 @@ struct CredentialTypes: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let types = try await client.credentialTypes()
+                let types = try await client.call(API.listCredentialTypes)
                 switch options.output {
                 case .json: Output.json(types)
                 case .text: print(CredentialTables.types(types))
@@ -96,7 +96,8 @@ struct CredentialTypes: AsyncParsableCommand {
                 factoryKey: factory.published, serials: serials.value(or: isYubiKey ? .decimal : nil),
                 method: method, replaces: replace, supplierKey: factory.label)
             try await options.perform { client throws(ManagementClientError) in
-                options.show(try await client.defineCredentialType(body, requestID: request.idOrNew))
+                options.show(
+                    try await client.call(API.defineCredentialType, body: body, requestID: request.idOrNew))
             }
         }
     }
@@ -117,7 +118,7 @@ struct CredentialTypes: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let types = try await client.removeCredentialType(name, requestID: request.idOrNew)
+                let types = try await client.call(API.removeCredentialType, name, requestID: request.idOrNew)
                 switch options.output {
                 case .json: Output.json(types)
                 case .text: print(CredentialTables.types(types))
@@ -156,7 +157,8 @@ struct CredentialTypes: AsyncParsableCommand {
             let body = SetDiversification(method: method, masterKey: masterKey)
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.setDiversification(type: name, body, requestID: request.idOrNew))
+                    try await client.call(
+                        API.setDiversification, name, body: body, requestID: request.idOrNew))
             }
         }
     }
@@ -208,7 +210,8 @@ extension CredentialTypes {
         func run() async throws {
             let body = SetReaderSerials(serials: serials == .hex ? .hex : .decimal)
             try await options.perform { client throws(ManagementClientError) in
-                options.show(try await client.setReaderSerials(type: name, body, requestID: request.idOrNew))
+                options.show(
+                    try await client.call(API.setReaderSerials, name, body: body, requestID: request.idOrNew))
             }
         }
     }
@@ -237,8 +240,9 @@ extension CredentialTypes {
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.changeCardKey(
-                        type: name, ChangeCardKey(key: cardKey), requestID: request.idOrNew))
+                    try await client.call(
+                        API.changeCardKey, name, body: ChangeCardKey(key: cardKey), requestID: request.idOrNew
+                    ))
             }
         }
     }

@@ -76,7 +76,7 @@ struct Credentials: AsyncParsableCommand {
             if given.key == nil { CredentialStates.warn(of: 1) }
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                let result = try await client.registerCredentials(body, requestID: id)
+                let result = try await client.call(API.registerCredentials, body: body, requestID: id)
                 switch options.output {
                 case .json: Output.json(result)
                 case .text: print(CredentialTables.text(result))
@@ -121,12 +121,12 @@ struct Credentials: AsyncParsableCommand {
             try await options.perform { client throws(ManagementClientError) in
                 var query = wanted.query(limit: limit)
                 query.after = after
-                var page = try await client.credentials(query)
+                var page = try await client.call(API.listCredentials, query)
                 // A search gives a page when it has looked at many cards, too, however few it has found.
                 while all || wanted.isSearch && page.credentials.count < limit, let next = page.next {
                     query.after = next
                     query.limit = all ? limit : limit - page.credentials.count
-                    let following = try await client.credentials(query)
+                    let following = try await client.call(API.listCredentials, query)
                     page.credentials += following.credentials
                     page.next = following.next
                 }
@@ -161,8 +161,10 @@ struct Credentials: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                guard history else { return options.show(try await client.credential(card.name)) }
-                let events = try await client.cardHistory(card.name)
+                guard history else {
+                    return options.show(try await client.call(API.getCredential, card.name))
+                }
+                let events = try await client.call(API.getCredentialHistory, card.name)
                 switch options.output {
                 case .json: Output.json(events)
                 case .text: print(CredentialTables.history(events))
@@ -208,7 +210,8 @@ struct Credentials: AsyncParsableCommand {
             }
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.changeCredential(card.name, body, requestID: request.idOrNew))
+                    try await client.call(
+                        API.changeCredential, card.name, body: body, requestID: request.idOrNew))
             }
         }
     }
@@ -245,8 +248,9 @@ struct Credentials: AsyncParsableCommand {
             }
             try await options.perform { client throws(ManagementClientError) in
                 options.show(
-                    try await client.changeCredential(
-                        card.name, ChangeCredential(adding: .retired), requestID: request.idOrNew))
+                    try await client.call(
+                        API.changeCredential, card.name, body: ChangeCredential(adding: .retired),
+                        requestID: request.idOrNew))
             }
         }
     }

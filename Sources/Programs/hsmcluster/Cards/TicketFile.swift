@@ -27,7 +27,7 @@ struct TicketFile {
 
     func card(_ client: ManagementClient) async throws(ManagementClientError) -> TicketCard {
         do {
-            return try await client.card(ofTicket: ticket)
+            return try await client.call(API.getTicketCard, ticket: ticket)
         } catch {
             // A node of an earlier version cannot look tickets up.
             guard let issued, [.notFound, .unauthorized].contains(error.clusterError?.code) else {

@@ -22,7 +22,7 @@ struct ControlPlaneCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let status = try await client.status()
+                let status = try await client.call(API.getStatus)
                 show(
                     status.controlPlane ?? ControlPlaneStatus(engine: .builtin, available: status.quorum),
                     options)
@@ -54,7 +54,9 @@ struct ControlPlaneCommand: AsyncParsableCommand {
         func run() async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                show(try await client.migrate(MigrateControlPlane(to: to), requestID: id), options)
+                show(
+                    try await client.call(
+                        API.migrateControlPlane, body: MigrateControlPlane(to: to), requestID: id), options)
             }
         }
     }

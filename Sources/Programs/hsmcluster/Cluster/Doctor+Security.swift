@@ -17,7 +17,7 @@ extension Doctor {
             var access = access
             access.nodes = [answer.node.api].compactMap(\.self)
             let review = try? await ManagementClient.with(access) { client throws(ManagementClientError) in
-                try await client.securityReview()
+                try await client.call(API.getSecurityReview)
             }
             if let review { reviews.append((answer.node.id, review)) }
         }

@@ -26,7 +26,7 @@ struct Doctor: AsyncParsableCommand {
         var findings: [Finding] = []
         var notes: [String] = []
         try await options.perform(access: access) { client throws(ManagementClientError) in
-            let view = try await client.status()
+            let view = try await client.call(API.getStatus)
             var answers: [NodeAnswer] = []
             for node in view.nodes where node.membership != .removed {
                 answers.append(await NodeAnswer.ask(node, access))
@@ -41,7 +41,9 @@ struct Doctor: AsyncParsableCommand {
             } else if let count = view.recovery?.keysNotInBackups, count > 0 {
                 notes.append("note: backups lack \(count) of the keys; see 'hsmcluster backup status'")
             }
-            if (view.recovery?.keysNotInBackups ?? 0) > 0, let keys = try? await client.keyStates() {
+            if (view.recovery?.keysNotInBackups ?? 0) > 0,
+                let keys = try? await client.call(API.listKeyStates)
+            {
                 let single = keys.filter { (key: KeyLifecycleInfo) -> Bool in
                     guard key.replicas.count == 1, key.recoveryKeys.isEmpty else { return false }
                     return key.kind != "internal" && key.state != "destroyed"
@@ -186,7 +188,7 @@ struct NodeAnswer {
         do throws(ManagementClientError) {
             let before = Date()
             let status = try await ManagementClient.with(access) { client throws(ManagementClientError) in
-                try await client.status()
+                try await client.call(API.getStatus)
             }
             let after = Date()
             var answer = NodeAnswer(node: node, status: status)

@@ -24,7 +24,7 @@ struct Nodes: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Nodes.show(try await client.nodes(), options)
+                Nodes.show(try await client.call(API.listNodes), options)
             }
         }
     }
@@ -52,7 +52,9 @@ struct Nodes: AsyncParsableCommand {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
                 Nodes.show(
-                    try await client.transferLeadership(to: node.map { NodeID($0) }, requestID: id), options)
+                    try await client.call(
+                        API.transferLeadership, body: .init(to: node.map { NodeID($0) }), requestID: id),
+                    options)
             }
         }
     }
@@ -84,7 +86,7 @@ struct Nodes: AsyncParsableCommand {
             let id = request.idOrNew
             let body = AddNode(id: NodeID(node), address: address, api: api)
             try await options.perform { client throws(ManagementClientError) in
-                Nodes.show(try await client.addNode(body, requestID: id), options)
+                Nodes.show(try await client.call(API.addNode, body: body, requestID: id), options)
             }
         }
     }
@@ -106,7 +108,7 @@ struct Nodes: AsyncParsableCommand {
         func run() async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                Nodes.show(try await client.promoteNode(NodeID(node), requestID: id), options)
+                Nodes.show(try await client.call(API.promoteNode, NodeID(node), requestID: id), options)
             }
         }
     }
@@ -130,7 +132,7 @@ struct Nodes: AsyncParsableCommand {
         func run() async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                Nodes.show(try await client.removeNode(NodeID(node), requestID: id), options)
+                Nodes.show(try await client.call(API.removeNode, NodeID(node), requestID: id), options)
             }
         }
     }

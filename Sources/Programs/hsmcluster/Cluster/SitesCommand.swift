@@ -23,7 +23,7 @@ struct Sites: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                Sites.show(try await client.sites(), options)
+                Sites.show(try await client.call(API.listSites), options)
             }
         }
     }
@@ -74,7 +74,9 @@ struct Sites: AsyncParsableCommand {
         func send(isDown: Bool) async throws {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                Sites.show(try await client.declareSite(name, isDown: isDown, requestID: id), options)
+                Sites.show(
+                    try await client.call(
+                        isDown ? API.declareSiteDown : API.declareSiteUp, name, requestID: id), options)
             }
         }
     }

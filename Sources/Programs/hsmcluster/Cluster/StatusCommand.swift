@@ -24,7 +24,7 @@ struct Status: AsyncParsableCommand {
         let access = try options.resolved()
         let expected = try? options.access().cluster
         try await options.perform(access: access) { client throws(ManagementClientError) in
-            let status = try await client.status()
+            let status = try await client.call(API.getStatus)
             if let expected, expected != status.cluster {
                 Terminal.note(
                     "warning: the node belongs to cluster '\(status.cluster.printable)', not '\(expected)'."

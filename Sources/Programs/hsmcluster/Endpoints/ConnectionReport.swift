@@ -23,7 +23,8 @@ struct ConnectionReport: Encodable {
         try await options.perform(access: access) { client throws(ManagementClientError) in
             var endpoints = names.map { EndpointName($0) }
             if endpoints.isEmpty {
-                endpoints = try await client.endpoints().filter { $0.state != .removed }.map(\.name)
+                endpoints = try await client.call(API.listEndpoints).filter { $0.state != .removed }.map(
+                    \.name)
             }
             for endpoint in endpoints {
                 let nodes = try await Endpoints.Check.ask(endpoint, client, access)

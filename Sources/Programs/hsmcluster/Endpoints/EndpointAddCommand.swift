@@ -59,14 +59,14 @@ extension Endpoints {
                 return try await check(TryEndpoint(endpoint: body, pinCorrected: pinCorrected), id)
             }
             try await options.perform { client throws(ManagementClientError) in
-                Endpoints.show(try await client.addEndpoint(body, requestID: id), options)
+                Endpoints.show(try await client.call(API.addEndpoint, body: body, requestID: id), options)
             }
         }
 
         private func check(_ request: TryEndpoint, _ id: RequestID) async throws {
             var hasPassed = false
             try await options.perform { client throws(ManagementClientError) in
-                let check = try await client.tryEndpoint(request, requestID: id)
+                let check = try await client.call(API.tryEndpoint, body: request, requestID: id)
                 hasPassed = check.passed
                 switch options.output {
                 case .json: Output.json(check)

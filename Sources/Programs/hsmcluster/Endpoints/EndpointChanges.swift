@@ -29,12 +29,16 @@ extension Endpoints {
             let (endpoint, id) = (EndpointName(name), request.idOrNew)
             try await options.perform { client throws(ManagementClientError) in
                 do throws(ManagementClientError) {
-                    Endpoints.show(try await client.changeEndpoint(endpoint, .drain, requestID: id), options)
+                    Endpoints.show(
+                        try await client.call(
+                            API.drainEndpoint, (endpoint, isConfirmed: false), requestID: id), options)
                 } catch {
                     guard case .problem(let problem) = error.kind, problem.code == .confirmationNeeded,
                         yes || Terminal.isInteractive && Terminal.confirms("\(problem.detail) Drain it?")
                     else { throw error }
-                    Endpoints.show(try await client.drainConfirmed(endpoint, requestID: id), options)
+                    Endpoints.show(
+                        try await client.call(
+                            API.drainEndpoint, (endpoint, isConfirmed: true), requestID: id), options)
                 }
             }
         }
@@ -58,7 +62,7 @@ extension Endpoints {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await Endpoints.change(name, .enable, request, options)
+            try await Endpoints.change(API.enableEndpoint, name, NoBody(), request, options)
         }
     }
 
@@ -90,7 +94,7 @@ extension Endpoints {
             let access = try options.resolved()
             try ask()
             try await Endpoints.change(
-                name, .remove(RemoveEndpoint(force: force)), request, options, access: access)
+                API.removeEndpoint, name, RemoveEndpoint(force: force), request, options, access: access)
         }
 
         private func ask() throws {
@@ -109,14 +113,15 @@ extension Endpoints {
         }
     }
 
-    static func change(
-        _ name: String, _ change: EndpointChange, _ request: RequestOptions, _ options: GlobalOptions,
+    static func change<Body: Encodable>(
+        _ operation: ManagementOperation<EndpointName, Body, EndpointStatus>, _ name: String, _ body: Body,
+        _ request: RequestOptions, _ options: GlobalOptions,
         access: ManagementClientConfiguration? = nil
     ) async throws {
         let id = request.idOrNew
         try await options.perform(access: try access ?? options.resolved()) {
             client throws(ManagementClientError) in
-            show(try await client.changeEndpoint(EndpointName(name), change, requestID: id), options)
+            show(try await client.call(operation, EndpointName(name), body: body, requestID: id), options)
         }
     }
 

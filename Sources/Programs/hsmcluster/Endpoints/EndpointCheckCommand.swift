@@ -39,7 +39,7 @@ extension Endpoints {
             _ endpoint: EndpointName, _ client: ManagementClient, _ access: ManagementClientConfiguration
         ) async throws(ManagementClientError) -> [CheckAnswer] {
             var answers: [CheckAnswer] = []
-            for node in try await client.nodes().filter({ $0.membership != .removed }) {
+            for node in try await client.call(API.listNodes).filter({ $0.membership != .removed }) {
                 var answer = await CheckAnswer.ask(endpoint, of: node, access)
                 answer.endpoint = endpoint
                 answers.append(answer)
@@ -76,7 +76,7 @@ struct CheckAnswer: Encodable {
         access.questionPatience = access.deadline
         do throws(ManagementClientError) {
             let check = try await ManagementClient.with(access) { client throws(ManagementClientError) in
-                try await client.checkEndpoint(name)
+                try await client.call(API.checkEndpoint, name)
             }
             return CheckAnswer(
                 node: check.node, passed: check.passed, steps: check.steps, masterKeys: check.masterKeys)

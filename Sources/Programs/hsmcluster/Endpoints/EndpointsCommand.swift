@@ -33,8 +33,10 @@ struct Endpoints: AsyncParsableCommand {
         func run() async throws {
             try await consistency.show(
                 options, Tables.endpoints,
-                fresh: { client throws(ManagementClientError) in try await client.endpoints() },
-                stale: { client throws(ManagementClientError) in try await client.staleEndpoints() })
+                fresh: { client throws(ManagementClientError) in try await client.call(API.listEndpoints) },
+                stale: { client throws(ManagementClientError) in
+                    try await client.call(API.listEndpoints.stale)
+                })
         }
     }
 
@@ -57,7 +59,7 @@ struct Endpoints: AsyncParsableCommand {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await Endpoints.change(name, .retryLogin, request, options)
+            try await Endpoints.change(API.retryLogin, name, NoBody(), request, options)
         }
     }
 }

@@ -21,7 +21,7 @@ struct TakeOverEndpoints: AsyncParsableCommand {
 
     func run() async throws {
         try await selection.run(
-            RecoveryChange.takeOver, conditions: ["read-only", "unknown"],
+            API.takeOverEndpoints, conditions: ["read-only", "unknown"],
             "These HSMs will become read-only for the cluster that manages them now", "Take them over?")
     }
 }
@@ -41,7 +41,7 @@ struct RefillEndpoints: AsyncParsableCommand {
 
     func run() async throws {
         try await selection.run(
-            RecoveryChange.refill, conditions: ["zeroized", "swapped"],
+            API.refillEndpoints, conditions: ["zeroized", "swapped"],
             "All keys will be copied to the tokens now found at these endpoints", "Refill them?")
     }
 }
@@ -64,12 +64,13 @@ struct OwnershipOptions: ParsableArguments {
     }
 
     fileprivate func run(
-        _ change: (EndpointSelection) -> RecoveryChange, conditions: [String], _ effect: String,
+        _ operation: ManagementOperation<Void, EndpointSelection, RecoveryStatus>, conditions: [String],
+        _ effect: String,
         _ question: String
     ) async throws {
         var tokens: [TokenOwnerInfo] = []
         try await options.perform { client throws(ManagementClientError) in
-            tokens = try await client.recoveryStatus().tokens
+            tokens = try await client.call(API.getRecovery).tokens
         }
         let chosen =
             all
@@ -86,8 +87,8 @@ struct OwnershipOptions: ParsableArguments {
             try options.confirm(
                 yes, "\(effect): \(chosen.map(\.rawValue).joined(separator: ", ").printable).", question)
             try await options.perform { client throws(ManagementClientError) in
-                tokens = try await client.changeRecovery(
-                    change(.init(endpoints: chosen)), requestID: request.idOrNew
+                tokens = try await client.call(
+                    operation, body: EndpointSelection(endpoints: chosen), requestID: request.idOrNew
                 ).tokens
             }
         }

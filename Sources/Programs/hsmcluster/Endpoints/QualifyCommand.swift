@@ -50,14 +50,17 @@ extension Endpoints {
             var reports: [EndpointCheck] = []
             try await options.perform { client throws(ManagementClientError) in
                 if let trial {
-                    return reports.append(try await client.tryEndpoint(trial, requestID: request.idOrNew))
+                    return reports.append(
+                        try await client.call(API.tryEndpoint, body: trial, requestID: request.idOrNew))
                 }
                 var names = name.map { [EndpointName($0)] } ?? []
                 if names.isEmpty {
-                    names = try await client.endpoints().filter { $0.state != .removed }.map(\.name)
+                    names = try await client.call(API.listEndpoints).filter { $0.state != .removed }.map(
+                        \.name)
                 }
                 for name in names {
-                    reports.append(try await client.qualifyEndpoint(name, requestID: RequestOptions.fresh))
+                    reports.append(
+                        try await client.call(API.qualifyEndpoint, name, requestID: RequestOptions.fresh))
                 }
             }
             switch options.output {

@@ -38,7 +38,7 @@ extension Endpoints {
 
         func run() async throws {
             let body = ShareEndpoint(store: store, with: names.dropFirst().map { EndpointName($0) })
-            try await Endpoints.change(names[0], .share(body), request, options)
+            try await Endpoints.change(API.shareEndpoint, names[0], body, request, options)
         }
     }
 }

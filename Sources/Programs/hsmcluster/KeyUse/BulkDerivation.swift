@@ -18,7 +18,7 @@ struct BulkDerivation {
     /// The answers in the order of the requests; fewer after many problems.
     func derive(_ requests: [DiversifyKey]) async throws(ManagementClientError) -> [DiversifiedItem] {
         // Somebody who cannot be reached at all is not waited for.
-        _ = try await client.me()
+        _ = try await client.call(API.getMe)
         let lists = Self.lists(requests)
         var answers = [[DiversifiedItem]](repeating: [], count: lists.count)
         var progress = Progress(total: requests.count)
@@ -67,7 +67,7 @@ struct BulkDerivation {
             var pause: Int?
             do throws(ManagementClientError) {
                 let items = try await client.diversify(
-                    open.map { requests[$0] }, requestID: RequestOptions.fresh)
+                    batch: open.map { requests[$0] }, requestID: RequestOptions.fresh)
                 for (place, item) in zip(open, items) { answers[place] = item }
                 let left = open.filter { place in
                     if case .problem(let problem)? = answers[place] { problem.retryable } else { false }

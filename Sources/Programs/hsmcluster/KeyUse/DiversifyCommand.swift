@@ -107,7 +107,7 @@ struct Diversify: AsyncParsableCommand {
         if let from { return try await derive(from, terms) }
         let body = try options.reading { () throws(CommandFailure) in try terms.request(reveals: reveal) }
         try await options.perform { client throws(ManagementClientError) in
-            let derived = try await client.diversify(body, requestID: RequestOptions.fresh)
+            let derived = try await client.call(API.diversify, body: body, requestID: RequestOptions.fresh)
             switch options.output {
             case .json: Output.json(derived)
             case .text: print(Self.text(derived))

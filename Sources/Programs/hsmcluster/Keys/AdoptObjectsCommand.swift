@@ -54,14 +54,14 @@ struct AdoptObjects: AsyncParsableCommand {
         var access = try options.resolved()
         access.questionPatience = access.deadline
         try await options.perform(access: access) { client throws(ManagementClientError) in
-            for object in try await client.tokenObjects(name)
+            for object in try await client.call(API.listTokenObjects, name)
             where label ?? object.label == object.label && id?.lowercased() ?? object.id == object.id {
                 var outcome = Outcome(object: object)
                 if all || isSelection, !object.adopted {
                     do throws(ManagementClientError) {
                         let request = AdoptObject(object, allowSingleReplica: allowSingleReplica)
-                        outcome.object = try await client.adoptObject(
-                            name, request, requestID: RequestOptions.fresh)
+                        outcome.object = try await client.call(
+                            API.adoptObject, name, body: request, requestID: RequestOptions.fresh)
                     } catch {
                         guard case .problem(let problem) = error.kind else { throw error }
                         outcome.error = "\(problem.detail) \(problem.whatToDo)"

@@ -93,7 +93,7 @@ extension MasterKey {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let discovery = try await client.discoverMasterKeys()
+                let discovery = try await client.call(API.discoverMasterKeys)
                 switch options.output {
                 case .json: Output.json(discovery)
                 case .text: print(discovery.text)
@@ -165,7 +165,7 @@ extension MasterKey {
                     "The key '\(label.printable)' on \(endpoint.printable) will become a master key of the cluster.",
                 question: "Adopt it?"
             ) { client, id throws(ManagementClientError) in
-                try await client.adoptMasterKey(body, requestID: id)
+                try await client.call(API.adoptMasterKey, body: body, requestID: id)
             }
         }
     }
@@ -211,7 +211,7 @@ extension MasterKey {
                     let next = try await Terminal.showingProgress(
                         "Recovering keys, \(all.recovered.count) done"
                     ) { () async throws(ManagementClientError) in
-                        try await client.recoverKeys(body, requestID: id)
+                        try await client.call(API.recoverKeys, body: body, requestID: id)
                     }
                     let isStuck = next.recovered.isEmpty
                     all = KeyRecovery(
@@ -275,8 +275,8 @@ extension MasterKey {
             try await options.perform { client throws(ManagementClientError) in
                 let discovery =
                     isDecision
-                    ? try await client.decideNumbering(body, requestID: id)
-                    : try await client.discoverMasterKeys()
+                    ? try await client.call(API.decideNumbering, body: body, requestID: id)
+                    : try await client.call(API.discoverMasterKeys)
                 switch options.output {
                 case .json: Output.json(discovery)
                 case .text: print(discovery.text)

@@ -78,7 +78,7 @@ extension MasterKey {
                     + "component\(count == 1 ? "" : "s") will be imported and become \(place). "
                     + "This cannot be rolled back.", question: "Import it?"
             ) { client, id throws(ManagementClientError) in
-                try await client.importMasterKey(body, requestID: id)
+                try await client.call(API.importMasterKey, body: body, requestID: id)
             }
         }
 
@@ -105,7 +105,7 @@ extension MasterKey {
                     + "'\(body.wrappingKey.printable)' inside an HSM and become \(place). This cannot be rolled back.",
                 question: "Import it?"
             ) { client, id throws(ManagementClientError) in
-                try await client.importWrappedKey(body, requestID: id)
+                try await client.call(API.importWrappedKey, body: body, requestID: id)
             }
         }
 

@@ -26,7 +26,7 @@ struct KeyHistoryCommand: AsyncParsableCommand {
     func run() async throws {
         var signed: SignedKeyHistory?
         try await options.perform { client throws(ManagementClientError) in
-            signed = try await client.keyHistory(name)
+            signed = try await client.call(API.getKeyHistory, name)
         }
         guard let signed else { return }
         let report = try options.reading { () throws(CommandFailure) in try signed.verified(by: signed.signer)

@@ -20,7 +20,7 @@ enum KeyLifecycleCommands {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let keys = try await client.keyStates()
+                let keys = try await client.call(API.listKeyStates)
                 if options.output == .json { Output.json(keys) } else { print(Tables.keyStates(keys)) }
             }
         }
@@ -174,7 +174,7 @@ struct KeyStateOptions: ParsableArguments {
         }
         let body = ChangeKeyState(key: name, action: action, reason: reason, force: isForced ? true : nil)
         try await options.perform { client throws(ManagementClientError) in
-            let key = try await client.changeKeyState(body, requestID: request.idOrNew)
+            let key = try await client.call(API.changeKeyState, body: body, requestID: request.idOrNew)
             if options.output == .json { Output.json(key) } else { print(Tables.keyStates([key])) }
             if let warning = key.warning, yes || effect == nil {
                 Terminal.note("warning: \(warning.printable)")

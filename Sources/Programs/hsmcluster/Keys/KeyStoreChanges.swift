@@ -63,7 +63,7 @@ extension KeyStore {
             let body = NamedKeyStore(name: name)
             try await KeyStoreMaking(request: request, options: options).run("Activating the key store") {
                 client, id throws(ManagementClientError) in
-                try await client.activateKeyStore(body, requestID: id)
+                try await client.call(API.activateKeyStore, body: body, requestID: id)
             }
         }
     }
@@ -94,7 +94,7 @@ extension KeyStore {
                 "Remove it?")
             let (body, id) = (NamedKeyStore(name: name), request.idOrNew)
             try await options.perform { client throws(ManagementClientError) in
-                let stores = try await client.removeKeyStore(body, requestID: id)
+                let stores = try await client.call(API.removeKeyStore, body: body, requestID: id)
                 switch options.output {
                 case .json: Output.json(stores)
                 case .text: print(Tables.keyStores(stores))
@@ -128,7 +128,8 @@ extension MasterKey {
         func run() async throws {
             let body = NamedMasterKey(label: label)
             try await options.perform { client throws(ManagementClientError) in
-                let key = try await client.activateMasterKey(body, requestID: RequestOptions.fresh)
+                let key = try await client.call(
+                    API.activateMasterKey, body: body, requestID: RequestOptions.fresh)
                 switch options.output {
                 case .json: Output.json(key)
                 case .text: print("\(key.label) * is the active master key.".printable)

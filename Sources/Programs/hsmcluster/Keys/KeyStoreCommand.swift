@@ -61,7 +61,7 @@ struct KeyStore: AsyncParsableCommand {
                 "Replicating keys to the key store"
             ) {
                 client, id throws(ManagementClientError) in
-                try await client.createKeyStore(body, requestID: id)
+                try await client.call(API.createKeyStore, body: body, requestID: id)
             }
         }
     }
@@ -80,8 +80,10 @@ struct KeyStore: AsyncParsableCommand {
         func run() async throws {
             try await consistency.show(
                 options, Tables.keyStores,
-                fresh: { client throws(ManagementClientError) in try await client.keyStores() },
-                stale: { client throws(ManagementClientError) in try await client.staleKeyStores() })
+                fresh: { client throws(ManagementClientError) in try await client.call(API.listKeyStores) },
+                stale: { client throws(ManagementClientError) in
+                    try await client.call(API.listKeyStores.stale)
+                })
         }
     }
 }

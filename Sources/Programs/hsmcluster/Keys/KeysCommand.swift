@@ -107,7 +107,9 @@ struct Keys: AsyncParsableCommand {
                 exportable: exportable)
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                options.present(try await client.generateKey(body, requestID: id), as: Tables.inventoryItem)
+                options.present(
+                    try await client.call(API.generateKey, body: body, requestID: id),
+                    as: Tables.inventoryItem)
             }
         }
     }
@@ -152,7 +154,8 @@ struct Keys: AsyncParsableCommand {
                 }
             }
             try await options.apply(
-                .move(MoveKeys(ids: Set(items.map(\.id)).sorted(), to: to)), request, as: Tables.inventory)
+                API.moveKeys, (), MoveKeys(ids: Set(items.map(\.id)).sorted(), to: to), request,
+                as: Tables.inventory)
         }
     }
 
@@ -182,7 +185,7 @@ struct Keys: AsyncParsableCommand {
             let item = try await KeySelection(in: partition, options).one(key)
             let name = "\(item.kind) '\(item.label.printable)' (\(item.id)) in partition \(item.partition)"
             try options.confirm(yes, "Last recorded use: \(item.lastUsedAt ?? "none").", "Destroy \(name)?")
-            try await options.apply(.destroy(item.id), request) { (_: [String: UInt64]) in
+            try await options.apply(API.destroyKey, item.id, NoBody(), request) { _ in
                 "Destroyed \(name)."
             }
         }

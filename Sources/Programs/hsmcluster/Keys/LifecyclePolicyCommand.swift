@@ -38,7 +38,8 @@ struct LifecyclePolicyCommand: AsyncParsableCommand {
         try await options.perform { client throws(ManagementClientError) in
             let status =
                 try await isQuery
-                ? client.recoveryStatus() : client.changeRecovery(.policy(change), requestID: request.idOrNew)
+                ? client.call(API.getRecovery)
+                : client.call(API.setLifecyclePolicy, body: change, requestID: request.idOrNew)
             guard options.output == .text else { return Output.json(status.policy) }
             print(
                 """

@@ -33,8 +33,10 @@ struct MasterKey: AsyncParsableCommand {
         func run() async throws {
             try await consistency.show(
                 options, Tables.masterKeys,
-                fresh: { client throws(ManagementClientError) in try await client.masterKeys() },
-                stale: { client throws(ManagementClientError) in try await client.staleMasterKeys() })
+                fresh: { client throws(ManagementClientError) in try await client.call(API.listMasterKeys) },
+                stale: { client throws(ManagementClientError) in
+                    try await client.call(API.listMasterKeys.stale)
+                })
         }
     }
 
@@ -63,7 +65,7 @@ struct MasterKey: AsyncParsableCommand {
                 return body
             }
             try await options.perform { client throws(ManagementClientError) in
-                let key = try await client.commentMasterKey(body, requestID: request.idOrNew)
+                let key = try await client.call(API.commentMasterKey, body: body, requestID: request.idOrNew)
                 switch options.output {
                 case .json: Output.json(key)
                 case .text: print(Tables.masterKeys([key]))
@@ -123,7 +125,7 @@ struct MasterKey: AsyncParsableCommand {
                     "An \(body.algorithm.displayName) master key will be generated and become the "
                     + "active key. This cannot be rolled back.", question: "Generate it?"
             ) { client, id throws(ManagementClientError) in
-                try await client.generateMasterKey(body, requestID: id)
+                try await client.call(API.generateMasterKey, body: body, requestID: id)
             }
         }
 

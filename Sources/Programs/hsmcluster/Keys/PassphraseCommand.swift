@@ -57,12 +57,12 @@ extension KeyStore {
                 store = try await Terminal.showingProgress("Waiting until every node has the new passphrase")
                 {
                     () async throws(ManagementClientError) in
-                    var now = try await client.changePassphrase(body, requestID: id)
+                    var now = try await client.call(API.changePassphrase, body: body, requestID: id)
                     let end = ContinuousClock.now + .seconds(patience)
                     while now.passphraseChange != nil, ContinuousClock.now < end {
                         try? await Task.sleep(for: Self.pause)
                         // Not the request again: somebody else may have given the change up.
-                        now = try await client.keyStores().first { $0.name == name } ?? now
+                        now = try await client.call(API.listKeyStores).first { $0.name == name } ?? now
                     }
                     return now
                 }

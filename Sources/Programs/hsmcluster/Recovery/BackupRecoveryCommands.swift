@@ -160,7 +160,7 @@ struct BackupCommands: AsyncParsableCommand {
             var isUnknown = false
             try await options.perform { client throws(ManagementClientError) in
                 let status = try await Self.statusOnceEnrolled(client)
-                let states = try await client.keyStates()
+                let states = try await client.call(API.listKeyStates)
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
                 isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
                 guard !isUnknown else { return }
@@ -212,9 +212,10 @@ struct BackupCommands: AsyncParsableCommand {
             -> RecoveryStatus
         {
             for round in 0..<120 {
-                let starting = try await client.status().endpoints.filter { $0.state == .starting }.map(
-                    \.name)
-                let status = try await client.recoveryStatus()
+                let starting = try await client.call(API.getStatus).endpoints.filter { $0.state == .starting }
+                    .map(
+                        \.name)
+                let status = try await client.call(API.getRecovery)
                 guard
                     status.tokens.contains(where: { $0.transportKey == nil && starting.contains($0.endpoint) }
                     )
@@ -222,7 +223,7 @@ struct BackupCommands: AsyncParsableCommand {
                 if round == 0 { Terminal.note("Waiting up to two minutes for HSMs that are starting.") }
                 try? await Task.sleep(for: .seconds(1))
             }
-            return try await client.recoveryStatus()
+            return try await client.call(API.getRecovery)
         }
 
         private func restore(
@@ -241,8 +242,9 @@ struct BackupCommands: AsyncParsableCommand {
                 return Outcome(key, error.description, failed: true)
             }
             do {
-                let info = try await client.restoreKey(
-                    body, requestID: only == nil ? RequestOptions.fresh : request.idOrNew)
+                let info = try await client.call(
+                    API.restoreKey, body: body,
+                    requestID: only == nil ? RequestOptions.fresh : request.idOrNew)
                 let writable = info.replicas.map(\.rawValue).filter { body.copies[$0] != nil }.joined(
                     separator: ", ")
                 let state = info.undeletable ? "deleted; use 'hsmcluster keys undelete'" : info.state
@@ -268,7 +270,7 @@ struct BackupCommands: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                let status = try await client.recoveryStatus()
+                let status = try await client.call(API.getRecovery)
                 guard options.output == .text else { return Output.json(status) }
                 if let incarnation = status.incarnation { print("This is \(incarnation.printable).\n") }
                 print(RecoveryKeys.table(status))

@@ -25,7 +25,7 @@ struct RecoveryKeys: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
-                RecoveryKeys.show(try await client.recoveryStatus(), options)
+                RecoveryKeys.show(try await client.call(API.getRecovery), options)
             }
         }
     }
@@ -147,10 +147,11 @@ struct RecoveryKeys: AsyncParsableCommand {
                 yes,
                 "Every exportable key will be wrapped for the recovery key with fingerprint \(key.fingerprint).",
                 "Enrol it?")
-            let change = RecoveryChange.addKey(AddRecoveryKey(name: name, modulus: Hex.encode(key.modulus)))
+            let change = AddRecoveryKey(name: name, modulus: Hex.encode(key.modulus))
             try await options.perform { client throws(ManagementClientError) in
                 RecoveryKeys.show(
-                    try await client.changeRecovery(change, requestID: request.idOrNew), options)
+                    try await client.call(API.addRecoveryKey, body: change, requestID: request.idOrNew),
+                    options)
             }
         }
 
@@ -191,12 +192,13 @@ struct RecoveryKeys: AsyncParsableCommand {
         func run() async throws {
             var isKnown = true
             try await options.perform { client throws(ManagementClientError) in
-                let known = try await client.recoveryStatus().recoveryKeys
+                let known = try await client.call(API.getRecovery).recoveryKeys
                 isKnown = request.requestID != nil || known.contains { $0.name == name }
                 guard isKnown else { return }
-                let change = RecoveryChange.removeKey(RemoveRecoveryKey(name: name, force: force))
+                let change = RemoveRecoveryKey(name: name, force: force)
                 RecoveryKeys.show(
-                    try await client.changeRecovery(change, requestID: request.idOrNew), options)
+                    try await client.call(API.removeRecoveryKey, body: change, requestID: request.idOrNew),
+                    options)
             }
             if !isKnown { try options.fail(.usage("No recovery key is named '\(name)'.")) }
         }

@@ -77,15 +77,15 @@ extension GlobalOptions {
 struct RemoteDirectory: CardDirectory {
     let client: ManagementClient
 
-    func types() async throws -> [CredentialTypeInfo] { try await client.credentialTypes() }
-    func masterKeyLabels() async throws -> [String] { try await client.masterKeys().map(\.label) }
+    func types() async throws -> [CredentialTypeInfo] { try await client.call(API.listCredentialTypes) }
+    func masterKeyLabels() async throws -> [String] { try await client.call(API.listMasterKeys).map(\.label) }
     func page(_ query: ListCredentials) async throws -> CredentialListPage {
-        try await client.credentials(query)
+        try await client.call(API.listCredentials, query)
     }
 
     func card(_ name: CredentialName) async throws -> CredentialInfo? {
         do throws(ManagementClientError) {
-            return try await client.credential(name)
+            return try await client.call(API.getCredential, name)
         } catch {
             // A serial number that is invalid for the type is not registered either.
             guard let code = error.clusterError?.code, [.credentialUnknown, .invalidRequest].contains(code)
@@ -96,10 +96,9 @@ struct RemoteDirectory: CardDirectory {
 
     func problem(with request: RegisterCredentials) async throws -> ManagementError? {
         do throws(ManagementClientError) {
-            _ = try await client.registerCredentials(request, requestID: RequestOptions.fresh)
+            _ = try await client.call(API.registerCredentials, body: request, requestID: RequestOptions.fresh)
             return nil
         } catch {
-            if error.isUnknownMember("check") { return nil }
             guard CommandFailure(error).exitStatus == ExitStatus.refused,
                 error.clusterError?.retryable == false
             else { throw error }

@@ -41,19 +41,19 @@ import TransportSecurity
         try await RunningServer.with(cluster) { server, certificates in
             try await ManagementClient.with(configuration([server.url], certificates.client)) {
                 client throws(ManagementClientError) in
-                #expect(try await client.status().leader == NodeID(2))
-                #expect(try await client.endpoints().count == 2)
-                let store = try await client.createKeyStore(
-                    CreateKeyStore(name: "main", minimumReplicas: 3), requestID: id)
+                #expect(try await client.call(API.getStatus).leader == NodeID(2))
+                #expect(try await client.call(API.listEndpoints).count == 2)
+                let store = try await client.call(
+                    API.createKeyStore, body: CreateKeyStore(name: "main", minimumReplicas: 3), requestID: id)
                 #expect(store.minimumReplicas == 3)
-                let key = try await client.generateMasterKey(
-                    GenerateMasterKey(algorithm: .desEDE3, comment: "Schlüssel"), requestID: id)
+                let key = try await client.call(
+                    API.generateMasterKey, body: GenerateMasterKey(algorithm: .desEDE3, comment: "Schlüssel"),
+                    requestID: id)
                 #expect(key.algorithm == "DES-EDE3" && key.comment == "Schlüssel" && key.requestID == id)
-                #expect(try await client.masterKeys() == [key])
-                #expect(try await client.operation(id).masterKey == key)
-                #expect(try await client.keyStores() == [store])
-                let endpoint = try await client.changeEndpoint(
-                    EndpointName("hsm-a"), .retryLogin, requestID: id)
+                #expect(try await client.call(API.listMasterKeys) == [key])
+                #expect(try await client.call(API.getOperation, id).masterKey == key)
+                #expect(try await client.call(API.listKeyStores) == [store])
+                let endpoint = try await client.call(API.retryLogin, EndpointName("hsm-a"), requestID: id)
                 #expect(endpoint.name == EndpointName("hsm-a"))
             }
         }
@@ -69,7 +69,7 @@ import TransportSecurity
                 var configuration = configuration([first, server.url], certificates.client)
                 if first == silent.url { configuration.connectTimeout = .seconds(10) }
                 let status = try await ManagementClient.with(configuration) {
-                    client throws(ManagementClientError) in try await client.status()
+                    client throws(ManagementClientError) in try await client.call(API.getStatus)
                 }
                 #expect(status.node == NodeID(2))
             }
@@ -85,7 +85,8 @@ import TransportSecurity
                     configuration([one.url, two.url], certificates.client)
                 ) {
                     client throws(ManagementClientError) in
-                    try await client.generateMasterKey(GenerateMasterKey(algorithm: .aes256), requestID: id)
+                    try await client.call(
+                        API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: id)
                 }
                 #expect(key.requestID == id)
                 #expect(await first.requestIDs == [id])
@@ -100,7 +101,7 @@ import TransportSecurity
         try await RunningServer.with(first) { one, certificates in
             try await RunningServer.with(second) { two, _ in
                 let error = await failure(configuration([one.url, two.url], certificates.client)) {
-                    client throws(ManagementClientError) in try await client.masterKeys()
+                    client throws(ManagementClientError) in try await client.call(API.listMasterKeys)
                 }
                 guard case .problem(let problem) = error?.kind else {
                     Issue.record("no problem: \(String(describing: error))")
@@ -120,7 +121,7 @@ import TransportSecurity
             configuration.electionPatience = .seconds(60)
             let keys = try await ManagementClient.with(configuration) {
                 client throws(ManagementClientError) in
-                try await client.masterKeys()
+                try await client.call(API.listMasterKeys)
             }
             #expect(keys.isEmpty)
             #expect(await cluster.calls == 4)
@@ -134,7 +135,8 @@ import TransportSecurity
             let nodes = ["https://127.0.0.1:1", server.url, "https://127.0.0.1:2"]
             let error = await failure(configuration(nodes, certificates.client)) {
                 client throws(ManagementClientError) in
-                try await client.generateMasterKey(GenerateMasterKey(algorithm: .aes256), requestID: id)
+                try await client.call(
+                    API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: id)
             }
             guard case .problem(let problem) = error?.kind else {
                 Issue.record("no problem: \(String(describing: error))")
@@ -153,7 +155,8 @@ import TransportSecurity
             try await RunningServer.with(second) { two, _ in
                 let configuration = configuration([proxy.url, two.url], certificates.client)
                 async let key = ManagementClient.with(configuration) { client throws(ManagementClientError) in
-                    try await client.generateMasterKey(GenerateMasterKey(algorithm: .aes256), requestID: id)
+                    try await client.call(
+                        API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: id)
                 }
                 await first.waitUntilHanging()
                 proxy.cut()
@@ -172,7 +175,8 @@ import TransportSecurity
             let proxy = try CuttableProxy(target: server.port)
             let configuration = configuration([proxy.url], certificates.client)
             async let error = failure(configuration) { client throws(ManagementClientError) in
-                try await client.generateMasterKey(GenerateMasterKey(algorithm: .aes256), requestID: id)
+                try await client.call(
+                    API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: id)
             }
             await cluster.waitUntilHanging()
             proxy.cut()
@@ -187,7 +191,7 @@ import TransportSecurity
         let certificates = try await TestCertificates.shared.value
         let error = await failure(
             configuration(["https://127.0.0.1:1", "https://127.0.0.1:2"], certificates.client)
-        ) { client throws(ManagementClientError) in try await client.status() }
+        ) { client throws(ManagementClientError) in try await client.call(API.getStatus) }
         #expect(error?.kind == .unreachable)
         #expect(error?.mayHaveArrived == false)
         #expect(
@@ -203,7 +207,7 @@ import TransportSecurity
         var configuration = configuration([silent.url], certificates.client)
         configuration.deadline = .milliseconds(400)
         let error = await failure(configuration) { client throws(ManagementClientError) in
-            try await client.status()
+            try await client.call(API.getStatus)
         }
         #expect(error?.kind == .timeout)
     }
@@ -215,7 +219,8 @@ import TransportSecurity
             var configuration = configuration([server.url], certificates.client)
             configuration.deadline = .seconds(6)
             let error = await failure(configuration) { client throws(ManagementClientError) in
-                try await client.generateMasterKey(GenerateMasterKey(algorithm: .aes256), requestID: id)
+                try await client.call(
+                    API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: id)
             }
             #expect(error?.kind == .timeout)
             #expect(error?.mayHaveArrived == true && error?.requestID == id)
@@ -229,7 +234,7 @@ import TransportSecurity
             var configuration = configuration([server.url], certificates.client)
             configuration.authorityFile = certificates.otherAuthority.certificatePath
             let error = await failure(configuration) { client throws(ManagementClientError) in
-                try await client.status()
+                try await client.call(API.getStatus)
             }
             #expect(error?.kind == .certificate)
             #expect(error?.whatToDo.contains("--ca") == true)
@@ -241,7 +246,7 @@ import TransportSecurity
             var configuration = configuration([server.url], certificates.strangerClient)
             configuration.authorityFile = certificates.authority.certificatePath
             let error = await failure(configuration) { client throws(ManagementClientError) in
-                try await client.status()
+                try await client.call(API.getStatus)
             }
             #expect(error?.kind == .certificate, "\(String(describing: error))")
             #expect(error?.title.contains("does not accept") == true)
@@ -254,7 +259,7 @@ import TransportSecurity
             "elsewhere", "URI:hsmcluster://local/node/1", "IP:10.0.0.1", "DNS:elsewhere.example")
         let server = try await RunningServer(ScriptedCluster(), elsewhere)
         let error = await failure(configuration([server.url], certificates.client)) {
-            client throws(ManagementClientError) in try await client.status()
+            client throws(ManagementClientError) in try await client.call(API.getStatus)
         }
         #expect(error?.kind == .certificate)
         #expect(error?.title.contains("another address") == true, "\(String(describing: error))")
@@ -265,7 +270,7 @@ import TransportSecurity
         let certificates = try await TestCertificates.shared.value
         let server = try await RunningServer(ScriptedCluster(), certificates.client)
         let error = await failure(configuration([server.url], certificates.client)) {
-            client throws(ManagementClientError) in try await client.status()
+            client throws(ManagementClientError) in try await client.call(API.getStatus)
         }
         #expect(error?.kind == .certificate)
         try await server.stop()
@@ -275,7 +280,7 @@ import TransportSecurity
         let plain = try OddListener(.plainHTTP)
         let certificates = try await TestCertificates.shared.value
         let error = await failure(configuration([plain.url], certificates.client)) {
-            client throws(ManagementClientError) in try await client.status()
+            client throws(ManagementClientError) in try await client.call(API.getStatus)
         }
         #expect(error?.kind == .unexpectedAnswer, "\(String(describing: error))")
     }
@@ -284,12 +289,12 @@ import TransportSecurity
         try await RunningServer.with(ScriptedCluster()) { server, certificates in
             let named = configuration(["https://localhost:\(server.port)"], certificates.client)
             let status = try await ManagementClient.with(named) { client throws(ManagementClientError) in
-                try await client.status()
+                try await client.call(API.getStatus)
             }
             #expect(status.cluster == "local")
             let unknown = configuration(["https://no-such-host.invalid:1"], certificates.client)
             let error = await failure(unknown) { client throws(ManagementClientError) in
-                try await client.status()
+                try await client.call(API.getStatus)
             }
             #expect(error?.kind == .unreachable, "\(String(describing: error))")
         }
@@ -300,11 +305,15 @@ import TransportSecurity
         var missing = configuration(["https://127.0.0.1:1"], certificates.client)
         missing.keyFile = "/none.key"
         #expect(
-            await failure(missing) { client throws(ManagementClientError) in try await client.status() }?
-                .detail.hasPrefix("/none.key does not exist") == true)
+            await failure(missing) { client throws(ManagementClientError) in
+                try await client.call(API.getStatus)
+            }?
+            .detail.hasPrefix("/none.key does not exist") == true)
         var pair = configuration(["https://127.0.0.1:1"], certificates.client)
         pair.keyFile = certificates.node.privateKeyPath
-        let error = await failure(pair) { client throws(ManagementClientError) in try await client.status() }
+        let error = await failure(pair) { client throws(ManagementClientError) in
+            try await client.call(API.getStatus)
+        }
         #expect(error?.kind == .certificate)
         #expect(error?.detail.contains("is not the key of") == true)
     }

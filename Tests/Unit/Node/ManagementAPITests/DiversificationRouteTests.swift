@@ -121,7 +121,7 @@ import Testing
                     keyFile: certificates.client.privateKeyPath)
                 let answers = try await ManagementClient.with(configuration) {
                     client throws(ManagementClientError) in
-                    try await client.diversify(requests, requestID: Identifier128(high: 1, low: 2))
+                    try await client.diversify(batch: requests, requestID: Identifier128(high: 1, low: 2))
                 }
                 #expect(answers.count == 3)
                 #expect(answers.allSatisfy { if case .result = $0 { true } else { false } })

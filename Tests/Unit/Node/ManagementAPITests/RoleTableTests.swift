@@ -1,9 +1,8 @@
-// The table of routes against the table in docs/operate/access.md, role by role: every resource is asked by every role.
+// Every role calls every operation, and the server must enforce the permission that the operation declares.
 
 import CertificateFixture
 import ClusterModel
 import Foundation
-import HTTPTypes
 import ManagementFixture
 import ManagementModel
 import Testing
@@ -19,20 +18,8 @@ import Testing
         var testDescription: String { "\(method) \(path)" }
     }
 
-    private static func table(_ cluster: ScriptedCluster) -> [Row] {
-        let routes = Routes(
-            service: cluster.service, gate: CallGate(limit: 1), statusGate: CallGate(limit: 1),
-            hub: EventHub(service: cluster.service, limit: 1, patience: .seconds(1)),
-            keyGate: CallGate(limit: 1),
-            requests: RequestCount(), refusals: RefusalCount(), rates: nil, longest: .seconds(1),
-            revealers: [], mayImportMasterKeys: { _ in true },
-            callers: CallerFinder(
-                cluster: "", bootstrap: [], service: cluster.service, lockOut: LockOut(), now: { 0 }))
-        return routes.resources.flatMap { resource in
-            resource.methods.map { method, permission, _ in
-                Row(method: method.rawValue, path: resource.path.description, permission: permission)
-            }
-        }
+    private static let table = API.served.flatMap(\.operations).map {
+        Row(method: $0.info.method.rawValue, path: $0.info.path, permission: $0.info.permission)
     }
 
     private static func mayUse(_ permission: Permission, _ role: AccessRole) -> Bool {
@@ -48,13 +35,13 @@ import Testing
         for role in AccessRole.allCases {
             tokens[role] = await cluster.giveToken(role.rawValue, [role], expiresAt: 4_000_000_000)
         }
-        let table = Self.table(cluster)
-        #expect(table.count > 40)
+        let table = Self.table
+        #expect(table.count >= 130)
         try await RunningServer.with(cluster) { server, certificates in
             // A stream never ends, and a renewed token is not good for the next question.
             for row in table where !row.path.contains("events") && row.path != "/v1/me/token" {
                 let path = row.path.split(separator: "/", omittingEmptySubsequences: false).map {
-                    $0.hasPrefix(":") ? "1" : String($0)
+                    $0.hasPrefix("{") ? "1" : String($0)
                 }.joined(separator: "/")
                 for role in AccessRole.allCases {
                     let token = try #require(tokens[role])
@@ -82,7 +69,7 @@ import Testing
     }
 
     @Test func whatChangesSomethingIsForNoAuditor() {
-        for row in Self.table(ScriptedCluster()) where row.method != "GET" {
+        for row in Self.table where row.method != "GET" {
             guard row.permission != .everybody else {
                 #expect(row.path == "/v1/enrolments")
                 continue

@@ -2,32 +2,6 @@ import ClusterModel
 
 // The resources under /v1/partitions, /v1/users and /v1/keys. Times are in the format of RFC 3339.
 
-/// The part of `ClusterService` about partitions, application users and the key inventory.
-package protocol PartitionService: Sendable {
-    func partitions() async throws(ManagementError) -> [PartitionInfo]
-    func applicationUsers() async throws(ManagementError) -> [ApplicationUserInfo]
-    func inventory(_ query: KeyListQuery) async throws(ManagementError) -> KeyListPage
-    func generateKey(_ request: GenerateApplicationKey, requestID: RequestID) async throws(ManagementError)
-        -> InventoryItem
-    func apply(_ change: PartitionChange, requestID: RequestID) async throws(ManagementError)
-}
-
-package enum PartitionChange: Sendable {
-    case create(CreatePartition)
-    case change(String, ChangePartition)
-    case delete(String)
-    case addUser(AddApplicationUser)
-    /// Imports the users in the answering node's node.yaml.
-    case importUsers
-    case setPassword(String, SetUserPassword)
-    case changeUser(String, ChangeApplicationUser)
-    case disableUser(String)
-    case enableUser(String)
-    case removeUser(String)
-    case move(MoveKeys)
-    case destroy(UInt64)
-}
-
 /// A partition with its settings and contents.
 package struct PartitionInfo: Hashable, Sendable, Codable {
     package var name: String
@@ -145,4 +119,18 @@ package struct KeyListQuery: Hashable, Sendable {
     package init(includesAll: Bool) {
         self.includesAll = includesAll
     }
+}
+
+/// The partition or user that was removed.
+package struct RemovedName: Hashable, Sendable, Codable {
+    package var removed: String
+
+    package init(removed: String) { self.removed = removed }
+}
+
+/// The object that was destroyed.
+package struct DestroyedObject: Hashable, Sendable, Codable {
+    package var destroyed: UInt64
+
+    package init(destroyed: UInt64) { self.destroyed = destroyed }
 }

@@ -1,0 +1,59 @@
+// Operations for signing, random numbers and diversification.
+
+import ClusterModel
+
+extension API {
+    static let cryptography = OperationGroup("Operations", [diversify, sign, verify, makeRandomBytes])
+
+    package static let diversify = ManagementOperation<Void, DiversifyKey, DiversifiedKey>(
+        "diversify", .post, "/v1/diversifications", .none, for: .frontEnd, "Derive card keys",
+        description: """
+            Send one request, or a batch of up to 1,000, which is much faster per key. A batch returns a \
+            list in the same order, with a `result` or `problem` for each item. The whole batch is \
+            rejected if it is malformed, empty, too long or larger than 1 MiB, or if it asks to reveal \
+            keys without permission. If the node cannot derive any item, it returns 503; try another node. \
+            Each item counts against the rate limit.
+            """, options: [.cryptographic, .batches], bodyLimit: DiversificationList.bodyBytes,
+        errors: [.masterKeyUnknown, .revealNotAllowed, .derivationFailed],
+        examples: [
+            .init(
+                "one", #"{"master": "CMS MK 4099", "method": "an10922", "input": "04782E21801D80"}"#,
+                summary: "One card"),
+            .init(
+                "list",
+                """
+                [{"master": "CMS MK 4099", "method": "an10922", "input": "04782E21801D80"}, {"master": "CMS MK \
+                1", "method": "an10922", "input": "04782E21801D81"}]
+                """, summary: "Several cards"),
+        ])
+
+    package static let sign = ManagementOperation<Void, SignData, MadeSignature>(
+        "sign", .post, "/v1/keys/sign", .none, for: .frontEnd, "Sign", options: .cryptographic,
+        errors: [.keyUnknown, .keyAmbiguous, .operationFailed, .revealNotAllowed],
+        examples: [
+            """
+            {"key": "contract", "mechanism": "ECDSA", "data": \
+            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"}
+            """
+        ])
+
+    package static let verify = ManagementOperation<Void, VerifySignature, CheckedSignature>(
+        "verify", .post, "/v1/keys/verify", .none, for: .frontEnd, "Verify a signature",
+        options: .cryptographic, errors: [.keyUnknown, .keyAmbiguous, .operationFailed],
+        examples: [
+            """
+            {"key": "contract", "mechanism": "ECDSA", "data": \
+            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08", "signature": \
+            "5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A5A"}
+            """
+        ])
+
+    package static let makeRandomBytes = ManagementOperation<Void, RandomBytes, MadeRandom>(
+        "makeRandomBytes", .post, "/v1/random", .none, for: .frontEnd, "Generate random bytes on an HSM",
+        options: .cryptographic, errors: [.operationFailed], examples: [#"{"bytes": 32}"#])
+}
+
+extension API {
+    /// At most `DiversificationList.items` requests. The response has one item for each, in the same order.
+    package static let diversifyBatch = diversify.batch(of: DiversifiedItem.self)
+}

@@ -1,0 +1,146 @@
+// Parameters that name the subject of an operation. Where no error is thrown, the catalog decides whether a name exists.
+
+import ClusterModel
+
+private let identifier = ParameterDescription.ValueType.text(pattern: "^[a-z0-9-]{1,32}$")
+
+extension OperationParameters where Value == String {
+    static var site: Self {
+        path(.init("name", identifier, example: "dc-2")) { name in
+            guard SiteName.isValid(name) else {
+                throw ManagementError.invalid("the site name is not valid", SiteName.advice)
+            }
+            return name
+        }
+    }
+
+    static var partition: Self { name(example: "web") }
+    static var user: Self { name(example: "nginx") }
+    static var account: Self { path(.account) { $0 } }
+    static var cardType: Self { path(.cardType) { $0 } }
+
+    static var keyName: Self {
+        let key = ParameterDescription(
+            "key", .text(), "A label, key number or key ID.", example: "CMS MK 4099", isRequired: true)
+        return Self([key]) { arguments in
+            guard let name = arguments["key"] else {
+                throw ManagementError.invalid(
+                    "the parameter 'key' is missing", "Give a label or a key number.")
+            }
+            return name
+        } write: {
+            RequestArguments(query: [("key", $0)])
+        }
+    }
+
+    /// The names of users from node.yaml can contain any character but a colon.
+    private static func name(example: String) -> Self {
+        path(.init("name", example: example)) { String($0.prefix(ApplicationObjectLimits.nameBytes)) }
+    }
+}
+
+extension OperationParameters where Value == NodeID {
+    static var node: Self {
+        path(.init("id", .integer(minimum: 1, maximum: .max), "A node's number.", example: "4")) { text in
+            guard let number = UInt64(text), number > 0 else {
+                throw ManagementError(.nodeUnknown, detail: "Node '\(text.quotable)' does not exist.")
+            }
+            return NodeID(number)
+        }
+    }
+}
+
+extension OperationParameters where Value == EndpointName {
+    static func endpoint(example: String) -> Self {
+        path(.init("name", identifier, "An endpoint's name.", example: example)) { text in
+            guard EndpointName(text).isAcceptable else {
+                throw ManagementError(.endpointUnknown, detail: "Endpoint '\(text.quotable)' does not exist.")
+            }
+            return EndpointName(text)
+        }
+    }
+}
+
+extension OperationParameters where Value == (name: EndpointName, isConfirmed: Bool) {
+    static var drainedEndpoint: Self {
+        let endpoint = OperationParameters<EndpointName>.endpoint(example: "hsm-d")
+        let confirm = ParameterDescription("confirm", .boolean, "Required for the last HSM in service.")
+        return Self(endpoint.descriptions + [confirm]) {
+            (try endpoint.read($0), $0["confirm"] == "true")
+        } write: {
+            RequestArguments(
+                path: endpoint.write($0.name).path, query: [("confirm", $0.isConfirmed ? "true" : nil)])
+        }
+    }
+}
+
+extension OperationParameters where Value == UInt64 {
+    static var keyID: Self { path(.init("id", .integer(minimum: 0)), read: keyID(from:)) }
+
+    static func keyID(from text: String) throws -> UInt64 {
+        guard let id = UInt64(text) else {
+            throw ManagementError.invalid("the key ID is not a number", "See 'hsmcluster keys list'.")
+        }
+        return id
+    }
+}
+
+extension OperationParameters where Value == RequestID {
+    static var operation: Self {
+        uuid(.init("id", .uuid, "The request's Idempotency-Key.")) { _ in
+            .invalid("the id is not a UUID", "Use the request's Idempotency-Key.")
+        }
+    }
+
+    static var campaign: Self {
+        uuid(.init("id", .uuid, "The request's Idempotency-Key.")) { _ in
+            .invalid("the id is not a UUID", "See 'hsmcluster credentials campaign list'.")
+        }
+    }
+
+    static var ceremony: Self {
+        uuid(.init("id", .uuid)) { _ in .invalid("the ID is not a UUID", "See 'hsmcluster ceremony list'.") }
+    }
+
+    static var approval: Self {
+        uuid(.init("id", .text(length: 1...64), "The approval's UUID.")) {
+            ManagementError(.approvalUnknown, detail: "'\($0.quotable)' is not a UUID.")
+        }
+    }
+
+    private static func uuid(
+        _ description: ParameterDescription, otherwise error: @escaping @Sendable (String) -> ManagementError
+    ) -> Self {
+        path(description) { text in
+            guard let id = RequestID(text) else { throw error(text) }
+            return id
+        }
+    }
+}
+
+extension OperationParameters where Value == CredentialName {
+    static var card: Self {
+        Self([.cardType, .init("serial", .text(length: 1...64), example: "4F00AA01")]) {
+            CredentialName(type: $0.path["type"] ?? "", serial: $0.path["serial"] ?? "")
+        } write: {
+            RequestArguments(path: ["type": $0.type, "serial": $0.serial])
+        }
+    }
+}
+
+extension OperationParameters where Value == (account: String, id: String) {
+    static var token: Self {
+        Self([.account, .init("id", .text(length: 1...64), "The token's identifier.")]) {
+            ($0.path["name"] ?? "", $0.path["id"] ?? "")
+        } write: {
+            RequestArguments(path: ["name": $0.account, "id": $0.id])
+        }
+    }
+}
+
+extension ParameterDescription {
+    fileprivate static let account = Self(
+        "name", .text(length: 1...64), "An account's name.", example: "anna")
+    fileprivate static let cardType = Self(
+        "type", .text(length: 1...32), "The type's name.", example: "staff")
+}

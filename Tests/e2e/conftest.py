@@ -21,6 +21,7 @@ pytest.register_assert_rewrite(*(f"e2e.{path.parent.name}" for path in Path(__fi
 
 from e2e.support.cluster import Cluster  # noqa: E402
 from e2e.support.commands import REPOSITORY  # noqa: E402
+from e2e.support.faults import FAULTS  # noqa: E402
 
 DEFAULT_LIMIT_SECONDS = 300
 # How long a test that has exceeded its limit may take to react to each attempt to end it.
@@ -33,6 +34,10 @@ def pytest_addoption(parser):
     add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs need a distance of 10")
     add("--package", type=Path, metavar="FILE.deb", help="the package for the installation tests")
     add("--upgrade-from", type=Path, metavar="DIR", help="the programs of an earlier release, for the upgrade test")
+    add("--seed", type=int, metavar="N", default=1, help="the first seed of call sequences and of fault locations")
+    add("--seeds", type=int, metavar="N", default=4, help="the least number of call sequences")
+    add("--fault", action="append", dest="faults", choices=FAULTS, help="replaces all faults in long tests; repeatable")
+    add("--job-seconds", type=int, metavar="N", default=600, help="the least duration of the long main job")
     add("--keep", action="store_true", help="keep each cluster's folder with all logs")
 
 

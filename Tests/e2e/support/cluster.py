@@ -18,7 +18,7 @@ import yaml
 from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, run, wait_for
 from e2e.support.cryptoki import HEADER, OS_LOCKING, SOFTHSM, Module
 from e2e.support.proxy import HOST, Proxy
-from e2e.support.session import Session
+from e2e.support.session import PASSWORD, Session
 
 TOPOLOGIES = ["shared", "attached", "two-sites"]
 # A proxy listens this far above the port that it forwards to.
@@ -345,6 +345,20 @@ class Cluster(ExitStack):
         return usable >= set(self.routes) and len(voters) == len(self.nodes)
 
     # Applications
+
+    @property
+    def password(self):
+        """The password of the user `app`."""
+        return self.pin().decode().partition(":")[2]
+
+    def add_user(self, name, *options):
+        self.json("users", "add", name, *options, stdin=PASSWORD + "\n")
+
+    def add_partition(self, name, *options):
+        """Creates a partition and a user of the same name. Returns the slot."""
+        slot = self.json("partitions", "create", name, *options)["slot"]
+        self.add_user(name, "--partition", name)
+        return slot
 
     def client(self, name, nodes=None, local=False, site=None):
         """Writes a provider.conf, and returns the environment that selects it. It uses the proxies, if any."""

@@ -1,4 +1,4 @@
-"""Runs the call sequence of one seed: sequence.py PROVIDER CLUSTER_FOLDER SEED STEPS
+"""Runs the call sequence of one seed: python3 -m e2e.pkcs11.sequence PROVIDER CLUSTER_FOLDER SEED STEPS
 
 Threads take random steps in sessions of their own. Between rounds the application logs out, closes all sessions or
 initializes the modules again. The calls go to standard output; the exit code is 0 if the modules agreed.
@@ -13,12 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
-import objects
-import operations
-from cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
-from lockstep import Both, Diverged, Lockstep, ignored
-
-from cluster import locked
+from e2e.pkcs11 import objects, operations
+from e2e.pkcs11.lockstep import Both, Diverged, Lockstep, ignored
+from e2e.support.commands import locked
+from e2e.support.cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
 
 ROUNDS = 3
 

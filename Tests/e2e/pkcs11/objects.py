@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, replace
 
-from cryptoki import UNAVAILABLE, Buffer, Mechanism, Query, Words
-from lockstep import Both, exact, ignored, length
-from materials import DERIVATIONS, P256, SECRET_LENGTHS, USES, WRAPS, mechanism, pair_values, secret_value
+from e2e.pkcs11.lockstep import Both, exact, ignored, length
+from e2e.pkcs11.materials import DERIVATIONS, P256, SECRET_LENGTHS, USES, WRAPS, mechanism, pair_values, secret_value
+from e2e.support.cryptoki import UNAVAILABLE, Buffer, Mechanism, Query, Words
 
 
 @dataclass(eq=False)

@@ -1,9 +1,11 @@
 """Tries every operation as every kind of user on every interface, and compares the result with the documentation."""
 
-from cryptoki import Words
-from tenants import BLOCK, Session, expect, outcome
+import pytest
 
-from cluster import REPOSITORY, Failure
+from e2e.support.cluster import Cluster
+from e2e.support.commands import REPOSITORY
+from e2e.support.cryptoki import Words
+from e2e.support.session import BLOCK, Session, outcome
 
 PAGE = REPOSITORY / "docs/reference/key-access.md"
 ROLES = ["user", "use-only", "observer"]
@@ -20,8 +22,7 @@ DENIALS = {
 
 def allowed(action, *arguments):
     code = outcome(action, *arguments)
-    if code != "OK" and code not in DENIALS:
-        raise Failure(f"{code} is neither success nor a denial")
+    assert code in {"OK", *DENIALS}, "neither success nor a denial"
     return code == "OK"
 
 
@@ -39,31 +40,31 @@ def operations(session, key, data, signature):
     }
 
 
-def pkcs11_rows(admin, slots, owner, local):
+def pkcs11_rows(cluster, slots, owner, local):
     """The owner's `user` comes last, because it destroys the key."""
     rows = {}
-    with admin.provider(local) as module:
+    with cluster.module(local=local) as module:
         session = Session(module, slots[owner], f"{owner}-user")
         key, data = session.aes("target", **USES), session.create("note", CLASS="CKO_DATA", VALUE=b"secret")
         signature = session.use("Sign", "AES_CMAC", key)
     (other,) = set(slots) - {owner}
     callers = [(owner, None)] + [(name, role) for name in (other, owner) for role in reversed(ROLES)]
     for name, role in callers:
-        with admin.provider(local) as module:
+        with cluster.module(local=local) as module:
             if name != owner:
-                expect(Session(module, slots[owner]).login(f"{name}-{role}"), "CKR_PIN_INCORRECT")
+                assert Session(module, slots[owner]).login(f"{name}-{role}") == "CKR_PIN_INCORRECT"
             session = Session(module, slots[name], role and f"{name}-{role}")
             row = operations(session, key, data, signature)
             if name == owner:
-                expect(allowed(session.aes), row["Destroy"])
+                assert allowed(session.aes) == row["Destroy"]
             rows["same" if name == owner else "other", role or "no login", "local" if local else "TLS"] = row
     return dict(reversed(rows.items()))
 
 
-def api_row(admin, role):
-    admin.api("/v1/accounts", {"name": role, "roles": [role]})
-    token = admin.api(f"/v1/accounts/{role}/tokens", {})[1]["token"]
-    number = admin.api("/v1/keys", {"label": role, "type": "aes256", "partition": "table"})[1]["id"]
+def api_row(cluster, role):
+    cluster.call("/v1/accounts", {"name": role, "roles": [role]})
+    token = cluster.call(f"/v1/accounts/{role}/tokens", {})[1]["token"]
+    number = cluster.call("/v1/keys", {"label": role, "type": "aes256", "partition": "table"})[1]["id"]
     signing = {"mechanism": "AES_CMAC", "data": BLOCK.hex()}
     requests = {
         "List": ("/v1/keys", None),
@@ -75,8 +76,8 @@ def api_row(admin, role):
         "Destroy": (f"/v1/keys/{number}/destroy", {}),
         "Change users": ("/v1/users/table-user/enable", {}),
     }
-    statuses = {name: admin.api(*request, token)[0] for name, request in requests.items()}
-    expect(set(statuses.values()) - {200, 201, 403, 404}, set())
+    statuses = {name: cluster.call(*request, token=token)[0] for name, request in requests.items()}
+    assert set(statuses.values()) - {200, 201, 403, 404} == set()
     return {name: status < 300 for name, status in statuses.items()}
 
 
@@ -87,18 +88,19 @@ def markdown(headings, rows):
     return "\n".join([lines[0], "|---" * len(headings) + "|", *lines[1:]])
 
 
-def access_matches_the_documented_table(admin):
-    slots = {"default": 1, "table": admin("partitions", "create", "table", "--allow-export")["slot"]}
-    admin("partitions", "change", "default", "--allow-export", "true")
-    admin("keys", "generate", "api", "--type", "aes256")
+@pytest.mark.short
+@pytest.mark.cluster(prepare=Cluster.settle)
+def test_access_matches_the_documented_table(cluster):
+    slots = {"default": 1, "table": cluster.json("partitions", "create", "table", "--allow-export")["slot"]}
+    cluster.json("partitions", "change", "default", "--allow-export", "true")
+    cluster.json("keys", "generate", "api", "--type", "aes256")
     for name in slots:
         for role in ROLES:
-            admin("users", "add", f"{name}-{role}", "--partition", name, "--role", role)
-    tables = [markdown(["Role"], {(role,): api_row(admin, role) for role in ACCOUNT_ROLES})]
+            cluster.add_user(f"{name}-{role}", "--partition", name, "--role", role)
+    tables = [markdown(["Role"], {(role,): api_row(cluster, role) for role in ACCOUNT_ROLES})]
     for owner in slots:
-        rows = pkcs11_rows(admin, slots, owner, True) | pkcs11_rows(admin, slots, owner, False)
+        rows = pkcs11_rows(cluster, slots, owner, True) | pkcs11_rows(cluster, slots, owner, False)
         tables.append(markdown(["Partition", "Role", "Interface"], rows))
-    admin("partitions", "change", "default", "--allow-export", "false")
+    cluster.json("partitions", "change", "default", "--allow-export", "false")
     for table in tables:
-        if f"\n{table}\n" not in PAGE.read_text():
-            raise Failure(f"{PAGE.name} does not have this table:\n{table}")
+        assert f"\n{table}\n" in PAGE.read_text(), f"{PAGE.name} does not have this table:\n{table}"

@@ -3,15 +3,16 @@
 import json
 import os
 
+import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
-from cryptoki import TokenError, Words
-from front_end import derive, software_encrypt
-from vendor_cluster import BLOCK, STORED, expect, expect_in, vendor_cluster
 
-from cluster import REPOSITORY, wait_for
+from e2e.support.commands import REPOSITORY, wait_for
+from e2e.support.cryptoki import TokenError, Words
+from e2e.support.session import software_encrypt
+from e2e.vendors.cms import BLOCK, PRESETS, STORED, attempt, card_key, ceremony, connect
 
-PRESETS = ["primus-import-only", "primus-wrapped-export", "primus-cluster", "luna", "aws", "nshield"]
+SHORT = ["primus-import-only", "primus-cluster"]
 MIXED = {"hsm-a": "primus-import-only", "hsm-b": "luna", "hsm-c": "aws", "hsm-d": "nshield"}
 
 
@@ -21,27 +22,7 @@ def documented(preset):
     return [cell.strip() for cell in row.split("|")[2:-1]]
 
 
-def check_value(key):
-    return software_encrypt(key, bytes(16))[:3].hex().upper()
-
-
-def ceremony(cluster, key):
-    first, options = os.urandom(len(key)), []
-    for number, component in enumerate([first, bytes(a ^ b for a, b in zip(first, key, strict=True))]):
-        (path := cluster.folder / f"component-{number}").touch(0o600)
-        path.write_text(f"{component.hex()}\n{check_value(component)}\n")
-        options += ["--component", path]
-    return cluster.run(
-        "masterkey", "import", "--algorithm", "aes256", "--check-value", check_value(key), "--yes", *options
-    )
-
-
-def card_key(cluster, label):
-    options = ["--method", "ecb-encrypt-data", "--input", BLOCK.hex(), "--bits", 128, "--reveal"]
-    return bytes.fromhex(cluster.run("diversify", "--master", label, *options)["key"])
-
-
-def attempt(step, *codes):
+def unless_rejected(step, *codes):
     """The result of a step, or None if it was rejected with one of these codes."""
     try:
         return step()
@@ -55,14 +36,17 @@ class Workflow:
     """Each step returns whether it was possible, and adds checks that must hold while any one HSM is down."""
 
     def __init__(self, cluster):
-        self.cluster, self.cms, self.checks = cluster, cluster.application(), []
+        self.cluster, self.cms, self.checks = cluster, connect(cluster), []
         self.value = os.urandom(32)
 
     def check(self, what, compute, wanted):
-        self.checks.append(lambda: expect(compute(), wanted, what))
+        def check():
+            assert compute() == wanted, what
+
+        self.checks.append(check)
 
     def import_keys(self):
-        key = self.cms.create("CMS MK 00", self.value)
+        key = self.cms.import_key("CMS MK 00", self.value)
         self.check("the copied master key", lambda: self.cms.encrypt(key), software_encrypt(self.value, BLOCK))
         label = ceremony(self.cluster, value := os.urandom(32))["label"]
         self.check("a card key", lambda: card_key(self.cluster, label), software_encrypt(value, BLOCK))
@@ -80,24 +64,24 @@ class Workflow:
         }
         template = {name: number.to_bytes((number.bit_length() + 7) // 8) for name, number in numbers.items()}
         template |= STORED | {"CLASS": "CKO_PRIVATE_KEY", "KEY_TYPE": "CKK_RSA", "SIGN": True}
-        signer = self.cms.call("C_CreateObject", template, Words())
+        signer = self.cms("C_CreateObject", template, Words())
         signature = private.sign(BLOCK, padding.PKCS1v15(), hashes.SHA256())
         self.check("an RSA signature", lambda: self.cms.sign(signer, "SHA256_RSA_PKCS"), signature)
         template = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"private"}
-        data = self.cms.call("C_CreateObject", template, Words())
-        self.check("a private data object", lambda: self.cms.attribute(data, "VALUE"), b"private")
+        data = self.cms("C_CreateObject", template, Words())
+        self.check("a private data object", lambda: self.cms.get(data, "VALUE"), b"private")
         return True
 
     def generate_master_keys(self):
-        before = len(self.cluster.run("masterkey", "list"))
-        status, output = self.cluster.attempt("masterkey", "generate", "--algorithm", "aes256", "--yes")
-        expect(self.cluster.attempt("connections", "check", "hsm-a")[0] == 0, status == 0, "the check agrees")
-        key = attempt(lambda: self.cms.generate("CMS MK 4200"), "CKR_ACTION_PROHIBITED")
-        expect(key is not None, status == 0, f"PKCS#11 agrees with {output}")
+        before = len(self.cluster.json("masterkey", "list"))
+        status, output = attempt(self.cluster, "masterkey", "generate", "--algorithm", "aes256", "--yes")
+        assert (attempt(self.cluster, "connections", "check", "hsm-a")[0] == 0) == (status == 0), "the check agrees"
+        key = unless_rejected(lambda: self.cms.generate("CMS MK 4200"), "CKR_ACTION_PROHIBITED")
+        assert (key is not None) == (status == 0), f"PKCS#11 agrees with {output}"
         if key is None:
-            expect_in("hsm-policy", output)
-            expect_in("hsm-a, hsm-b (no-ex", output)
-            expect(len(self.cluster.run("masterkey", "list")), before, "labels after the rejection")
+            assert "hsm-policy" in output
+            assert "hsm-a, hsm-b (no-ex" in output
+            assert len(self.cluster.json("masterkey", "list")) == before, "labels after the rejection"
             return False
         label = json.loads(output)["label"]
         self.check("a generated card key", lambda: card_key(self.cluster, label), card_key(self.cluster, label))
@@ -105,22 +89,22 @@ class Workflow:
         return True
 
     def generate_key_pair(self):
-        pair = attempt(lambda: self.cms.generate_pair("signer"), "CKR_ACTION_PROHIBITED")
+        pair = unless_rejected(lambda: self.cms.generate_pair("signer"), "CKR_ACTION_PROHIBITED")
         if pair:
-            self.checks.append(lambda: self.cms.verify(pair[0], self.cms.sign(pair[1])))
+            self.checks.append(lambda: self.cms.verify("ECDSA", pair[0], self.cms.sign(pair[1])))
         return pair is not None
 
     def read_derived_key(self):
         codes = "CKR_MECHANISM_INVALID", "CKR_ATTRIBUTE_SENSITIVE", "CKR_ATTRIBUTE_VALUE_INVALID"
         master = self.cms.key("CMS MK 00")
-        values = {attempt(lambda: derive(self.cms.module, self.cms.session, master, BLOCK), *codes) for _ in range(20)}
-        expect(values - {None, software_encrypt(self.value, BLOCK)}, set(), "wrong derived keys")
+        values = {unless_rejected(lambda: self.cms.derive(master, BLOCK), *codes) for _ in range(20)}
+        assert values - {None, software_encrypt(self.value, BLOCK)} == set(), "wrong derived keys"
         return None not in values
 
     def fail_over(self):
         """Returns whether generated session keys survive too."""
         wait_for(
-            "all replicas", lambda: not any(one.get("missingKeys") for one in self.cluster.run("endpoints", "list"))
+            "all replicas", lambda: not any(one.get("missingKeys") for one in self.cluster.json("endpoints", "list"))
         )
         keys = [self.cms.generate("session", TOKEN=False, ENCRYPT=True, EXTRACTABLE=False) for _ in range(12)]
         blocks, survives = [self.cms.encrypt(key) for key in keys], True
@@ -130,22 +114,22 @@ class Workflow:
             for check in self.checks:
                 check()
             lost = "CKR_KEY_HANDLE_INVALID", "CKR_OBJECT_HANDLE_INVALID", "CKR_DEVICE_ERROR"
-            survives = survives and attempt(lambda: [self.cms.encrypt(key) for key in keys], *lost) == blocks
+            survives = survives and unless_rejected(lambda: [self.cms.encrypt(key) for key in keys], *lost) == blocks
             self.cluster.order(name)
             self.cluster.await_service()
         return survives
 
 
-def run_workflow(options, preset):
+@pytest.mark.parametrize(
+    "preset",
+    [
+        pytest.param(preset, marks=pytest.mark.short if preset in SHORT else pytest.mark.long)
+        for preset in [*PRESETS, "mixed"]
+    ],
+)
+def test_workflow_matches_the_documented_table(new_cluster, preset):
     rules = MIXED if preset == "mixed" else {"hsm-a": preset, "hsm-b": preset}
     paths = {"hsm-b": "hsm-a"} if preset == "primus-cluster" else {}
-    with vendor_cluster(options, rules, paths=paths) as cluster:
-        work = Workflow(cluster)
-        steps = (
-            work.import_keys,
-            work.generate_master_keys,
-            work.generate_key_pair,
-            work.read_derived_key,
-            work.fail_over,
-        )
-        expect(["Yes" if step() else "No" for step in steps], documented(preset), "the row in hsm-compatibility.md")
+    work = Workflow(new_cluster(nodes=1, vendors=rules, paths=paths))
+    steps = work.import_keys, work.generate_master_keys, work.generate_key_pair, work.read_derived_key, work.fail_over
+    assert ["Yes" if step() else "No" for step in steps] == documented(preset)

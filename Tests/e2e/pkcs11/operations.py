@@ -1,8 +1,8 @@
 """Random steps that encrypt, sign and digest, and calls that are made out of order."""
 
-from cryptoki import OK, Buffer, Mechanism, Words
-from lockstep import Both, Diverged, exact, ignored, length
-from materials import CIPHERS, DIGESTS, SECRET_LENGTHS, SIGNATURES, SINGLE_PART, mechanism
+from e2e.pkcs11.lockstep import Both, Diverged, exact, ignored, length
+from e2e.pkcs11.materials import CIPHERS, DIGESTS, SECRET_LENGTHS, SIGNATURES, SINGLE_PART, mechanism
+from e2e.support.cryptoki import OK, Buffer, Mechanism, Words
 
 ROOM = 80_000
 

@@ -1,10 +1,8 @@
 """Checks and summarizes what the front ends of the main job recorded."""
 
-import os
 from collections import Counter, defaultdict
 
-from cryptoki import SOFTHSM, Module
-from front_end import derive, software_encrypt
+from e2e.support.session import software_encrypt
 
 CREATIONS = ("import", "generation")
 COLUMNS = {
@@ -17,24 +15,22 @@ COLUMNS = {
 
 def confirmations(cluster, cards):
     """Counts for each card the tokens that derive the same key when SoftHSM is called directly."""
-    module, counts, by_label = Module(SOFTHSM), Counter(), defaultdict(list)
+    counts, by_label = Counter(), defaultdict(list)
     for card in cards:
         by_label[card["label"]].append(card)
     for endpoint in cluster.endpoints:
-        os.environ["SOFTHSM2_CONF"] = str(cluster.folder / endpoint / "softhsm2.conf")
-        session = module.connect((cluster.folder / f"secrets/{endpoint}.pin").read_bytes())
-        for label, group in by_label.items():
-            # An interrupted attempt can leave a second object until the cluster removes it. One key must fit all cards.
-            matches = [
-                [
-                    card["serial"]
-                    for card in group
-                    if derive(module, session, key, bytes.fromhex(card["serial"])).hex() == card["result"]
+        with cluster.direct(endpoint) as token:
+            for label, group in by_label.items():
+                # An interrupted attempt can leave a second object for a while. One key must fit all cards.
+                matches = [
+                    [
+                        card["serial"]
+                        for card in group
+                        if token.derive(key, bytes.fromhex(card["serial"])).hex() == card["result"]
+                    ]
+                    for key in token.find(label, DERIVE=True)
                 ]
-                for key in module.find(session, LABEL=label.encode(), DERIVE=True)
-            ]
-            counts.update(max(matches, key=len, default=[]))
-        module.require("C_Finalize", None)
+                counts.update(max(matches, key=len, default=[]))
     return counts
 
 

@@ -3,8 +3,8 @@
 import threading
 from typing import NamedTuple
 
-from allowed import is_allowed
-from cryptoki import OK, SOFTHSM, Module
+from e2e.pkcs11.allowed import is_allowed
+from e2e.support.cryptoki import OK, SOFTHSM, Module
 
 
 class Both(NamedTuple):

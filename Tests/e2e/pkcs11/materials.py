@@ -6,7 +6,8 @@ import struct
 
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from cryptoki import Mechanism
+
+from e2e.support.cryptoki import Mechanism
 
 P256 = bytes.fromhex("06082a8648ce3d030107")
 SECRET_LENGTHS = {"AES": [16, 24, 32], "DES3": [24], "GENERIC_SECRET": [20, 32, 64]}

@@ -1,25 +1,24 @@
-#!/usr/bin/python3
 """Two remote CMS front ends import and generate master keys and derive card keys, under one fault at a time.
 
 Requires 0 failed uses of a key, 0 wrong results and no label twice. Prints the longest stall per kind of fault as a
-Markdown table, and ends with a line "N passed, N failed".
+Markdown table, which -s shows.
 """
 
-import argparse
 import itertools
 import json
 import random
 import subprocess
-import sys
 import time
 from collections import Counter
-from pathlib import Path
 
-from faults import FAULTS, HOLD_SECONDS, applicable
-from front_end import FIRST_KEY, acknowledged_labels
-from verdict import problems, stall_table
+import pytest
 
-from cluster import PATIENCE_SECONDS, Failure, add_options, running_cluster, wait_for
+from e2e.failover.front_end import acknowledged_labels
+from e2e.failover.verdict import problems, stall_table
+from e2e.support.cluster import TOPOLOGIES
+from e2e.support.commands import PATIENCE_SECONDS, Failure, wait_for
+from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
+from e2e.support.session import FIRST_KEY
 
 # A load rather than a fault: 60 worker processes connect with one certificate.
 PREFORK = "prefork-workers"
@@ -35,7 +34,7 @@ class Job:
 
     def start(self, mode, **settings):
         environment = self.cluster.client(f"front-end-{len(self.cluster.children)}", **settings)
-        return self.cluster.spawn("front_end.py", mode, environment=environment, stdin=subprocess.PIPE)
+        return self.cluster.spawn("e2e.failover.front_end", mode, environment=environment, stdin=subprocess.PIPE)
 
     @staticmethod
     def finish(front_end, text=None):
@@ -53,7 +52,7 @@ class Job:
         wait_for("a new master key", lambda: len(self.labels()) >= count)
 
     def serves_alone(self, node):
-        status = self.cluster.command("status", "--node", self.cluster.apis[node]) or {"endpoints": []}
+        status = self.cluster.try_json("status", node=node) or {"endpoints": []}
         seen = [one for endpoint in status["endpoints"] for one in endpoint.get("observedBy", [])]
         return any(one["node"] == node and one["state"] == "in service" for one in seen)
 
@@ -94,53 +93,42 @@ class Job:
         return events
 
 
-def run(cluster, options):
-    job, interruptions = Job(cluster, options.seed), []
+def check_job(cluster, faults, seconds, seed):
+    """Every fault happens once, however few the seconds."""
+    job, interruptions = Job(cluster, seed), []
     try:
-        job.run(applicable(cluster, options.faults), options.seconds)
+        job.run(applicable(cluster, faults), seconds)
     except Failure as failure:
         interruptions.append(failure)
-    listed = wait_for("the list of master keys", lambda: cluster.command("masterkey", "list"))
+    listed = wait_for("the list of master keys", lambda: cluster.try_json("masterkey", "list"))
     cluster.stop()
     events = job.events()
-    table = stall_table(events, job.periods)
-    print(f"\nLongest stalls, topology {options.topology}:\n\n{table}")
-    if options.report:
-        options.report.write_text(table)
+    print(f"\nLongest stalls, topology {cluster.settings.topology}:\n\n{stall_table(events, job.periods)}")
     found = problems(cluster, events, [key["label"] for key in listed if key["state"] != "failed"])
     found["interruptions of the job"] = interruptions
-    if any(found.values()):
-        cluster.show_logs()
     for name, examples in found.items():
-        print(f"{'failed' if examples else 'passed'}: {len(examples)} {name}")
+        print(f"{len(examples)} {name}")
         for text, count in Counter(map(str, examples)).most_common(20):
             print(f"    {count} x {text}")
-    return [not examples for examples in found.values()]
+    assert [name for name, examples in found.items() if examples] == []
 
 
-def main():
-    names = [*FAULTS, PREFORK]
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add_options(parser)
-    parser.add_argument(
-        "--seconds", type=int, default=600, help="how long at least; every fault happens once in any case; default: 600"
-    )
-    parser.add_argument(
-        "--faults", nargs="+", choices=names, default=names, metavar="FAULT", help="default: %(choices)s"
-    )
-    parser.add_argument("--seed", type=int, default=1, help="chooses where faults happen; default: %(default)s")
-    parser.add_argument("--report", type=Path, help="also write the table of stalls to this file")
-    options = parser.parse_args()
-    sys.stdout.reconfigure(line_buffering=True)
-    try:
-        with running_cluster(options) as cluster:
-            results = run(cluster, options)
-    except Failure as failure:
-        print(f"failed: {failure}")
-        results = [False]
-    print(f"{sum(results)} passed, {results.count(False)} failed")
-    return 0 if all(results) else 1
+@pytest.mark.short
+@pytest.mark.limit(420)
+@pytest.mark.parametrize(
+    ("topology", "faults"),
+    [("shared", "leader-without-hsms,first-node-silent"), ("attached", "node-killed"), ("two-sites", "site-lost")],
+)
+def test_front_ends_survive(new_cluster, topology, faults, pytestconfig):
+    check_job(new_cluster(faults=True, topology=topology), faults.split(","), 0, pytestconfig.option.seed)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+# Each step of the job has its own limit of a few minutes.
+@pytest.mark.long
+@pytest.mark.limit(1800)
+@pytest.mark.parametrize(
+    ("topology", "control_plane"), [*((topology, "builtin") for topology in TOPOLOGIES), ("shared", "etcd")]
+)
+def test_front_ends_survive_every_fault(new_cluster, topology, control_plane, pytestconfig):
+    options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology, control_plane=control_plane)
+    check_job(cluster, options.faults or [*FAULTS, PREFORK], options.job_seconds, options.seed)

@@ -1,4 +1,4 @@
-"""A CMS front end that speaks only PKCS#11: front_end.py PROVIDER CLUSTER_FOLDER MODE
+"""A CMS front end that speaks only PKCS#11: python3 -m e2e.failover.front_end PROVIDER CLUSTER_FOLDER MODE
 
   busy     creates master keys and derives card keys until standard input ends
   idle     derives one card key from the master key named by each line of standard input
@@ -19,29 +19,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.keywrap import aes_key_unwrap
-from cryptoki import Buffer, Mechanism, Module, TokenError, Words
 
-FIRST_KEY = "CMS MK 4099"
+from e2e.support.cryptoki import Buffer, Mechanism, Module, TokenError, Words
+from e2e.support.session import AES, FIRST_KEY, KEY_GENERATION, SESSION_KEY, derive, software_encrypt
+
 CARD_PAUSE_SECONDS = 0.05
 KEY_PAUSE_SECONDS = 10
 WORKERS = 60
-AES_KEY = {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_AES"}
-SESSION_KEY = AES_KEY | {"TOKEN": False, "VALUE_LEN": 16, "EXTRACTABLE": True}
-KEY_GENERATION = Mechanism("AES_KEY_GEN")
-
-
-def software_encrypt(key, block):
-    return Cipher(algorithms.AES(key), modes.ECB()).encryptor().update(block)
-
-
-def derive(module, session, master, serial):
-    how = Mechanism("AES_ECB_ENCRYPT_DATA", (serial, len(serial)))
-    key = module.require("C_DeriveKey", session, how, master, SESSION_KEY | {"SENSITIVE": False}, Words())
-    value = module.attribute(session, key, "VALUE")
-    module.require("C_DestroyObject", session, key)
-    return value
 
 
 def append(path, line):
@@ -114,7 +99,7 @@ class FrontEnd:
             keys = self.module.find(session, CLASS="CKO_SECRET_KEY", TOKEN=True)
             numbers = [int(self.module.attribute(session, key, "LABEL").split()[-1]) for key in keys]
             event["label"] = label = f"CMS MK {max(numbers) + 1}"
-            template = AES_KEY | {"TOKEN": True, "LABEL": label.encode(), "SENSITIVE": True, "DERIVE": True}
+            template = AES | {"TOKEN": True, "LABEL": label.encode(), "SENSITIVE": True, "DERIVE": True}
             size = random.choice([16, 24, 32])
             if kind == "import":
                 value = os.urandom(size)

@@ -9,9 +9,8 @@ import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from proxy import background
-
-from cluster import execute
+from e2e.support.commands import execute
+from e2e.support.proxy import background
 
 # Long enough for the client to send all that it can without a response, and shorter than any of its timeouts.
 ROUND_SECONDS = 0.015
@@ -58,7 +57,7 @@ def switches_per_operation(cluster, threads):
         return execute(
             cluster.bin / "hsmcluster-bench",
             *arguments,
-            *("--module", cluster.provider, "--pin-file", cluster.folder / "secrets/application.pin"),
+            *("--module", cluster.provider, "--pin-file", cluster.pin_file()),
             *("--operation", "aes-cmac"),
             HSMCLUSTER_PROVIDER_CONF=str(cluster.folder / "client/provider-remote.conf"),
         )

@@ -1,0 +1,1 @@
+"""Applications under faults of nodes, HSMs and links."""

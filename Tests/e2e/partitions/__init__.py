@@ -1,0 +1,1 @@
+"""Partitions, application users and key templates."""

@@ -1,0 +1,1 @@
+"""The provider's conformance, with SoftHSM as the reference."""

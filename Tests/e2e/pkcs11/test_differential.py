@@ -1,0 +1,91 @@
+"""Runs seeded random PKCS#11 call sequences on SoftHSM and through the provider, locally and over TLS.
+
+Results and return codes must agree, apart from the list in allowed.py. A failing seed prints its calls; repeat it
+with --seed N.
+"""
+
+import itertools
+import os
+import random
+import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from e2e.support.cluster import TOPOLOGIES
+from e2e.support.commands import locked
+from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
+
+SEED_SECONDS = 280
+STEPS = 300
+PATHS = ["local", "tls"]
+
+
+def pytest_generate_tests(metafunc):
+    if "seed" in metafunc.fixturenames:
+        options = metafunc.config.option
+        metafunc.parametrize("seed", range(options.seed, options.seed + options.seeds))
+
+
+def check_seed(cluster, seed, path):
+    environment = cluster.client(path, local=path == "local") | cluster.create_token("reference")
+    child = cluster.spawn(
+        "e2e.pkcs11.sequence", seed, STEPS, environment=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
+    try:
+        log = child.communicate(timeout=SEED_SECONDS)[0]
+    except subprocess.TimeoutExpired:
+        child.kill()
+        log = child.communicate()[0]
+    cluster.write(f"seed-{seed}-{path}.log", log)
+    print(log if child.returncode else f"seed {seed}, {path}: {log.count('  = CKR_')} calls")
+    differences = [line for line in log.splitlines() if "DIFFERENCE" in line]
+    assert (child.returncode, differences) == (0, []), f"seed {seed}, {path}"
+
+
+def inject(cluster, names, seed, stop):
+    rng = random.Random(seed)
+    for name in applicable(cluster, names):
+        if stop.is_set():
+            return
+        # Lets a sequence that waits for the lock begin its next round.
+        time.sleep(1)
+        with locked(cluster.folder / "fault.lock"):
+            print(f"fault: {name}")
+            with FAULTS[name](cluster, rng):
+                time.sleep(HOLD_SECONDS)
+            cluster.settle()
+
+
+@pytest.mark.short
+@pytest.mark.cluster(shared=True, faults=True)
+@pytest.mark.parametrize("path", PATHS)
+def test_provider_agrees_with_softhsm(cluster, seed, path):
+    check_seed(cluster, seed, path)
+
+
+# Each seed and each recovery has its own limit of a few minutes.
+@pytest.mark.long
+@pytest.mark.limit(2400)
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_provider_agrees_with_softhsm_under_faults_and_load(new_cluster, topology, pytestconfig):
+    """Runs seeds until every fault has happened."""
+    options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology)
+    for _ in os.sched_getaffinity(0):
+        cluster.children.append(subprocess.Popen(["sha256sum", "/dev/zero"]))
+    if cluster.sites:
+        (cluster.folder / "fault.lock").touch()
+    stop = threading.Event()
+    with ThreadPoolExecutor(1) as pool:
+        injector = pool.submit(inject, cluster, options.faults, options.seed, stop)
+        try:
+            for count in itertools.count():
+                if count >= options.seeds and injector.done():
+                    break
+                for path in PATHS:
+                    check_seed(cluster, options.seed + count, path)
+        finally:
+            stop.set()
+    injector.result()

@@ -1,0 +1,1 @@
+"""How applications reach token hosts."""

@@ -1,0 +1,44 @@
+"""A rolling upgrade from the programs that --upgrade-from names. Releases before 0.3.0 have no partitions."""
+
+import pytest
+
+from e2e.support.commands import eventually
+from e2e.support.session import Session
+
+
+@pytest.mark.long
+@pytest.mark.limit(600)
+def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, pytestconfig):
+    if not pytestconfig.option.upgrade_from:
+        pytest.skip("needs --upgrade-from")
+    cluster = new_cluster(programs=pytestconfig.option.upgrade_from, faults=True)
+    had_partitions = cluster.try_json("partitions", "list") is not None
+    older, cluster.bin = cluster.provider, programs
+
+    def results(session):
+        return [session.encrypt(session.find(label)[0]) for label in ("old", "CMS MK 4100")]
+
+    with cluster.module(local=True, library=older) as module:
+        session = Session(module, 1, "app", cluster.password)
+        for label in "old", "CMS MK 4100":
+            session.aes(label)
+        before = results(session)
+        for node in cluster.nodes:
+            if node != 1:
+                error = cluster.error("partitions", "create", f"before-{node}", node=1)
+                assert error == (None if had_partitions else "upgrade-pending")
+            cluster.script("kill", "node", node, "--process-only")
+            cluster.script("start", "node", node)
+            cluster.settle()
+            session.aes(f"after node {node}")
+            assert results(session) == before
+        eventually(lambda: cluster.error("partitions", "create", "new"), None)
+        assert results(session) == before
+    with cluster.module(library=older) as module:
+        assert results(Session(module, 1, "app", cluster.password)) == before
+    cluster.json("partitions", "change", "default", "--public-directory", "false")
+    with cluster.module(local=True, library=older) as module:
+        code = Session(module, 1).login("app", cluster.password)
+        assert code == ("CKR_OK" if had_partitions else "CKR_FUNCTION_NOT_SUPPORTED")
+    with cluster.module(local=True) as module:
+        assert results(Session(module, 1, "app", cluster.password)) == before

@@ -3,7 +3,7 @@ import EtcdLog
 import NodeCore
 
 // etcd in virtual time, with its default limits and with the faults that a client can observe. Like the real client, it
-// may execute a request twice, or long after reporting a timeout. Tests/differential/control-plane uses real etcd.
+// may execute a request twice, or long after reporting a timeout. Tests/e2e/etcd uses real etcd.
 
 final class ModelEtcd {
     struct Contents {

@@ -134,16 +134,6 @@ extension ClusterScenarios {
             }
         }
 
-        @Test func hostileClientsGetClearErrorsAndCostNoMemory() async throws {
-            try await withCluster(nodes: 1, endpoints: ["hsm-a", "hsm-b"]) { cluster in
-                let outcome = try await Command.run(
-                    Place.repository.appending(path: "Tests/Support/hostile-clients").path,
-                    ["--dir", cluster.directory.path])
-                #expect(outcome.exitCode == 0, "\(outcome.everything)")
-                #expect(try await cluster.generate().label == "CMS MK 4100")
-            }
-        }
-
         @Test func strangersWithAnotherAuthorityStayOutside() async throws {
             try await withCluster { cluster in
                 // A second cluster's folder brings certificates with the same names from another authority.

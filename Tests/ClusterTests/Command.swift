@@ -22,10 +22,10 @@ struct CommandError: Error, CustomStringConvertible {
 
 enum Command {
     /// Runs a program to its end. It and its process group are killed when the time is over. The limit only ends a
-    /// hang, so it is far above what any program takes while other tests load the machine.
+    /// hang, so it allows for a machine that is slow and loaded by other tests.
     static func run(
         _ program: String, _ arguments: [String], environment: [String: String] = [:],
-        limit: Duration = .seconds(900)
+        limit: Duration = .seconds(420)
     ) async throws -> Outcome {
         let result = try await ChildProcess.run(
             program, arguments, environment: ChildProcess.environment(adding: environment), limit: limit)

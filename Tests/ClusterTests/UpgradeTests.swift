@@ -5,13 +5,16 @@ import Testing
 // registered. Tests/release builds the release and says where it is.
 
 extension LocalCluster.Version {
-    /// A built checkout of the release, named by HSMCLUSTER_RELEASE.
-    static let release: Self? = ProcessInfo.processInfo.environment["HSMCLUSTER_RELEASE"].map {
-        let folder = URL(filePath: $0)
+    /// The release whose sources are in HSMCLUSTER_RELEASE, and whose programs are in HSMCLUSTER_RELEASE_BIN.
+    static let release: Self? = {
+        let environment = ProcessInfo.processInfo.environment
+        guard let sources = environment["HSMCLUSTER_RELEASE"],
+            let programs = environment["HSMCLUSTER_RELEASE_BIN"]
+        else { return nil }
         return Self(
-            scripts: folder.appending(path: "cluster/local"), programs: folder.appending(path: ".build/debug")
-        )
-    }
+            scripts: URL(filePath: sources).appending(path: "cluster/local"),
+            programs: URL(filePath: programs))
+    }()
 }
 
 extension ClusterScenarios {

@@ -12,6 +12,8 @@ build_simulator() {
     local -a options=(
         --traits PlantedBugs -c release --static-swift-stdlib --product hsmcluster-simulator "${BUILD_OPTIONS[@]}"
         -Xswiftc -cross-module-optimization -Xswiftc -enforce-exclusivity=unchecked
+        # These options would invalidate the release build in .build.
+        --scratch-path .build/simulator
     )
     step "Building the simulator"
     swift build "${options[@]}"

@@ -26,6 +26,10 @@ tally() {
 }
 
 report_tally() {
+    if ((tally_passed + tally_failed == 0)); then
+        warn "no test ran"
+        tally_failed=1
+    fi
     printf '\n%s' "$tally_summary"
     say "$tally_passed passed, $tally_failed failed"
     ((tally_failed == 0))

@@ -23,6 +23,8 @@ from e2e.support.cluster import Cluster  # noqa: E402
 from e2e.support.commands import REPOSITORY  # noqa: E402
 from e2e.support.faults import FAULTS  # noqa: E402
 
+pytest_plugins = ["e2e.support.runner", "e2e.support.releases"]
+
 DEFAULT_LIMIT_SECONDS = 300
 # How long a test that has exceeded its limit may take to react to each attempt to end it.
 GRACE_SECONDS = 45
@@ -33,7 +35,7 @@ def pytest_addoption(parser):
     add("--bin", type=Path, metavar="DIR", default=REPOSITORY / ".build/debug", help="the programs and the provider")
     add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs need a distance of 10")
     add("--package", type=Path, metavar="FILE.deb", help="the package for the installation tests")
-    add("--upgrade-from", type=Path, metavar="DIR", help="the programs of an earlier release, for the upgrade test")
+    add("--upgrade-from", type=Path, metavar="DIR", help="the previous release's programs; default: build them")
     add("--seed", type=int, metavar="N", default=1, help="the first seed of call sequences and of fault locations")
     add("--seeds", type=int, metavar="N", default=4, help="the least number of call sequences")
     add("--fault", action="append", dest="faults", choices=FAULTS, help="replaces all faults in long tests; repeatable")

@@ -7,11 +7,9 @@ from e2e.support.session import Session
 
 
 @pytest.mark.long
-@pytest.mark.limit(600)
-def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, pytestconfig):
-    if not pytestconfig.option.upgrade_from:
-        pytest.skip("needs --upgrade-from")
-    cluster = new_cluster(programs=pytestconfig.option.upgrade_from, faults=True)
+@pytest.mark.limit(3600)
+def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, previous_programs):
+    cluster = new_cluster(programs=previous_programs, faults=True)
     had_partitions = cluster.try_json("partitions", "list") is not None
     older, cluster.bin = cluster.provider, programs
 

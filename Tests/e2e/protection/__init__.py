@@ -1,0 +1,1 @@
+"""Protection of keys and nodes against misuse by their clients."""

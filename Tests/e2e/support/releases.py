@@ -1,0 +1,34 @@
+"""Fixtures for the previous release, from which a rolling upgrade is supported."""
+
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from e2e.support.commands import REPOSITORY, run
+
+# Release 0.3.0.
+PREVIOUS_RELEASE = "6117ce2"
+
+
+@pytest.fixture(scope="session")
+def previous_sources():
+    folder = REPOSITORY / f".build/release-{PREVIOUS_RELEASE}"
+    if not folder.exists():
+        folder.parent.mkdir(exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=folder.parent) as work:
+            run("git", "archive", "--prefix=sources/", f"--output={work}/sources.tar", PREVIOUS_RELEASE, cwd=REPOSITORY)
+            run("tar", "--extract", "--file", "sources.tar", cwd=work)
+            Path(work, "sources").rename(folder)
+    return folder
+
+
+@pytest.fixture(scope="session")
+def previous_programs(pytestconfig, request):
+    """The folder in --upgrade-from, or a debug build. A test's time limit must allow an hour for that build."""
+    if folder := pytestconfig.option.upgrade_from:
+        return folder.resolve()
+    sources = request.getfixturevalue("previous_sources")
+    for product in "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-pkcs11":
+        run("swift", "build", "-debug-info-format", "none", "--product", product, cwd=sources, timeout=None)
+    return sources / ".build/debug"

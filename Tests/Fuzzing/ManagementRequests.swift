@@ -26,13 +26,13 @@ enum ManagementRequestsTarget: FuzzTarget {
         _ = checked(RevokeCertificate.self, data)
         _ = checked(AccessPolicy.self, data)
         checkCredentials(data)
-        if let request = try? JSONDecoder().decode(Strict<GenerateApplicationKey>.self, from: data) {
+        if let request = checked(GenerateApplicationKey.self, data) {
             hold(
-                request.body.key(RequestID(high: 0, low: 1)).problem == nil,
+                request.key(RequestID(high: 0, low: 1)).problem == nil,
                 "an unusable template was accepted")
         }
-        if let request = try? JSONDecoder().decode(Strict<AddApplicationUser>.self, from: data) {
-            hold(!request.body.name.utf8.contains(UInt8(ascii: ":")), "a user name cannot be part of a PIN")
+        if let request = checked(AddApplicationUser.self, data) {
+            hold(!request.name.utf8.contains(UInt8(ascii: ":")), "a user name cannot be part of a PIN")
         }
         _ = checked(EndpointCheck.self, data)
         _ = checked(StaleAnswer<[EndpointStatus]>.self, data)
@@ -66,11 +66,13 @@ enum ManagementRequestsTarget: FuzzTarget {
         _ = checked(CredentialListPage.self, data)
     }
 
-    private static func checked<Value: Codable & Equatable>(_ type: Value.Type, _ data: Data) -> Value? {
-        guard let value = try? JSONDecoder().decode(type, from: data) else { return nil }
+    private static func checked<Value: Codable & Equatable>(_ type: Value.Type, _ data: Data)
+        -> Value?
+    {
+        guard let value = try? JSONDecoder().decode(Strict<Value>.self, from: data).body else { return nil }
         let written = try? JSONEncoder().encode(value)
         hold(written != nil, "\(type) can be read but not written")
-        let again = written.flatMap { try? JSONDecoder().decode(type, from: $0) }
+        let again = written.flatMap { try? JSONDecoder().decode(Strict<Value>.self, from: $0).body }
         hold(again == value, "\(type) reads as another value")
         return value
     }

@@ -262,7 +262,7 @@ package struct ManagementClient: Sendable {
         _ data: Data, _ call: Call
     ) throws(ManagementClientError) -> Answer {
         do {
-            return try JSONDecoder().decode(Answer.self, from: data)
+            return try JSONDecoder().decode(Strict<Answer>.self, from: data).body
         } catch {
             throw unreadable(call.path, call.requestID)
         }

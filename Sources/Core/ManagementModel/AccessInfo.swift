@@ -102,13 +102,15 @@ package struct ApprovalInfo: Codable, Hashable, Sendable {
 }
 
 /// What needs two people; the answer of GET and the body of POST /v1/policy.
-package struct AccessPolicy: Hashable, Sendable {
+package struct AccessPolicy: CheckedBody {
     /// The actions, in order.
-    package var approvals: [ApprovalAction]
+    @JSONMember<ApprovalAction.List> package var approvals: [ApprovalAction]
     /// How many accounts besides the requester must approve. A request without it keeps the current number.
     package var requiredApprovals: Int?
     /// How many people can approve, by role. Ignored in requests.
     package var approvers: [String: Int]?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case approvals, requiredApprovals, approvers }
 
     package init(approvals: [ApprovalAction], requiredApprovals: Int? = nil) {
         self.approvals = approvals
@@ -128,21 +130,10 @@ package struct AccessPolicy: Hashable, Sendable {
                 + "but a request and its approval need \(needed)"
         }
     }
-}
 
-extension AccessPolicy: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case approvals, requiredApprovals, approvers }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        let names = try members.decode([String].self, forKey: .approvals)
-        approvals = try names.map { try Self.action(named: $0) }
-        requiredApprovals = try members.decodeIfPresent(Int.self, forKey: .requiredApprovals)
-        approvers = try members.decodeIfPresent([String: Int].self, forKey: .approvers)
+    package func validate() throws(ManagementError) {
         guard AccessLimits.approvals.contains(requiredApprovals ?? 1) else {
-            throw ManagementError.invalid(
+            throw .invalid(
                 "requiredApprovals is out of range", "Give 1 to \(AccessLimits.approvals.upperBound).")
         }
     }
@@ -154,14 +145,6 @@ extension AccessPolicy: Codable {
             throw .invalid("'\(name.quotable)' is not a dual control rule", "Valid values: \(known).")
         }
         return action
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(approvals, forKey: .approvals)
-        try members.encodeIfPresent(requiredApprovals, forKey: .requiredApprovals)
-        try members.encodeIfPresent(approvers, forKey: .approvers)
     }
 }
 

@@ -1,4 +1,4 @@
-// Bodies of requests about accounts; as strict as the others (see Requests.swift).
+// Bodies of requests about accounts; as strict as the others (see CheckedBody.swift).
 
 import ClusterModel
 
@@ -41,67 +41,43 @@ package enum AccessLimits {
 }
 
 /// The body of POST /v1/accounts.
-package struct CreateAccount: Hashable, Sendable {
+package struct CreateAccount: CheckedBody {
     /// The name, as in a client certificate.
     package var name: String
     /// What it may do.
-    package var roles: [AccessRole]
+    @JSONMember<AccessRole.List> package var roles: [AccessRole]
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case name, roles }
+
     package init(name: String, roles: [AccessRole]) {
         self.name = name
         self.roles = roles
     }
-}
 
-extension CreateAccount: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case name, roles }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        name = try members.decode(String.self, forKey: .name)
-        roles = try AccessLimits.roles(named: members.decode([String].self, forKey: .roles))
+    package func validate() throws(ManagementError) {
         try AccessLimits.validate(name: name)
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(name, forKey: .name)
-        try members.encode(roles, forKey: .roles)
     }
 }
 
 /// The body of POST /v1/accounts/:name/change.
-package struct ChangeAccount: Hashable, Sendable {
+package struct ChangeAccount: CheckedBody {
     /// What it may do from now on.
-    package var roles: [AccessRole]
+    @JSONMember<AccessRole.List> package var roles: [AccessRole]
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case roles }
+
     package init(roles: [AccessRole]) { self.roles = roles }
 }
 
-extension ChangeAccount: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case roles }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        roles = try AccessLimits.roles(named: members.decode([String].self, forKey: .roles))
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(roles, forKey: .roles)
-    }
-}
-
 /// The body of POST /v1/accounts/:name/tokens.
-package struct IssueToken: Hashable, Sendable {
+package struct IssueToken: CheckedBody {
     /// What it is for; no control characters, at most 256 bytes.
-    package var comment: String
+    @JSONMember<Format.Text> package var comment: String
     /// How long it lives, in seconds.
-    package var seconds: Int64
+    @JSONMember<Lifetime> package var seconds: Int64
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case comment, seconds }
+
     package init(comment: String = "", seconds: Int64 = AccessLimits.usualTokenSeconds) {
         self.comment = comment
         self.seconds = seconds
@@ -119,58 +95,29 @@ package struct IssueToken: Hashable, Sendable {
                 "comment must be one short line", "Use at most \(ManagementLimits.commentBytes) bytes.")
         }
     }
-}
 
-extension IssueToken: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case comment, seconds }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        comment = try members.decodeIfPresent(String.self, forKey: .comment) ?? ""
-        seconds =
-            try members.decodeIfPresent(Int64.self, forKey: .seconds) ?? AccessLimits.usualTokenSeconds
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        if !comment.isEmpty { try members.encode(comment, forKey: .comment) }
-        try members.encode(seconds, forKey: .seconds)
+    package enum Lifetime: VerbatimFormat {
+        package typealias Parsed = Int64
+        package static let absent: Int64? = AccessLimits.usualTokenSeconds
     }
 }
 
 /// The body of POST /v1/enrolments.
-package struct Enrol: Hashable, Sendable {
+package struct Enrol: CheckedBody {
     /// The enrolment token.
     package var token: String
     /// What the first administrator is called.
     package var name: String
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case token, name }
+
     package init(token: String, name: String) {
         self.token = token
         self.name = name
     }
-}
 
-extension Enrol: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case token, name }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        token = try members.decode(String.self, forKey: .token)
-        name = try members.decode(String.self, forKey: .name)
+    package func validate() throws(ManagementError) {
         try AccessLimits.validate(name: name)
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(token, forKey: .token)
-        try members.encode(name, forKey: .name)
     }
 }
 

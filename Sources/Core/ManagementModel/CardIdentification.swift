@@ -3,40 +3,27 @@
 import ClusterModel
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/algorithm.
-package struct CardAlgorithm: Hashable, Sendable, Codable {
+package struct CardAlgorithm: CheckedBody {
     /// The algorithm of the card's current key.
-    package var key: CardKeyKind
+    @JSONMember<CardKeyKind.Current> package var key: CardKeyKind
     /// Whether the card accepts AES keys; nil if unknown.
     package var supportsAES: Bool?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, supportsAES }
 
     package init(key: CardKeyKind, supportsAES: Bool?) {
         self.key = key
         self.supportsAES = supportsAES
     }
-
-    private enum CodingKeys: String, CodingKey, CaseIterable { case key, supportsAES }
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        key = try .named(members.decode(String.self, forKey: .key), "card key algorithm")
-        supportsAES = try members.decodeIfPresent(Bool.self, forKey: .supportsAES)
-    }
 }
 
 /// The body of POST /v1/credential-types/NAME/serials.
-package struct SetReaderSerials: Hashable, Sendable, Codable {
-    package var serials: SerialForm
+package struct SetReaderSerials: CheckedBody {
+    @JSONMember<SerialForm> package var serials: SerialForm
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case serials }
 
     package init(serials: SerialForm) { self.serials = serials }
-
-    private enum CodingKeys: String, CodingKey, CaseIterable { case serials }
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        serials = try .named(members.decode(String.self, forKey: .serials), "serial number format")
-    }
 }
 
 /// The response to GET /v1/update-ticket: what a client needs to recognize the ticket's card.

@@ -8,53 +8,35 @@
 import ClusterModel
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/challenges.
-package struct CardChallenge: Hashable, Sendable {
+package struct CardChallenge: CheckedBody {
     /// What the card gave: its challenge, or, from a PIV card, its witness.
-    package var challenge: [UInt8]
+    @JSONMember<Challenge> package var challenge: [UInt8]
     /// How many tries it says to have left, where it does.
     package var triesLeft: Int?
     /// Whether people relay the challenge and the response, so that a rejection may be due to a typing error.
-    package var isManual = false
+    @JSONMember<Format.Flag> package var isManual = false
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case challenge, triesLeft
+        case isManual = "manual"
+    }
 
     package init(challenge: [UInt8], triesLeft: Int? = nil) {
         self.challenge = challenge
         self.triesLeft = triesLeft
     }
-}
 
-extension CardChallenge: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case challenge, triesLeft, manual }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        challenge = try Self.bytes(members.decode(String.self, forKey: .challenge), "challenge")
-        triesLeft = try members.decodeIfPresent(Int.self, forKey: .triesLeft)
-        isManual = try members.decodeIfPresent(Bool.self, forKey: .manual) ?? false
-        guard triesLeft.map({ (0...255).contains($0) }) ?? true else {
-            throw ManagementError.invalid(
-                "triesLeft is not between 0 and 255", "Send the card's retry counter, or omit it.")
+    package func validate() throws(ManagementError) {
+        guard (0...255).contains(triesLeft ?? 0) else {
+            throw .invalid("triesLeft is not between 0 and 255", "Send the card's retry counter, or omit it.")
         }
     }
 
-    static func bytes(_ text: String, _ what: String) throws(ManagementError) -> [UInt8] {
-        guard text.utf8.count <= 2 * CredentialLimits.challengeBytes, let bytes = Hex.decode(text),
-            !bytes.isEmpty
-        else {
-            throw .invalid(
-                "the \(what) is not hexadecimal, or longer than \(CredentialLimits.challengeBytes) bytes",
-                "Send the value that the card returned.")
-        }
-        return bytes
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(Hex.encode(challenge), forKey: .challenge)
-        try members.encodeIfPresent(triesLeft, forKey: .triesLeft)
-        if isManual { try members.encode(true, forKey: .manual) }
+    package enum Challenge: HexFormat {
+        package static let byteCounts = 1...CredentialLimits.challengeBytes
+        package static let malformed = ManagementError.invalid(
+            "the challenge is not hexadecimal, or longer than \(byteCounts.upperBound) bytes",
+            "Send the value that the card returned.")
     }
 }
 
@@ -78,15 +60,20 @@ package struct CardAnswer: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/outcomes.
-package struct CardOutcome: Hashable, Sendable {
+package struct CardOutcome: CheckedBody {
     /// The number of the answer.
     package var attempt: UInt32
     /// Whether the card accepted it. Only what the card itself has said: a card that was pulled said nothing.
     package var accepted: Bool
     /// The card's encryption of the service's challenge (PIV).
-    package var proof: [UInt8]?
+    @JSONMember<Proof?> package var proof: [UInt8]?
     /// Whether the card has taken the new key that was given after this answer, where that is known and not proved.
     package var isKeyTaken: Bool?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case attempt, accepted, proof
+        case isKeyTaken = "keyTaken"
+    }
 
     package init(attempt: UInt32, accepted: Bool, proof: [UInt8]? = nil, isKeyTaken: Bool? = nil) {
         self.isKeyTaken = isKeyTaken
@@ -94,49 +81,23 @@ package struct CardOutcome: Hashable, Sendable {
         self.accepted = accepted
         self.proof = proof
     }
-}
 
-extension CardOutcome: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case attempt, accepted, proof, keyTaken }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        attempt = try members.decode(UInt32.self, forKey: .attempt)
-        accepted = try members.decode(Bool.self, forKey: .accepted)
-        proof = try members.decodeIfPresent(String.self, forKey: .proof).map {
-            try CardChallenge.bytes($0, "proof")
-        }
-        isKeyTaken = try members.decodeIfPresent(Bool.self, forKey: .keyTaken)
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(attempt, forKey: .attempt)
-        try members.encode(accepted, forKey: .accepted)
-        try members.encodeIfPresent(proof.map { Hex.encode($0) }, forKey: .proof)
-        try members.encodeIfPresent(isKeyTaken, forKey: .keyTaken)
+    package enum Proof: HexFormat {
+        package static let byteCounts = 1...CredentialLimits.challengeBytes
+        package static let malformed = ManagementError.invalid(
+            "the proof is not hexadecimal, or longer than \(byteCounts.upperBound) bytes",
+            "Send the value that the card returned.")
     }
 }
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/keys.
-package struct NewKeyRequest: Hashable, Sendable {
+package struct NewKeyRequest: CheckedBody {
     /// The number of the answer that the card has just accepted.
     package var attempt: UInt32
 
+    package enum CodingKeys: String, CodingKey, CaseIterable { case attempt }
+
     package init(attempt: UInt32) { self.attempt = attempt }
-}
-
-extension NewKeyRequest: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case attempt }
-
-    /// Reads the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        attempt = try decoder.container(keyedBy: CodingKeys.self).decode(UInt32.self, forKey: .attempt)
-    }
 }
 
 /// A card's new key, in the form that the card takes it in. Minidriver and PIV cards know no wrapped form, and no
@@ -160,44 +121,33 @@ package struct NewCardKey: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/try-again.
-package struct TryAgain: Hashable, Sendable {
+package struct TryAgain: CheckedBody {
     /// How many tries the card has left, as somebody has seen.
     package var triesLeft: Int
 
+    package enum CodingKeys: String, CodingKey, CaseIterable { case triesLeft }
+
     package init(triesLeft: Int) { self.triesLeft = triesLeft }
-}
 
-extension TryAgain: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case triesLeft }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        triesLeft = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .triesLeft)
+    package func validate() throws(ManagementError) {
         guard (0...255).contains(triesLeft) else {
-            throw ManagementError.invalid(
-                "triesLeft is not between 0 and 255", "Send the card's retry counter.")
+            throw .invalid("triesLeft is not between 0 and 255", "Send the card's retry counter.")
         }
     }
 }
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/tickets.
-package struct IssueTicket: Hashable, Sendable {
+package struct IssueTicket: CheckedBody {
     /// How long the ticket lasts, in seconds.
     package var seconds: Int64
 
+    package enum CodingKeys: String, CodingKey, CaseIterable { case seconds }
+
     package init(seconds: Int64) { self.seconds = seconds }
-}
 
-extension IssueTicket: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case seconds }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        seconds = try decoder.container(keyedBy: CodingKeys.self).decode(Int64.self, forKey: .seconds)
+    package func validate() throws(ManagementError) {
         guard (1...CredentialLimits.ticketSeconds).contains(seconds) else {
-            throw ManagementError.invalid(
+            throw .invalid(
                 "a validity of \(seconds) seconds is out of range",
                 "Use 1 to \(CredentialLimits.ticketSeconds) seconds.")
         }
@@ -239,21 +189,13 @@ package struct TicketValue: Hashable, Sendable {
 }
 
 /// The body of POST /v1/credential-campaigns.
-package struct StartCampaign: Hashable, Sendable {
+package struct StartCampaign: CheckedBody {
     /// Only cards of this type; nil for all.
     package var type: String?
 
+    package enum CodingKeys: String, CodingKey, CaseIterable { case type }
+
     package init(type: String? = nil) { self.type = type }
-}
-
-extension StartCampaign: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case type }
-
-    /// Reads the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        type = try decoder.container(keyedBy: CodingKeys.self).decodeIfPresent(String.self, forKey: .type)
-    }
 }
 
 /// A campaign: the new keys of many cards, derived beforehand.

@@ -3,16 +3,16 @@
 import ClusterModel
 
 /// The body of POST /v1/ceremonies.
-package struct StartCeremony: Hashable, Sendable, Codable {
+package struct StartCeremony: CheckedBody {
     package var algorithm: String
     package var custodians: [String]
     package var comment: String?
     /// The expected check value of the complete key, in hexadecimal.
     package var checkValue: String?
-    package var use: [String]?
+    @JSONMember<Uses?> package var use: [String]?
     package var supplier: String?
 
-    private enum CodingKeys: String, CodingKey, CaseIterable {
+    package enum CodingKeys: String, CodingKey, CaseIterable {
         case algorithm, custodians, comment, checkValue, use, supplier
     }
 
@@ -21,60 +21,57 @@ package struct StartCeremony: Hashable, Sendable, Codable {
         self.custodians = custodians
     }
 
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        algorithm = try members.decode(String.self, forKey: .algorithm)
-        custodians = try members.decode([String].self, forKey: .custodians)
-        comment = try members.decodeIfPresent(String.self, forKey: .comment)
-        checkValue = try members.decodeIfPresent(String.self, forKey: .checkValue)
-        use = try members.use(.use)?.words
-        supplier = try members.decodeIfPresent(String.self, forKey: .supplier)
-        try GenerateMasterKey(algorithm: ImportMasterKey.algorithm(named: algorithm), comment: comment ?? "")
-            .validate()
+    package func validate() throws(ManagementError) {
+        try GenerateMasterKey(algorithm: KeyAlgorithm.parse(algorithm), comment: comment ?? "").validate()
         try SupplierKeyName.check(supplier)
         guard (2...CeremonyLimits.components).contains(custodians.count),
             Set(custodians).count == custodians.count
         else {
-            throw ManagementError.invalid(
+            throw .invalid(
                 "the list of custodians is not valid",
                 "Name 2 to \(CeremonyLimits.components) different accounts.")
         }
         for name in custodians { try AccessLimits.validate(name: name) }
         if let checkValue, !CeremonyLimits.checkValueBytes.contains(Hex.decode(checkValue)?.count ?? 0) {
-            throw ManagementError.invalid("checkValue is not valid", "Write 6 to 16 hexadecimal digits.")
+            throw .invalid("checkValue is not valid", "Write 6 to 16 hexadecimal digits.")
         }
+    }
+
+    package enum Uses: MemberFormat {
+        package static func parse(_ words: [String]) throws(ManagementError) -> [String] {
+            try KeyUsage(words: words).words
+        }
+        package static func json(_ words: [String]) -> [String]? { words }
     }
 }
 
 /// The body of POST /v1/ceremonies/:id/components.
-package struct EnterComponent: Sendable, Codable, SecretBody {
-    package var component: KeyComponent
+package struct EnterComponent: CheckedBody, SecretBody {
+    @JSONMember<Secret> private var value: SecretValue
+    @JSONMember<CheckValue> private var checkValue: [UInt8]
 
-    private enum Keys: String, CodingKey, CaseIterable { case value, checkValue }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case value, checkValue }
 
-    package init(_ component: KeyComponent) { self.component = component }
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        guard var value = Hex.decode(try members.decode(String.self, forKey: .value)),
-            let checkValue = Hex.decode(try members.decode(String.self, forKey: .checkValue)),
-            CeremonyLimits.checkValueBytes.contains(checkValue.count)
-        else {
-            throw ManagementError(
-                .componentRefused, detail: "The component or its check value is malformed.",
-                whatToDo: "Enter both in hexadecimal, the check value with 6 to 16 digits.")
-        }
-        component = KeyComponent(value: SecretValue(moving: &value), checkValue: checkValue)
+    package init(_ component: KeyComponent) {
+        value = component.value
+        checkValue = component.checkValue
     }
 
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        var bytes = component.value.bytes()
-        defer { bytes.zero() }
-        try members.encode(Hex.encode(bytes), forKey: .value)
-        try members.encode(Hex.encode(component.checkValue), forKey: .checkValue)
+    package var component: KeyComponent { KeyComponent(value: value, checkValue: checkValue) }
+
+    private enum CheckValue: HexFormat {
+        static let byteCounts = CeremonyLimits.checkValueBytes
+        static let malformed = ManagementError(
+            .componentRefused, detail: "The component or its check value is malformed.",
+            whatToDo: "Enter both in hexadecimal, the check value with 6 to 16 digits.")
+    }
+
+    private enum Secret: MemberFormat {
+        static func parse(_ text: String) throws(ManagementError) -> SecretValue {
+            guard var bytes = Hex.decode(text) else { throw CheckValue.malformed }
+            return SecretValue(moving: &bytes)
+        }
+        static func json(_ value: SecretValue) -> String? { value.hexadecimal }
     }
 }
 
@@ -100,4 +97,8 @@ package struct CeremonyInfo: Hashable, Sendable, Codable {
         self.startedBy = startedBy
         self.expiresAt = Timestamp.text(secondsSince1970: expiresAt)
     }
+}
+
+extension CeremonyInfo: Validated {
+    package func validate() throws(ManagementError) { try request.validate() }
 }

@@ -36,11 +36,13 @@ package struct ConnectionTemplate: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/connections/scan.
-package struct ScanModule: Hashable, Sendable {
+package struct ScanModule: CheckedBody {
     /// The module's path.
     package var module: String
     /// Variables for it.
-    package var environment: [String: String]
+    @JSONMember<Format.OrEmpty<[String: String]>> package var environment: [String: String]
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case module, environment }
 
     package init(module: String, environment: [String: String] = [:]) {
         self.module = module
@@ -52,25 +54,5 @@ package struct ScanModule: Hashable, Sendable {
         let endpoint = EndpointDefinition(
             module: module, token: "pkcs11:token=any", pin: .file("/any"), environment: environment)
         if let complaint = endpoint.complaint { throw .invalid(complaint.problem, complaint.whatToDo) }
-    }
-}
-
-extension ScanModule: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case module, environment }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        module = try members.decode(String.self, forKey: .module)
-        environment = try members.decodeIfPresent([String: String].self, forKey: .environment) ?? [:]
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(module, forKey: .module)
-        try members.encode(environment, forKey: .environment)
     }
 }

@@ -34,17 +34,10 @@ package struct ControlPlaneStatus: Hashable, Sendable, Codable {
 }
 
 /// The body of `POST /v1/controlplane/migrate`.
-package struct MigrateControlPlane: Hashable, Sendable, Codable {
-    package var to: ControlPlaneStatus.Engine
+package struct MigrateControlPlane: CheckedBody {
+    @JSONMember<ControlPlaneStatus.Engine> package var to: ControlPlaneStatus.Engine
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case to }
 
     package init(to engine: ControlPlaneStatus.Engine) { to = engine }
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: ["to"])
-        let name = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .to)
-        guard let engine = ControlPlaneStatus.Engine(rawValue: name) else {
-            throw ManagementError.invalid("'to' is not a known engine", "Use etcd or builtin.")
-        }
-        to = engine
-    }
 }

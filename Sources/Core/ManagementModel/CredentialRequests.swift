@@ -1,47 +1,31 @@
-// The bodies of requests about credentials. Decoding is strict, as in Requests.swift. Cards are registered in batches
+// The bodies of requests about credentials. Decoding is strict, see CheckedBody.swift. Cards are registered in batches
 // that fit a body and a log entry; a million of them are some two thousand requests, which may be repeated at will.
 
 import ClusterModel
 
-extension CaseIterable where Self: RawRepresentable, RawValue == String {
-    /// The value that people call `name`; throws `invalid-request` naming all values.
-    static func named(_ name: String, _ what: String) throws(ManagementError) -> Self {
-        guard name.utf8.count <= ManagementLimits.quotedBytes, let value = Self(rawValue: name.lowercased())
-        else {
-            throw .invalid(
-                "'\(name.quotable)' is not a valid \(what)",
-                "Use \(Self.allCases.map(\.rawValue).joined(separator: ", ")).")
-        }
-        return value
-    }
-}
-
-extension Decoder {
-    /// Strict decoding for request bodies that are defined in other modules.
-    package func rejectUnknownMembers(_ known: [String]) throws {
-        try AnyKey.refuseUnknown(in: self, known: known)
-    }
-}
-
 /// The body of POST /v1/credential-types.
-package struct DefineCredentialType: Hashable, Sendable {
+package struct DefineCredentialType: CheckedBody {
     /// The name: letters, digits, `.`, `_`, `-`.
     package var name: String
     /// How its cards are spoken to: `minidriver` or `piv`.
-    package var family: CardFamily
+    @JSONMember<CardFamily> package var family: CardFamily
     /// Their administration key: `des-ede3`, `aes128`, `aes192` or `aes256`.
-    package var key: CardKeyKind
-    /// The published key that they come with: `zero` or `counting`; where `supplierKey` is given, what a retired one
-    /// gets.
-    package var factoryKey: FactoryKey
-    /// The label of a supplier's factory key, if they come with that.
-    package var supplierKey: String?
+    @JSONMember<Format.OrDefault<CardKeyKind>> package var key: CardKeyKind
+    /// The key that they come with: `zero`, `counting` or the label of a supplier's key.
+    private var factoryKeyName: String?
     /// How their serial numbers are written: `hex` or `text`.
-    package var serials: SerialForm
+    @JSONMember<Format.OrDefault<SerialForm>> package var serials: SerialForm
     /// How their keys are derived from master keys.
-    package var method: DiversificationMethod
+    @JSONMember<Format.OrDefault<DiversificationMethod>> package var method: DiversificationMethod
     /// Whether it takes the place of another definition of this name, which must have no cards.
-    package var replaces: Bool
+    @JSONMember<Format.Flag> package var replaces: Bool
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case name, family, key
+        case factoryKeyName = "factoryKey"
+        case serials, method
+        case replaces = "replace"
+    }
 
     /// Puts a request together; nil stands for what suits the family.
     package init(
@@ -49,63 +33,37 @@ package struct DefineCredentialType: Hashable, Sendable {
         serials: SerialForm = .hex, method: DiversificationMethod = .sp800108CMAC, replaces: Bool = false,
         supplierKey: String? = nil
     ) {
-        self.supplierKey = supplierKey
         self.replaces = replaces
         self.name = name
         self.family = family
         self.key = key
-        self.factoryKey = factoryKey ?? (family == .piv ? .counting : .zero)
         self.serials = serials
         self.method = method
-    }
-}
-
-extension DefineCredentialType: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case name, family, key, factoryKey, serials, method, replace
+        factoryKeyName = supplierKey ?? (factoryKey ?? self.factoryKey).rawValue
     }
 
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        func optional(_ key: Keys) throws -> String? { try members.decodeIfPresent(String.self, forKey: key) }
-        let factory = Self.factoryKey(try optional(.factoryKey))
-        self.init(
-            name: try members.decode(String.self, forKey: .name),
-            family: try .named(members.decode(String.self, forKey: .family), "card family"),
-            key: try optional(.key).map { try .named($0, "card key") } ?? .tripleDES,
-            factoryKey: factory.published,
-            serials: try optional(.serials).map { try .named($0, "serial number format") } ?? .hex,
-            method: try optional(.method).map { try .named($0, "method") } ?? .sp800108CMAC,
-            replaces: try members.decodeIfPresent(Bool.self, forKey: .replace) ?? false,
-            supplierKey: factory.label)
+    /// The published key that the cards come with. With a `supplierKey`, it is the key that a retired card gets.
+    package var factoryKey: FactoryKey {
+        Self.factoryKey(factoryKeyName).published ?? (family == .piv ? .counting : .zero)
     }
+
+    /// The label of a supplier's factory key, if the cards come with one.
+    package var supplierKey: String? { Self.factoryKey(factoryKeyName).label }
 
     /// A factory key as people name it: one that is published, or the label of a supplier's own.
     package static func factoryKey(_ name: String?) -> (published: FactoryKey?, label: String?) {
         let published = name.flatMap { FactoryKey(rawValue: $0.lowercased()) }
         return (published, published == nil ? name : nil)
     }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(name, forKey: .name)
-        try members.encode(family.rawValue, forKey: .family)
-        try members.encode(key.rawValue, forKey: .key)
-        try members.encode(supplierKey ?? factoryKey.rawValue, forKey: .factoryKey)
-        try members.encode(serials.rawValue, forKey: .serials)
-        try members.encode(method.rawValue, forKey: .method)
-        if replaces { try members.encode(true, forKey: .replace) }
-    }
 }
 
 /// The body of POST /v1/credential-types/NAME/method.
-package struct SetDiversification: Hashable, Sendable {
-    package var method: DiversificationMethod
+package struct SetDiversification: CheckedBody {
+    @JSONMember<DiversificationMethod> package var method: DiversificationMethod
     /// The label of the master key that it is recorded for; nil: those to come.
     package var masterKey: String?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case method, masterKey }
 
     package init(method: DiversificationMethod, masterKey: String? = nil) {
         self.method = method
@@ -113,62 +71,34 @@ package struct SetDiversification: Hashable, Sendable {
     }
 }
 
-extension SetDiversification: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case method, masterKey }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        method = try .named(members.decode(String.self, forKey: .method), "method")
-        masterKey = try members.decodeIfPresent(String.self, forKey: .masterKey)
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(method.rawValue, forKey: .method)
-        try members.encodeIfPresent(masterKey, forKey: .masterKey)
-    }
-}
-
 /// The body of POST /v1/credential-types/NAME/key.
-package struct ChangeCardKey: Hashable, Sendable {
+package struct ChangeCardKey: CheckedBody {
     /// The kind of key that cards get from now on.
-    package var key: CardKeyKind
+    @JSONMember<CardKeyKind> package var key: CardKeyKind
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key }
 
     package init(key: CardKeyKind) { self.key = key }
 }
 
-extension ChangeCardKey: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case key }
-
-    /// Reads the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        key = try .named(members.decode(String.self, forKey: .key), "card key")
-    }
-}
-
 /// The body of POST /v1/credentials.
-package struct RegisterCredentials: Hashable, Sendable {
+package struct RegisterCredentials: CheckedBody {
     /// The name of the cards' type.
     package var type: String
     /// What has been done to them: names of states, such as `Assigned`.
-    package var status: CredentialStatus
+    @JSONMember<CredentialStatus> package var status: CredentialStatus
     /// `active`, `factory`, or the label of the master key that their keys are derived from.
-    package var key: String
+    @JSONMember<KeyName> package var key: String
     /// The cards, at most `CredentialLimits.batch`.
-    package var credentials: [Item]
+    @JSONMember<Format.Objects<Item>> package var credentials: [Item]
     /// What is to be put right of cards that are there; nil: they are registered.
-    package var revision: Revision?
+    @JSONMember<Revision?> package var revision: Revision?
     /// The algorithm of the cards' current keys; nil for that of their type.
-    package var algorithm: CardKeyKind?
+    @JSONMember<CardKeyKind.Current?> package var algorithm: CardKeyKind?
     /// Identifies the import. A removal with an ID affects only the cards that this import added.
     package var importID: String?
     /// Validates the request without applying it.
-    package var isCheck = false
+    @JSONMember<Format.Flag> package var isCheck = false
 
     /// What was wrong when cards were registered.
     package enum Revision: String, Hashable, Sendable, Codable, CaseIterable {
@@ -178,27 +108,19 @@ package struct RegisterCredentials: Hashable, Sendable {
         case removal
     }
 
-    package struct Item: Hashable, Sendable, Codable {
+    package struct Item: CheckedBody {
         /// The serial number.
         package var serial: String
         /// Whose it is.
         package var holder: String?
         package var note: String?
+
+        package enum CodingKeys: String, CodingKey, CaseIterable { case serial, holder, note }
+
         package init(serial: String, holder: String? = nil, note: String? = nil) {
             self.note = note
             self.serial = serial
             self.holder = holder
-        }
-
-        private enum Keys: String, CodingKey, CaseIterable { case serial, holder, note }
-
-        /// Reads and validates one.
-        package init(from decoder: any Decoder) throws {
-            try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-            let members = try decoder.container(keyedBy: Keys.self)
-            serial = try members.decode(String.self, forKey: .serial)
-            holder = try members.decodeIfPresent(String.self, forKey: .holder)
-            note = try members.decodeIfPresent(String.self, forKey: .note)
         }
     }
 
@@ -206,6 +128,13 @@ package struct RegisterCredentials: Hashable, Sendable {
     package static let activeKey = "active"
     /// The cards have their factory key.
     package static let factoryKey = "factory"
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case type, status, key, credentials
+        case revision = "revise"
+        case algorithm, importID
+        case isCheck = "check"
+    }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
@@ -253,45 +182,10 @@ package struct RegisterCredentials: Hashable, Sendable {
                 "Use at most \(longest) characters on one line.")
         }
     }
-}
 
-extension RegisterCredentials: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case type, status, key, credentials, revise, algorithm, importID, check
-    }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        self.init(
-            type: try members.decode(String.self, forKey: .type),
-            status: try CredentialStatus(
-                words: members.decodeIfPresent([String].self, forKey: .status) ?? []),
-            key: try members.decodeIfPresent(String.self, forKey: .key) ?? Self.activeKey,
-            credentials: try members.decode([Item].self, forKey: .credentials),
-            revision: try members.decodeIfPresent(String.self, forKey: .revise).map {
-                try .named($0, "revision")
-            })
-        algorithm = try members.decodeIfPresent(String.self, forKey: .algorithm).map {
-            try .named($0, "card key algorithm")
-        }
-        importID = try members.decodeIfPresent(String.self, forKey: .importID)
-        isCheck = try members.decodeIfPresent(Bool.self, forKey: .check) ?? false
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(type, forKey: .type)
-        try members.encode(status.words, forKey: .status)
-        try members.encode(key, forKey: .key)
-        try members.encode(credentials, forKey: .credentials)
-        try members.encodeIfPresent(revision?.rawValue, forKey: .revise)
-        try members.encodeIfPresent(algorithm, forKey: .algorithm)
-        try members.encodeIfPresent(importID, forKey: .importID)
-        if isCheck { try members.encode(true, forKey: .check) }
+    package enum KeyName: VerbatimFormat {
+        package typealias Parsed = String
+        package static let absent: String? = activeKey
     }
 }
 
@@ -315,15 +209,21 @@ extension CredentialStatus {
 }
 
 /// The body of POST /v1/credentials/TYPE/SERIAL/change.
-package struct ChangeCredential: Hashable, Sendable {
+package struct ChangeCredential: CheckedBody {
     /// States that are to hold.
-    package var adding: CredentialStatus
+    @JSONMember<CredentialStatus> package var adding: CredentialStatus
     /// States that are not to hold any more. `Retired` is for good, and `Initiated` follows from the key.
-    package var removing: CredentialStatus
+    @JSONMember<CredentialStatus> package var removing: CredentialStatus
     /// Whose it is; nil: as before.
     package var holder: String?
     /// What people want to remember of it; nil: as before.
     package var note: String?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case adding = "add"
+        case removing = "remove"
+        case holder, note
+    }
 
     package init(
         adding: CredentialStatus = [], removing: CredentialStatus = [], holder: String? = nil,
@@ -347,30 +247,6 @@ package struct ChangeCredential: Hashable, Sendable {
                 "'Initiated' cannot be changed and 'Retired' cannot be removed",
                 "A key update initiates a card. Retirement is permanent.")
         }
-    }
-}
-
-extension ChangeCredential: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case add, remove, holder, note }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        adding = try CredentialStatus(words: members.decodeIfPresent([String].self, forKey: .add) ?? [])
-        removing = try CredentialStatus(words: members.decodeIfPresent([String].self, forKey: .remove) ?? [])
-        holder = try members.decodeIfPresent(String.self, forKey: .holder)
-        note = try members.decodeIfPresent(String.self, forKey: .note)
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(adding.words, forKey: .add)
-        try members.encode(removing.words, forKey: .remove)
-        try members.encodeIfPresent(holder, forKey: .holder)
-        try members.encodeIfPresent(note, forKey: .note)
     }
 }
 

@@ -1,19 +1,42 @@
-// Bodies of requests about the endpoints, as strict as the others (see Requests.swift), and what a check of an
+// Bodies of requests about the endpoints, as strict as the others (see CheckedBody.swift), and what a check of an
 // endpoint found.
 
 import ClusterModel
 
 /// The body of POST /v1/endpoints.
-package struct AddEndpoint: Hashable, Sendable {
+package struct AddEndpoint: CheckedBody {
     /// The endpoint's name, new in the cluster.
     package var name: EndpointName
-    /// How every node opens it.
-    package var definition: EndpointDefinition
+    private var module: String
+    private var token: String
+    @JSONMember<PINReference> private var pin: PINReference
+    private var environment: [String: String]?
+    private var weight: Int?
+    private var priority: Int?
+    private var sessions: Int?
+    private var vendor: String?
+    private var nodes: [NodeID]?
+    private var site: String?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case name, module, token, pin, environment, weight, priority, sessions, vendor, nodes, site
+    }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(name: EndpointName, definition: EndpointDefinition) {
         self.name = name
-        self.definition = definition
+        (module, token) = (definition.module, definition.token)
+        pin = definition.pin
+        environment = definition.environment.isEmpty ? nil : definition.environment
+        (weight, priority, sessions) = (definition.weight, definition.priority, definition.sessions)
+        (vendor, nodes, site) = (definition.vendor, definition.nodes, definition.site)
+    }
+
+    /// How every node opens it.
+    package var definition: EndpointDefinition {
+        EndpointDefinition(
+            module: module, token: token, pin: pin, environment: environment ?? [:], weight: weight ?? 1,
+            priority: priority ?? 0, sessions: sessions, vendor: vendor, nodes: nodes, site: site)
     }
 
     /// Throws `invalid-request` when a value is out of bounds.
@@ -28,150 +51,52 @@ package struct AddEndpoint: Hashable, Sendable {
     }
 }
 
-extension AddEndpoint: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case name, module, token, pin, environment, weight, priority, sessions, vendor, nodes, site
-    }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try self.init(from: decoder, besides: [])
-    }
-
-    /// Reads it from an object that may have members of these names, too.
-    fileprivate init(from decoder: any Decoder, besides others: [String]) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue) + others)
-        let members = try decoder.container(keyedBy: Keys.self)
-        name = EndpointName(try members.decode(String.self, forKey: .name))
-        definition = EndpointDefinition(
-            module: try members.decode(String.self, forKey: .module),
-            token: try members.decode(String.self, forKey: .token),
-            pin: try members.decode(PINBody.self, forKey: .pin).reference,
-            environment: try members.decodeIfPresent([String: String].self, forKey: .environment) ?? [:],
-            weight: try members.decodeIfPresent(Int.self, forKey: .weight) ?? 1,
-            priority: try members.decodeIfPresent(Int.self, forKey: .priority) ?? 0,
-            sessions: try members.decodeIfPresent(Int.self, forKey: .sessions),
-            vendor: try members.decodeIfPresent(String.self, forKey: .vendor),
-            nodes: try members.decodeIfPresent([NodeID].self, forKey: .nodes),
-            site: try members.decodeIfPresent(String.self, forKey: .site))
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(name.rawValue, forKey: .name)
-        try members.encode(definition.module, forKey: .module)
-        try members.encode(definition.token, forKey: .token)
-        try members.encode(PINBody(reference: definition.pin), forKey: .pin)
-        if !definition.environment.isEmpty {
-            try members.encode(definition.environment, forKey: .environment)
-        }
-        try members.encode(definition.weight, forKey: .weight)
-        try members.encode(definition.priority, forKey: .priority)
-        try members.encodeIfPresent(definition.sessions, forKey: .sessions)
-        try members.encodeIfPresent(definition.vendor, forKey: .vendor)
-        try members.encodeIfPresent(definition.nodes, forKey: .nodes)
-        try members.encodeIfPresent(definition.site, forKey: .site)
-    }
-}
-
 /// The body of POST /v1/endpoints/check: what would be added.
-package struct TryEndpoint: Hashable, Sendable {
+package struct TryEndpoint: CheckedBody {
     package var endpoint: AddEndpoint
     /// True when a PIN that the token has rejected was corrected since.
     package var pinCorrected: Bool
     /// Run all trials, including those that store a key, and report each one.
     package var qualify = false
 
+    package enum CodingKeys: String, CodingKey, CaseIterable { case pinCorrected, qualify }
+
     package init(endpoint: AddEndpoint, pinCorrected: Bool = false) {
         self.endpoint = endpoint
         self.pinCorrected = pinCorrected
     }
-}
 
-extension TryEndpoint: Codable {
-    private enum Keys: String, CodingKey { case pinCorrected, qualify }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        endpoint = try AddEndpoint(
-            from: decoder, besides: [Keys.pinCorrected.rawValue, Keys.qualify.rawValue])
-        qualify =
-            try decoder.container(keyedBy: Keys.self).decodeIfPresent(Bool.self, forKey: .qualify) ?? false
-        pinCorrected =
-            try decoder.container(keyedBy: Keys.self).decodeIfPresent(Bool.self, forKey: .pinCorrected)
-            ?? false
+    package func validate() throws(ManagementError) {
+        try endpoint.validate()
     }
 
-    /// Writes the body.
+    // The endpoint's members are in the same object, which a synthesized coder cannot express.
+
+    package static var includedMembers: [String] { AddEndpoint.members }
+
+    package init(from decoder: any Decoder) throws {
+        endpoint = try AddEndpoint(from: decoder)
+        let members = try decoder.container(keyedBy: CodingKeys.self)
+        pinCorrected = try members.decodeIfPresent(Bool.self, forKey: .pinCorrected) ?? false
+        qualify = try members.decodeIfPresent(Bool.self, forKey: .qualify) ?? false
+    }
+
     package func encode(to encoder: any Encoder) throws {
         try endpoint.encode(to: encoder)
-        var members = encoder.container(keyedBy: Keys.self)
+        var members = encoder.container(keyedBy: CodingKeys.self)
         try members.encode(pinCorrected, forKey: .pinCorrected)
         if qualify { try members.encode(qualify, forKey: .qualify) }
     }
 }
 
-/// Where the PIN is, as JSON: an object with exactly one member.
-private struct PINBody: Codable {
-    var reference: PINReference
-
-    private enum Keys: String, CodingKey, CaseIterable { case file, environment, credential }
-
-    init(reference: PINReference) { self.reference = reference }
-
-    init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        let file = try members.decodeIfPresent(String.self, forKey: .file)
-        let environment = try members.decodeIfPresent(String.self, forKey: .environment)
-        let credential = try members.decodeIfPresent(String.self, forKey: .credential)
-        switch (file, environment, credential) {
-        case (let path?, nil, nil): reference = .file(path)
-        case (nil, let name?, nil): reference = .environment(name)
-        case (nil, nil, let name?): reference = .credential(name)
-        default:
-            throw ManagementError.invalid(
-                "exactly one PIN source is required",
-                "Send one of file, environment and credential, such as {\"file\": \"/etc/hsmcluster/hsm-a.pin\"}."
-            )
-        }
-    }
-
-    func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        switch reference {
-        case .file(let path): try members.encode(path, forKey: .file)
-        case .environment(let name): try members.encode(name, forKey: .environment)
-        case .credential(let name): try members.encode(name, forKey: .credential)
-        }
-    }
-}
-
 /// The body of POST /v1/endpoints/NAME/remove.
-package struct RemoveEndpoint: Hashable, Sendable {
+package struct RemoveEndpoint: CheckedBody {
     /// True to remove it even though keys are left below their minimum of replicas.
-    package var force: Bool
+    @JSONMember<Format.OrEmpty<Bool>> package var force: Bool
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case force }
 
     package init(force: Bool = false) { self.force = force }
-}
-
-extension RemoveEndpoint: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case force }
-
-    /// Reads the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        force =
-            try decoder.container(keyedBy: Keys.self).decodeIfPresent(Bool.self, forKey: .force) ?? false
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(force, forKey: .force)
-    }
 }
 
 /// What one node found when it checked an endpoint.

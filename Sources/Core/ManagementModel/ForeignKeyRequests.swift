@@ -3,23 +3,27 @@
 import ClusterModel
 
 /// The body of POST /v1/master-keys/import-wrapped.
-package struct ImportWrappedKey: Hashable, Sendable {
-    package var algorithm: KeyAlgorithm
+package struct ImportWrappedKey: CheckedBody {
+    @JSONMember<KeyAlgorithm> package var algorithm: KeyAlgorithm
     /// What the operator wants to remember.
-    package var comment: String
+    @JSONMember<Format.Text> package var comment: String
     /// The wrapped key.
-    package var wrapped: [UInt8]
-    package var wrapping: ForeignWrapping
+    @JSONMember<Bytes> package var wrapped: [UInt8]
+    @JSONMember<ForeignWrapping> package var wrapping: ForeignWrapping
     /// The label of the key that unwraps it, on the HSM.
     package var wrappingKey: String
     /// The key's check value, three to eight bytes.
-    package var checkValue: [UInt8]
+    @JSONMember<Bytes> package var checkValue: [UInt8]
     /// The endpoint that has the wrapping key; nil for whichever has it.
     package var endpoint: EndpointName?
     /// What the key may do; nil for what the key store says.
-    package var use: KeyUsage?
+    @JSONMember<KeyUsage?> package var use: KeyUsage?
     /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
     package var supplier: String?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case algorithm, comment, wrapped, wrapping, wrappingKey, checkValue, endpoint, use, supplier
+    }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
@@ -66,55 +70,9 @@ package struct ImportWrappedKey: Hashable, Sendable {
         else { throw .invalid("\(what) is empty, too long or not printable", "Correct it.") }
     }
 
-    /// The wrapping that people call `name`.
-    package static func wrapping(named name: String) throws(ManagementError) -> ForeignWrapping {
-        guard name.utf8.count <= ManagementLimits.quotedBytes, let wrapping = ForeignWrapping(rawValue: name)
-        else {
-            throw .invalid(
-                "'\(name.quotable)' is not a key wrapping method",
-                "Use \(ForeignWrapping.allCases.map(\.rawValue).joined(separator: ", ")).")
-        }
-        return wrapping
-    }
-}
-
-extension ImportWrappedKey: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case algorithm, comment, wrapped, wrapping, wrappingKey, checkValue, endpoint, use, supplier
-    }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        guard let wrapped = Hex.decode(try members.decode(String.self, forKey: .wrapped)),
-            let checkValue = Hex.decode(try members.decode(String.self, forKey: .checkValue))
-        else {
-            throw ManagementError.invalid("the key or its check value is not hexadecimal", "Correct it.")
-        }
-        self.init(
-            algorithm: try ImportMasterKey.algorithm(named: members.decode(String.self, forKey: .algorithm)),
-            comment: try members.decodeIfPresent(String.self, forKey: .comment) ?? "", wrapped: wrapped,
-            wrapping: try Self.wrapping(named: members.decode(String.self, forKey: .wrapping)),
-            wrappingKey: try members.decode(String.self, forKey: .wrappingKey), checkValue: checkValue,
-            endpoint: try members.decodeIfPresent(String.self, forKey: .endpoint).map { EndpointName($0) },
-            use: try members.use(.use),
-            supplier: try members.decodeIfPresent(String.self, forKey: .supplier))
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(algorithm.rawValue, forKey: .algorithm)
-        if !comment.isEmpty { try members.encode(comment, forKey: .comment) }
-        try members.encode(Hex.encode(wrapped), forKey: .wrapped)
-        try members.encode(wrapping.rawValue, forKey: .wrapping)
-        try members.encode(wrappingKey, forKey: .wrappingKey)
-        try members.encode(Hex.encode(checkValue), forKey: .checkValue)
-        try members.encodeIfPresent(endpoint?.rawValue, forKey: .endpoint)
-        try members.encode(use: use, forKey: .use)
-        try members.encodeIfPresent(supplier, forKey: .supplier)
+    package enum Bytes: HexFormat {
+        package static let malformed = ManagementError.invalid(
+            "the key or its check value is not hexadecimal", "Correct it.")
     }
 }
 
@@ -182,20 +140,24 @@ package struct DiscoveredKey: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/master-keys/adopt.
-package struct AdoptMasterKey: Hashable, Sendable {
+package struct AdoptMasterKey: CheckedBody {
     package var endpoint: EndpointName
     /// The label as `discover` shows it.
     package var label: String
     /// The CKA_ID in hexadecimal; nil when only one key there bears the label.
     package var id: String?
     /// The algorithm; nil when the token tells it.
-    package var algorithm: KeyAlgorithm?
+    @JSONMember<KeyAlgorithm?> package var algorithm: KeyAlgorithm?
     /// The check value, as whoever made the key has it on paper.
-    package var checkValue: String
+    @JSONMember<Uppercase> package var checkValue: String
     /// What the operator wants to remember.
-    package var comment: String
+    @JSONMember<Format.Text> package var comment: String
     /// What the key may do; nil for what the key store says.
-    package var use: KeyUsage?
+    @JSONMember<KeyUsage?> package var use: KeyUsage?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case endpoint, label, id, algorithm, checkValue, comment, use
+    }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
@@ -224,39 +186,10 @@ package struct AdoptMasterKey: Hashable, Sendable {
             throw .invalid("the id is not hexadecimal, or too long", "Use the value shown by 'discover'.")
         }
     }
-}
 
-extension AdoptMasterKey: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case endpoint, label, id, algorithm, checkValue, comment, use
-    }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        self.init(
-            endpoint: EndpointName(try members.decode(String.self, forKey: .endpoint)),
-            label: try members.decode(String.self, forKey: .label),
-            id: try members.decodeIfPresent(String.self, forKey: .id),
-            algorithm: try members.decodeIfPresent(String.self, forKey: .algorithm)
-                .map { try ImportMasterKey.algorithm(named: $0) },
-            checkValue: try members.decode(String.self, forKey: .checkValue),
-            comment: try members.decodeIfPresent(String.self, forKey: .comment) ?? "",
-            use: try members.use(.use))
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(endpoint.rawValue, forKey: .endpoint)
-        try members.encode(label, forKey: .label)
-        try members.encodeIfPresent(id, forKey: .id)
-        try members.encodeIfPresent(algorithm?.rawValue, forKey: .algorithm)
-        try members.encode(checkValue, forKey: .checkValue)
-        if !comment.isEmpty { try members.encode(comment, forKey: .comment) }
-        try members.encode(use: use, forKey: .use)
+    package enum Uppercase: MemberFormat {
+        package static func parse(_ text: String) -> String { text.uppercased() }
+        package static func json(_ text: String) -> String? { text }
     }
 }
 
@@ -297,30 +230,25 @@ package struct KeyRecovery: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/master-keys/numbering.
-package struct DecideNumbering: Hashable, Sendable {
+package struct DecideNumbering: CheckedBody {
     /// Whether labels are hexadecimal numbers.
-    package var isHexadecimal: Bool
+    @JSONMember<Scheme> package var isHexadecimal: Bool
 
-    package init(isHexadecimal: Bool) { self.isHexadecimal = isHexadecimal }
-}
-
-extension DecideNumbering: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case numbering }
-
-    /// Reads the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let name = try decoder.container(keyedBy: Keys.self).decode(String.self, forKey: .numbering)
-        guard ["decimal", "hexadecimal"].contains(name) else {
-            throw ManagementError.invalid(
-                "'\(name.quotable)' is not a numbering scheme", "Use decimal or hexadecimal.")
-        }
-        isHexadecimal = name == "hexadecimal"
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case isHexadecimal = "numbering"
     }
 
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(isHexadecimal ? "hexadecimal" : "decimal", forKey: .numbering)
+    package init(isHexadecimal: Bool) { self.isHexadecimal = isHexadecimal }
+
+    package enum Scheme: MemberFormat {
+        package static func parse(_ name: String) throws(ManagementError) -> Bool {
+            guard ["decimal", "hexadecimal"].contains(name) else {
+                throw .invalid("'\(name.quotable)' is not a numbering scheme", "Use decimal or hexadecimal.")
+            }
+            return name == "hexadecimal"
+        }
+        package static func json(_ isHexadecimal: Bool) -> String? {
+            isHexadecimal ? "hexadecimal" : "decimal"
+        }
     }
 }

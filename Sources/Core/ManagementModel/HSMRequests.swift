@@ -3,26 +3,22 @@
 import ClusterModel
 
 /// Declares endpoints as paths to one vendor-replicated key store.
-package struct ShareEndpoint: Hashable, Sendable, Codable {
+package struct ShareEndpoint: CheckedBody {
     /// Nil withdraws the declaration.
     package var store: String?
     /// Further endpoints that the same change applies to.
-    package var with: [EndpointName]
+    @JSONMember<Format.OrEmpty<[EndpointName]>> package var with: [EndpointName]
 
-    private enum CodingKeys: String, CodingKey, CaseIterable { case store, with }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case store, with }
 
     package init(store: String?, with: [EndpointName]) {
         self.store = store
         self.with = with
     }
 
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        store = try members.decodeIfPresent(String.self, forKey: .store)
-        with = try members.decodeIfPresent([EndpointName].self, forKey: .with) ?? []
+    package func validate() throws(ManagementError) {
         guard store.map(SiteName.isValid) != false, with.count < 64, with.allSatisfy(\.isAcceptable) else {
-            throw ManagementError.invalid(
+            throw .invalid(
                 "the name of the store or the list of endpoints is not valid",
                 "Name at most 64 endpoints. A name has 1 to 32 lower-case letters, digits and '-'.")
         }
@@ -59,31 +55,25 @@ package struct TokenObject: Hashable, Sendable, Codable {
 }
 
 /// Makes another application's object an object of the cluster.
-package struct AdoptObject: Hashable, Sendable, Codable {
+package struct AdoptObject: CheckedBody {
     package var type: TokenObject.Kind
     package var label: String
     package var id: String
     /// Accept a key that cannot be replicated.
-    package var allowSingleReplica: Bool
+    @JSONMember<Format.OrEmpty<Bool>> package var allowSingleReplica: Bool
 
-    private enum CodingKeys: String, CodingKey, CaseIterable { case type, label, id, allowSingleReplica }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case type, label, id, allowSingleReplica }
 
     package init(_ object: TokenObject, allowSingleReplica: Bool) {
         (type, label, id) = (object.type, object.label, object.id)
         self.allowSingleReplica = allowSingleReplica
     }
 
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        type = try members.decode(TokenObject.Kind.self, forKey: .type)
-        label = try members.decode(String.self, forKey: .label)
-        id = try members.decode(String.self, forKey: .id)
-        allowSingleReplica = try members.decodeIfPresent(Bool.self, forKey: .allowSingleReplica) ?? false
+    package func validate() throws(ManagementError) {
         guard max(label.utf8.count, id.utf8.count / 2) <= EndpointLimits.attributeBytes,
             id.isEmpty || Hex.decode(id) != nil
         else {
-            throw ManagementError.invalid(
+            throw .invalid(
                 "the label or the ID is not valid",
                 "Send them as the list of the endpoint's objects shows them.")
         }

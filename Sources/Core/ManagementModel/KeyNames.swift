@@ -3,11 +3,13 @@
 import ClusterModel
 
 /// The body of POST /v1/master-keys/comment.
-package struct CommentMasterKey: Hashable, Sendable {
+package struct CommentMasterKey: CheckedBody {
     /// The key's label.
     package var label: String
     /// What the operator wants to remember from now on; nothing for an empty text.
     package var comment: String
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case label, comment }
 
     package init(label: String, comment: String) {
         self.label = label
@@ -17,20 +19,6 @@ package struct CommentMasterKey: Hashable, Sendable {
     /// Throws `invalid-request` when the comment is out of bounds.
     package func validate() throws(ManagementError) {
         try GenerateMasterKey(algorithm: .aes256, comment: comment).validate()
-    }
-}
-
-extension CommentMasterKey: Codable {
-    private enum CodingKeys: String, CodingKey, CaseIterable { case label, comment }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: CodingKeys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: CodingKeys.self)
-        self.init(
-            label: try members.decode(String.self, forKey: .label),
-            comment: try members.decode(String.self, forKey: .comment))
-        try validate()
     }
 }
 

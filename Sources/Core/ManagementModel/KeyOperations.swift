@@ -78,19 +78,32 @@ package struct SignatureMechanism: Hashable, Sendable {
 }
 
 /// The body of POST /v1/keys/sign.
-package struct SignData: Hashable, Sendable {
+package struct SignData: CheckedBody {
     /// The key's label.
     package var key: String
-    package var mechanism: SignatureMechanism
+    @JSONMember<SignatureMechanism> package var mechanism: SignatureMechanism
     /// What is signed.
-    package var data: [UInt8]
+    @JSONMember<Bytes> package var data: [UInt8]
     /// Whether `revealDerivedKeys` names the caller. Set by the server; not part of the request body.
     package var mayRevealDerivedKeys = false
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data }
 
     package init(key: String, mechanism: SignatureMechanism, data: [UInt8]) {
         self.key = key
         self.mechanism = mechanism
         self.data = data
+    }
+
+    package func validate() throws(ManagementError) {
+        guard (1...ManagementLimits.keyLabelBytes).contains(key.utf8.count) else {
+            throw ManagementError(.keyUnknown, detail: "No key has a label of that length.")
+        }
+    }
+
+    package enum Bytes: HexFormat {
+        package static let malformed = ManagementError.invalid(
+            "data is not hexadecimal", "Use two digits for each byte.")
     }
 }
 
@@ -110,14 +123,31 @@ package struct MadeSignature: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/keys/verify.
-package struct VerifySignature: Hashable, Sendable {
-    /// What was signed, and how.
-    package var signed: SignData
-    package var signature: [UInt8]
+package struct VerifySignature: CheckedBody {
+    private var key: String
+    @JSONMember<SignatureMechanism> private var mechanism: SignatureMechanism
+    @JSONMember<SignData.Bytes> private var data: [UInt8]
+    @JSONMember<Bytes> package var signature: [UInt8]
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data, signature }
 
     package init(_ signed: SignData, signature: [UInt8]) {
-        self.signed = signed
+        key = signed.key
+        mechanism = signed.mechanism
+        data = signed.data
         self.signature = signature
+    }
+
+    package func validate() throws(ManagementError) {
+        try signed.validate()
+    }
+
+    /// What was signed, and how.
+    package var signed: SignData { SignData(key: key, mechanism: mechanism, data: data) }
+
+    package enum Bytes: HexFormat {
+        package static let malformed = ManagementError.invalid(
+            "the signature is not hexadecimal", "Use two digits for each byte.")
     }
 }
 
@@ -129,12 +159,21 @@ package struct CheckedSignature: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/random.
-package struct RandomBytes: Hashable, Sendable {
+package struct RandomBytes: CheckedBody {
     /// How many, 1 to `most`.
     package var bytes: Int
     /// The most bytes of one request.
     package static let most = 16_384
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case bytes }
+
     package init(bytes: Int) { self.bytes = bytes }
+
+    package func validate() throws(ManagementError) {
+        guard (1...Self.most).contains(bytes) else {
+            throw .invalid("bytes is out of range", "Request 1 to \(Self.most) bytes at a time.")
+        }
+    }
 }
 
 /// The answer to POST /v1/random.
@@ -142,74 +181,4 @@ package struct MadeRandom: Hashable, Sendable, Codable {
     /// The bytes, in lower-case hexadecimal.
     package var random: String
     package init(_ bytes: [UInt8]) { random = Hex.encode(bytes) }
-}
-
-// MARK: - JSON
-
-extension SignData: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case key, mechanism, data }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        try self.init(members: decoder)
-    }
-
-    fileprivate init(members decoder: any Decoder) throws {
-        let members = try decoder.container(keyedBy: Keys.self)
-        key = try members.decode(String.self, forKey: .key)
-        guard key.utf8.count <= ManagementLimits.keyLabelBytes, !key.isEmpty else {
-            throw ManagementError(.keyUnknown, detail: "No key has a label of that length.")
-        }
-        mechanism = try SignatureMechanism(named: members.decode(String.self, forKey: .mechanism))
-        guard let bytes = Hex.decode(try members.decode(String.self, forKey: .data)) else {
-            throw ManagementError.invalid("data is not hexadecimal", "Use two digits for each byte.")
-        }
-        data = bytes
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(key, forKey: .key)
-        try members.encode(mechanism.name, forKey: .mechanism)
-        try members.encode(Hex.encode(data), forKey: .data)
-    }
-}
-
-extension VerifySignature: Codable {
-    private enum Keys: String, CodingKey { case signature }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: ["key", "mechanism", "data", "signature"])
-        signed = try SignData(members: decoder)
-        let members = try decoder.container(keyedBy: Keys.self)
-        guard let bytes = Hex.decode(try members.decode(String.self, forKey: .signature)) else {
-            throw ManagementError.invalid(
-                "the signature is not hexadecimal", "Use two digits for each byte.")
-        }
-        signature = bytes
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        try signed.encode(to: encoder)
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(Hex.encode(signature), forKey: .signature)
-    }
-}
-
-extension RandomBytes: Codable {
-    private enum Keys: String, CodingKey { case bytes }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: ["bytes"])
-        bytes = try decoder.container(keyedBy: Keys.self).decode(Int.self, forKey: .bytes)
-        guard (1...Self.most).contains(bytes) else {
-            throw ManagementError.invalid(
-                "bytes is out of range", "Request 1 to \(Self.most) bytes at a time.")
-        }
-    }
 }

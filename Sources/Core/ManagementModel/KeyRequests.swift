@@ -4,22 +4,26 @@
 import ClusterModel
 
 /// The body of POST /v1/master-keys/import.
-package struct ImportMasterKey: Hashable, Sendable {
+package struct ImportMasterKey: CheckedBody {
     /// The algorithm; in JSON `aes128`, `aes192`, `aes256`, `des-ede2` or `des-ede3`, in either case.
-    package var algorithm: KeyAlgorithm
+    @JSONMember<KeyAlgorithm> private var namedAlgorithm: KeyAlgorithm
     /// What the operator wants to remember; no control characters, at most 256 bytes.
-    package var comment: String
+    @JSONMember<Format.Text> package var comment: String
     /// The components; the key is their exclusive or.
-    package var components: [KeyComponent]
+    @JSONMember<Components> package var components: [KeyComponent]
     /// The check value that the whole key must have; nil where nobody knows it.
-    package var checkValue: [UInt8]?
+    @JSONMember<CheckValue?> package var checkValue: [UInt8]?
     /// What the key may do; nil for what the key store says.
-    package var use: KeyUsage?
+    @JSONMember<KeyUsage?> package var use: KeyUsage?
     /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
     package var supplier: String?
 
-    /// Puts a request together. `validate` tells whether it is acceptable. Triple DES with components of 16 bytes is
-    /// its two-key form, whatever number of keys its name says.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case namedAlgorithm = "algorithm"
+        case comment, components, checkValue, use, supplier
+    }
+
+    /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
         algorithm: KeyAlgorithm, comment: String = "", components: [KeyComponent],
         checkValue: [UInt8]? = nil, use: KeyUsage? = nil, supplier: String? = nil
@@ -27,10 +31,16 @@ package struct ImportMasterKey: Hashable, Sendable {
         self.use = use
         self.supplier = supplier
         self.checkValue = checkValue
-        let isTwoKey = algorithm == .desEDE3 && components.allSatisfy { $0.value.count == 16 }
-        self.algorithm = isTwoKey && !components.isEmpty ? .desEDE2 : algorithm
+        namedAlgorithm = algorithm
         self.comment = comment
         self.components = components
+        namedAlgorithm = self.algorithm
+    }
+
+    /// Triple DES with components of 16 bytes is the two-key form, whichever form the request names.
+    package var algorithm: KeyAlgorithm {
+        let isTwoKey = namedAlgorithm == .desEDE3 && components.allSatisfy { $0.value.count == 16 }
+        return isTwoKey && !components.isEmpty ? .desEDE2 : namedAlgorithm
     }
 
     /// Throws `invalid-request` or `component-refused` when a value is out of bounds.
@@ -64,178 +74,113 @@ package struct ImportMasterKey: Hashable, Sendable {
         }
     }
 
-    /// The algorithm that people call `name`, among them usual names of triple DES; throws `unknown-algorithm`.
-    package static func algorithm(named name: String) throws(ManagementError) -> KeyAlgorithm {
-        let plain = name.lowercased()
-        if name.utf8.count <= ManagementLimits.quotedBytes {
-            if let algorithm = KeyAlgorithm(rawValue: plain) { return algorithm }
-            switch plain {
-            case "aes-128": return .aes128
-            case "aes-192": return .aes192
-            case "aes-256": return .aes256
-            case "2tdea", "des2", "2des": return .desEDE2
-            case "3tdea", "des3", "3des": return .desEDE3
-            default: break
-            }
-        }
-        throw ManagementError(
-            .unknownAlgorithm, detail: "'\(name.quotable)' is not a known algorithm.",
-            whatToDo: "Use \(KeyAlgorithm.allCases.map(\.rawValue).joined(separator: ", ")).")
-    }
-}
-
-extension ImportMasterKey: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case algorithm, comment, components, checkValue, use, supplier
-    }
-    private enum ComponentKeys: String, CodingKey, CaseIterable { case value, checkValue }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        let algorithm = try Self.algorithm(named: members.decode(String.self, forKey: .algorithm))
-        var list = try members.nestedUnkeyedContainer(forKey: .components)
-        var components: [KeyComponent] = []
-        while !list.isAtEnd, components.count <= CeremonyLimits.components {
-            let item = try list.superDecoder()
-            try AnyKey.refuseUnknown(in: item, known: ComponentKeys.allCases.map(\.rawValue))
-            let fields = try item.container(keyedBy: ComponentKeys.self)
-            guard var value = Hex.decode(try fields.decode(String.self, forKey: .value)),
-                let checkValue = Hex.decode(try fields.decode(String.self, forKey: .checkValue))
-            else {
-                throw ManagementError(
-                    .componentRefused,
-                    detail: "Component \(components.count + 1) or its check value is not hexadecimal.")
-            }
-            components.append(KeyComponent(value: SecretValue(moving: &value), checkValue: checkValue))
-        }
-        let checkValue = try members.decodeIfPresent(String.self, forKey: .checkValue).map { text in
-            guard let bytes = Hex.decode(text) else {
-                throw ManagementError(
-                    .componentRefused, detail: "The check value of the whole key is not hexadecimal.")
-            }
-            return bytes
-        }
-        self.init(
-            algorithm: algorithm, comment: try members.decodeIfPresent(String.self, forKey: .comment) ?? "",
-            components: components, checkValue: checkValue, use: try members.use(.use),
-            supplier: try members.decodeIfPresent(String.self, forKey: .supplier))
-        try validate()
+    package enum CheckValue: HexFormat {
+        package static let malformed = ManagementError(
+            .componentRefused, detail: "The check value of the whole key is not hexadecimal.")
     }
 
-    /// Writes the body, components included.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(algorithm.rawValue, forKey: .algorithm)
-        if !comment.isEmpty { try members.encode(comment, forKey: .comment) }
-        try members.encodeIfPresent(checkValue.map { Hex.encode($0) }, forKey: .checkValue)
-        try members.encode(use: use, forKey: .use)
-        try members.encodeIfPresent(supplier, forKey: .supplier)
-        var list = members.nestedUnkeyedContainer(forKey: .components)
-        for component in components {
-            var fields = list.nestedContainer(keyedBy: ComponentKeys.self)
-            var bytes = component.value.bytes()
-            defer { bytes.zero() }
-            try fields.encode(Hex.encode(bytes), forKey: .value)
-            try fields.encode(Hex.encode(component.checkValue), forKey: .checkValue)
+    package enum Components: MemberFormat {
+        package struct Component: CheckedBody {
+            var value: String
+            var checkValue: String
+
+            package enum CodingKeys: String, CodingKey, CaseIterable { case value, checkValue }
+        }
+
+        package static func parse(_ json: [Strict<Component>]) throws(ManagementError) -> [KeyComponent] {
+            var components: [KeyComponent] = []
+            // One more than the limit is enough for `validate` to reject the request.
+            for item in json.prefix(CeremonyLimits.components + 1) {
+                guard var value = Hex.decode(item.body.value),
+                    let checkValue = Hex.decode(item.body.checkValue)
+                else {
+                    throw ManagementError(
+                        .componentRefused,
+                        detail: "Component \(components.count + 1) or its check value is not hexadecimal.")
+                }
+                components.append(KeyComponent(value: SecretValue(moving: &value), checkValue: checkValue))
+            }
+            return components
+        }
+
+        package static func json(_ components: [KeyComponent]) -> [Strict<Component>]? {
+            components.map {
+                Strict(Component(value: $0.value.hexadecimal, checkValue: Hex.encode($0.checkValue)))
+            }
         }
     }
 }
 
 /// The body of POST /v1/diversifications.
-package struct DiversifyKey: Hashable, Sendable {
+package struct DiversifyKey: CheckedBody {
     /// The label of the master key.
     package var master: String
-    /// What is to be derived.
-    package var request: DiversificationRequest
+    @JSONMember<DiversificationMethod> private var method: DiversificationMethod
+    @JSONMember<Input> private var input: [UInt8]
+    private var bits: Int?
+    @JSONMember<KeyPurpose?> private var purpose: KeyPurpose?
+    @JSONMember<DerivedKeyKind?> private var keyType: DerivedKeyKind?
+    private var parity: String?
+    private var keyVersion: Int?
     /// Whether the answer shall hold the key.
-    package var reveals: Bool
+    @JSONMember<Format.Flag> package var reveals: Bool
+
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case master, method, input, bits, purpose, keyType, parity, keyVersion
+        case reveals = "reveal"
+    }
 
     package init(master: String, request: DiversificationRequest, reveals: Bool) {
         self.master = master
-        self.request = request
         self.reveals = reveals
+        method = request.method
+        input = request.input
+        bits = request.bits
+        purpose = request.purpose
+        keyType = request.kind
+        switch request.parity {
+        case .asDerived: break
+        case .odd: parity = "odd"
+        case .version(let version): keyVersion = Int(version)
+        }
+    }
+
+    /// What is to be derived.
+    package var request: DiversificationRequest {
+        DiversificationRequest(
+            method: method, input: input, bits: bits, purpose: purpose, kind: keyType,
+            parity: desParity ?? .asDerived)
+    }
+
+    /// Nil for a combination that `validate` rejects.
+    private var desParity: DESParity? {
+        switch (parity, keyVersion) {
+        case (nil, nil): .asDerived
+        case ("odd", nil): .odd
+        case (nil, let version?): UInt8(exactly: version).map { .version($0) }
+        default: nil
+        }
     }
 
     /// The most bytes of input that a body may hold.
     package static let inputBytes = 1_024
-}
 
-extension DiversifyKey: Codable {
-    private enum Keys: String, CodingKey, CaseIterable {
-        case master, method, input, bits, purpose, keyType, parity, keyVersion, reveal
-    }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        let input = try members.decode(String.self, forKey: .input)
-        guard input.utf8.count <= 2 * Self.inputBytes, let bytes = Hex.decode(input) else {
-            throw ManagementError.invalid(
-                "the input is not hexadecimal, or longer than \(Self.inputBytes) bytes", "Correct the input.")
-        }
-        let parity: DESParity
-        switch (
-            try members.decodeIfPresent(String.self, forKey: .parity),
-            try members.decodeIfPresent(Int.self, forKey: .keyVersion)
-        ) {
-        case (nil, nil): parity = .asDerived
-        case ("odd", nil): parity = .odd
-        case (nil, let version?) where (0...255).contains(version): parity = .version(UInt8(version))
-        default:
-            throw ManagementError.invalid(
+    package func validate() throws(ManagementError) {
+        guard desParity != nil else {
+            throw .invalid(
                 "parity and key version conflict or are out of range",
                 "Specify parity 'odd', a keyVersion from 0 to 255, or neither.")
         }
-        self.init(
-            master: try members.decode(String.self, forKey: .master),
-            request: DiversificationRequest(
-                method: try Self.named(members.decode(String.self, forKey: .method), "method"),
-                input: bytes, bits: try members.decodeIfPresent(Int.self, forKey: .bits),
-                purpose: try members.decodeIfPresent(String.self, forKey: .purpose)
-                    .map { try Self.named($0, "purpose") },
-                kind: try members.decodeIfPresent(String.self, forKey: .keyType)
-                    .map { try Self.named($0, "key type") },
-                parity: parity),
-            reveals: try members.decodeIfPresent(Bool.self, forKey: .reveal) ?? false)
         guard master.utf8.count <= ManagementLimits.quotedBytes else {
             throw ManagementError(.masterKeyUnknown, detail: "No master key has a label of that length.")
         }
-        guard (request.bits ?? 1) > 0 else {
-            throw ManagementError.invalid(
-                "bits is \(request.bits ?? 0)", "Omit it to use the method's key size.")
-        }
+        if let bits, bits <= 0 { throw .invalid("bits is \(bits)", "Omit it to use the method's key size.") }
     }
 
-    private static func named<Value: RawRepresentable & CaseIterable>(
-        _ name: String, _ what: String
-    ) throws(ManagementError) -> Value where Value.RawValue == String {
-        guard name.utf8.count <= ManagementLimits.quotedBytes, let value = Value(rawValue: name.lowercased())
-        else {
-            throw .invalid(
-                "'\(name.quotable)' is not a valid \(what)",
-                "Use \(Value.allCases.map(\.rawValue).joined(separator: ", ")).")
-        }
-        return value
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(master, forKey: .master)
-        try members.encode(request.method.rawValue, forKey: .method)
-        try members.encode(Hex.encode(request.input), forKey: .input)
-        try members.encodeIfPresent(request.bits, forKey: .bits)
-        try members.encodeIfPresent(request.purpose?.rawValue, forKey: .purpose)
-        try members.encodeIfPresent(request.kind?.rawValue, forKey: .keyType)
-        switch request.parity {
-        case .asDerived: break
-        case .odd: try members.encode("odd", forKey: .parity)
-        case .version(let version): try members.encode(Int(version), forKey: .keyVersion)
-        }
-        if reveals { try members.encode(true, forKey: .reveal) }
+    private enum Input: HexFormat {
+        static let byteCounts = 0...inputBytes
+        static let malformed = ManagementError.invalid(
+            "the input is not hexadecimal, or longer than \(inputBytes) bytes", "Correct the input.")
     }
 }
 
@@ -271,4 +216,12 @@ extension DiversifiedKey: CustomStringConvertible, CustomReflectable {
     /// What was derived, without the key.
     package var description: String { "\(method) from \(master), \(bits) bits, KCV \(kcv ?? "-")" }
     package var customMirror: Mirror { Mirror(self, children: ["description": description]) }
+}
+
+extension SecretValue {
+    var hexadecimal: String {
+        var bytes = bytes()
+        defer { bytes.zero() }
+        return Hex.encode(bytes)
+    }
 }

@@ -21,16 +21,3 @@ extension KeyUsage {
         }
     }
 }
-
-extension KeyedDecodingContainer {
-    /// The member `use` of a request: a list of words.
-    func use(_ key: Key) throws -> KeyUsage? {
-        try decodeIfPresent([String].self, forKey: key).map { try KeyUsage(words: $0) }
-    }
-}
-
-extension KeyedEncodingContainer {
-    mutating func encode(use: KeyUsage?, forKey key: Key) throws {
-        try encodeIfPresent(use?.words, forKey: key)
-    }
-}

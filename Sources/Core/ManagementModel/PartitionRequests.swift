@@ -2,16 +2,6 @@ import ClusterModel
 
 // The bodies of requests about partitions and application users.
 
-/// A strict body whose members are its coding keys, and that checks its values.
-package protocol CheckedBody: StrictBody {
-    associatedtype CodingKeys: CodingKey, CaseIterable
-    func validate() throws(ManagementError)
-}
-
-extension CheckedBody {
-    package static var members: [String] { CodingKeys.allCases.map(\.stringValue) }
-}
-
 /// The body of POST /v1/partitions.
 package struct CreatePartition: CheckedBody {
     package var name: String

@@ -2,30 +2,14 @@ import ClusterModel
 
 // Requests about recovery keys, token ownership and the key lifecycle.
 
-/// A request body with a synthesized decoder. `Strict` rejects the members that it does not list.
-package protocol StrictBody: Hashable, Sendable, Codable {
-    static var members: [String] { get }
-}
-
-package struct Strict<Body: StrictBody>: Decodable, Sendable {
-    package let body: Body
-
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Body.members)
-        body = try Body(from: decoder)
-        try (body as? any CheckedBody)?.validate()
-    }
-}
-
-extension Strict: SecretBody where Body: SecretBody {}
 extension RestoreKey: SecretBody {}
 
-package struct AddRecoveryKey: StrictBody {
+package struct AddRecoveryKey: CheckedBody {
     package var name: String
     /// The RSA modulus in hexadecimal. The exponent is 65537.
     package var modulus: String
 
-    package static let members = ["name", "modulus"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case name, modulus }
 
     package init(name: String, modulus: String) {
         self.name = name
@@ -33,11 +17,11 @@ package struct AddRecoveryKey: StrictBody {
     }
 }
 
-package struct RemoveRecoveryKey: StrictBody {
+package struct RemoveRecoveryKey: CheckedBody {
     package var name: String
     package var force: Bool?
 
-    package static let members = ["name", "force"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case name, force }
 
     package init(name: String, force: Bool?) {
         self.name = name
@@ -45,10 +29,10 @@ package struct RemoveRecoveryKey: StrictBody {
     }
 }
 
-package struct EndpointSelection: StrictBody {
+package struct EndpointSelection: CheckedBody {
     package var endpoints: [EndpointName]
 
-    package static let members = ["endpoints"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case endpoints }
 
     package init(endpoints: [EndpointName]) {
         self.endpoints = endpoints
@@ -56,12 +40,14 @@ package struct EndpointSelection: StrictBody {
 }
 
 /// Absent members keep their values.
-package struct ChangeLifecyclePolicy: StrictBody {
+package struct ChangeLifecyclePolicy: CheckedBody {
     package var deletionDelaySeconds: Int64?
     package var deletedKeyLimit: Int?
     package var rotationPeriodSeconds: Int64?
 
-    package static let members = ["deletionDelaySeconds", "deletedKeyLimit", "rotationPeriodSeconds"]
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case deletionDelaySeconds, deletedKeyLimit, rotationPeriodSeconds
+    }
 
     package init(deletionDelaySeconds: Int64?, deletedKeyLimit: Int?, rotationPeriodSeconds: Int64?) {
         self.deletionDelaySeconds = deletionDelaySeconds
@@ -70,13 +56,13 @@ package struct ChangeLifecyclePolicy: StrictBody {
     }
 }
 
-package struct RecoverKeys: StrictBody {
+package struct RecoverKeys: CheckedBody {
     /// Also accepts keys from HSMs that the cluster with this name has managed.
     package var fromCluster: String?
     /// Only lists the quarantined keys.
     package var check: Bool?
 
-    package static let members = ["fromCluster", "check"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case fromCluster, check }
 
     package init(fromCluster: String?, check: Bool?) {
         self.fromCluster = fromCluster
@@ -84,13 +70,13 @@ package struct RecoverKeys: StrictBody {
     }
 }
 
-package struct RestoreKey: StrictBody {
+package struct RestoreKey: CheckedBody {
     /// `BackupKey.record`.
     package var record: String
     /// The key, wrapped for the transport key of each endpoint.
     package var copies: [String: WrappedCopy]
 
-    package static let members = ["record", "copies"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case record, copies }
 
     package init(record: String, copies: [String: WrappedCopy]) {
         self.record = record
@@ -98,7 +84,7 @@ package struct RestoreKey: StrictBody {
     }
 }
 
-package struct ChangeKeyState: StrictBody {
+package struct ChangeKeyState: CheckedBody {
     /// A label or a key number.
     package var key: String
     package var action: KeyTransition
@@ -106,7 +92,7 @@ package struct ChangeKeyState: StrictBody {
     /// Allows a transition that SP 800-57 does not, to correct a mistake.
     package var force: Bool?
 
-    package static let members = ["key", "action", "reason", "force"]
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, action, reason, force }
 
     package init(key: String, action: KeyTransition, reason: String?, force: Bool?) {
         self.key = key

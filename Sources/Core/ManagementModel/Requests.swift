@@ -1,5 +1,4 @@
-// The bodies of requests. They come from outside, so decoding is strict: a member that is not known is
-// refused by its name (a misspelt optional would otherwise be ignored in silence), and every text is bounded.
+// Limits on requests, and the bodies that create a key store and a master key.
 
 import ClusterModel
 
@@ -22,14 +21,16 @@ package enum ManagementLimits {
 }
 
 /// The body of POST /v1/key-stores.
-package struct CreateKeyStore: Hashable, Sendable {
+package struct CreateKeyStore: CheckedBody {
     /// The name: letters, digits, spaces, `.`, `_`, `-`; at most 64 bytes.
     package var name: String
     /// How many verified replicas a key needs; nil takes the cluster's configured minimum.
     package var minimumReplicas: Int?
-    package var kind: KeyStoreKind
+    @JSONMember<Format.OmitDefault<KeyStoreKind>> package var kind: KeyStoreKind
     /// What its keys may do where nobody says; nil for deriving only.
-    package var use: KeyUsage?
+    @JSONMember<KeyUsage?> package var use: KeyUsage?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case name, minimumReplicas, kind, use }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
@@ -68,40 +69,18 @@ package struct CreateKeyStore: Hashable, Sendable {
     }
 }
 
-extension CreateKeyStore: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case name, minimumReplicas, kind, use }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        name = try members.decode(String.self, forKey: .name)
-        minimumReplicas = try members.decodeIfPresent(Int.self, forKey: .minimumReplicas)
-        kind = try KeyStoreKind.read(members.decodeIfPresent(String.self, forKey: .kind)) ?? .hsm
-        use = try members.use(.use)
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(name, forKey: .name)
-        try members.encodeIfPresent(minimumReplicas, forKey: .minimumReplicas)
-        if kind != .hsm { try members.encode(kind.rawValue, forKey: .kind) }
-        try members.encode(use: use, forKey: .use)
-    }
-}
-
 /// The body of POST /v1/master-keys.
-package struct GenerateMasterKey: Hashable, Sendable {
+package struct GenerateMasterKey: CheckedBody {
     /// The algorithm; in JSON `aes128`, `aes256` or `des-ede3`, in either case.
-    package var algorithm: KeyAlgorithm
+    @JSONMember<KeyAlgorithm.Generated> package var algorithm: KeyAlgorithm
     /// What the operator wants to remember; no control characters, at most 256 bytes.
-    package var comment: String
+    @JSONMember<Format.Text> package var comment: String
     /// The kind of key store that makes it; nil for that of the active one.
-    package var kind: KeyStoreKind?
+    @JSONMember<KeyStoreKind?> package var kind: KeyStoreKind?
     /// What the key may do; nil for what the key store says.
-    package var use: KeyUsage?
+    @JSONMember<KeyUsage?> package var use: KeyUsage?
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case algorithm, comment, kind, use }
 
     /// Puts a request together. `validate` tells whether it is acceptable.
     package init(
@@ -123,56 +102,6 @@ package struct GenerateMasterKey: Hashable, Sendable {
         guard comment.unicodeScalars.allSatisfy({ !$0.isControl }) else {
             throw .invalid("comment contains a control character", "Use a single line without tabs.")
         }
-    }
-
-    /// The algorithm to be generated that people call `name`; throws `unknown-algorithm`.
-    package static func algorithm(named name: String) throws(ManagementError) -> KeyAlgorithm {
-        guard name.utf8.count <= ManagementLimits.quotedBytes,
-            let algorithm = KeyAlgorithm(rawValue: name.lowercased()), algorithm.isGenerated
-        else {
-            throw ManagementError(.unknownAlgorithm, detail: "'\(name.quotable)' is not a known algorithm.")
-        }
-        return algorithm
-    }
-}
-
-extension GenerateMasterKey: Codable {
-    private enum Keys: String, CodingKey, CaseIterable { case algorithm, comment, kind, use }
-
-    /// Reads and validates the body.
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        algorithm = try Self.algorithm(named: members.decode(String.self, forKey: .algorithm))
-        comment = try members.decodeIfPresent(String.self, forKey: .comment) ?? ""
-        kind = try KeyStoreKind.read(members.decodeIfPresent(String.self, forKey: .kind))
-        use = try members.use(.use)
-        try validate()
-    }
-
-    /// Writes the body.
-    package func encode(to encoder: any Encoder) throws {
-        var members = encoder.container(keyedBy: Keys.self)
-        try members.encode(algorithm.rawValue, forKey: .algorithm)
-        if !comment.isEmpty { try members.encode(comment, forKey: .comment) }
-        try members.encodeIfPresent(kind?.rawValue, forKey: .kind)
-        try members.encode(use: use, forKey: .use)
-    }
-}
-
-/// Any member name, to see which ones an object has.
-struct AnyKey: CodingKey {
-    var stringValue: String
-    var intValue: Int? { nil }
-    init(stringValue: String) { self.stringValue = stringValue }
-    init?(intValue: Int) { nil }
-
-    static func refuseUnknown(in decoder: any Decoder, known: [String]) throws {
-        let names = try decoder.container(keyedBy: AnyKey.self).allKeys.map(\.stringValue)
-        guard let unknown = names.filter({ !known.contains($0) }).min() else { return }
-        throw ManagementError.invalid(
-            "unknown field '\(unknown.quotable)'",
-            "Correct or remove it. Valid names: \(known.sorted().joined(separator: ", ")).")
     }
 }
 

@@ -3,38 +3,48 @@
 import ClusterModel
 
 /// The body of POST /v1/revocations.
-package struct RevokeCertificate: Hashable, Sendable, Codable {
-    package var certificate: CertificateID
+package struct RevokeCertificate: CheckedBody {
+    @JSONMember<Holder> private var holder: CertificateName.Holder
+    @JSONMember<Serial> private var serial: [UInt8]
 
-    package init(_ certificate: CertificateID) { self.certificate = certificate }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case holder, serial }
 
     /// - Parameters:
     ///   - holder: `client NAME` or `node NUMBER`.
     ///   - serial: Hexadecimal, with or without colons and spaces.
     package init(holder: String, serial: String) throws(ManagementError) {
-        let path = holder.split(separator: " ").joined(separator: "/")
-        guard let name = CertificateName("hsmcluster://cluster/\(path)") else {
-            throw .invalid(
-                "'\(holder.quotable)' is not a certificate holder", "Write 'client NAME' or 'node NUMBER'.")
-        }
-        let digits = serial.filter { $0 != ":" && $0 != " " }
-        guard (1...64).contains(digits.count),
-            let bytes = Hex.decode(digits.count.isMultiple(of: 2) ? digits : "0" + digits)
-        else {
-            throw .invalid(
-                "the serial number is not hexadecimal",
-                "Copy it from the audit log or from 'openssl x509 -serial'.")
-        }
-        certificate = CertificateID(holder: name.holder, serial: bytes)
+        self.holder = try Holder.parse(holder)
+        self.serial = try Serial.parse(serial)
     }
 
-    package init(from decoder: any Decoder) throws {
-        try AnyKey.refuseUnknown(in: decoder, known: ["holder", "serial"])
-        let raw = try CertificateID(from: decoder)
-        try self.init(holder: raw.holder, serial: raw.serial)
+    package var certificate: CertificateID { CertificateID(holder: holder, serial: serial) }
+
+    private enum Holder: MemberFormat {
+        static func parse(_ text: String) throws(ManagementError) -> CertificateName.Holder {
+            let path = text.split(separator: " ").joined(separator: "/")
+            guard let name = CertificateName("hsmcluster://cluster/\(path)") else {
+                throw .invalid(
+                    "'\(text.quotable)' is not a certificate holder", "Write 'client NAME' or 'node NUMBER'.")
+            }
+            return name.holder
+        }
+        static func json(_ holder: CertificateName.Holder) -> String? { holder.description }
     }
 
-    package func encode(to encoder: any Encoder) throws { try certificate.encode(to: encoder) }
+    private enum Serial: MemberFormat {
+        static func parse(_ text: String) throws(ManagementError) -> [UInt8] {
+            let digits = text.filter { $0 != ":" && $0 != " " }
+            guard (1...64).contains(digits.count),
+                let bytes = Hex.decode(digits.count.isMultiple(of: 2) ? digits : "0" + digits)
+            else {
+                throw .invalid(
+                    "the serial number is not hexadecimal",
+                    "Copy it from the audit log or from 'openssl x509 -serial'.")
+            }
+            return bytes.dropLast().drop { $0 == 0 } + bytes.suffix(1)
+        }
+        static func json(_ serial: [UInt8]) -> String? { Hex.encode(serial) }
+    }
 }
 
 /// A revoked certificate.

@@ -43,8 +43,8 @@ enum RequestReading {
         return FNV1a.hash(Array(path.utf8) + [0] + (plain.map { Array($0) } ?? body))
     }
 
-    /// The JSON body as a `Body`. The connection is closed when it has not come within `limit`, which is the node's
-    /// own: the caller's time is for the answer, and even if that is short, it should be an answer.
+    /// Decodes and checks the JSON body. The connection is closed if it takes longer than `limit`, which is the
+    /// node's own: the caller's time is for the answer, and even if that is short, it should be an answer.
     static func body<Body: Decodable & Sendable>(
         _ type: Body.Type, of request: Request, context: ManagementContext, within limit: Duration,
         upTo most: Int = ManagementLimits.bodyBytes
@@ -55,7 +55,7 @@ enum RequestReading {
         let bytes = try await collect(request, context, limit, most)
         CallContext.body?.bytes = type is any SecretBody.Type ? nil : bytes
         do {
-            let body = try JSONDecoder().decode(type, from: Data(bytes))
+            let body = try JSONDecoder().decode(Strict<Body>.self, from: Data(bytes)).body
             guard let name = DuplicateMembers.first(in: bytes) else { return body }
             throw ManagementError.invalid(
                 "duplicate field '\(name.quotable)'", "Remove the duplicate.")

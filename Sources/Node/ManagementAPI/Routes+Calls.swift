@@ -77,7 +77,7 @@ extension Routes {
         let isAbsent =
             request.headers[.contentLength] ?? "0" == "0" && !request.headers.contains(.transferEncoding)
         if isAbsent, info.options.contains(.optionalBody) {
-            return try JSONDecoder().decode(Body.self, from: Data("{}".utf8))
+            return try JSONDecoder().decode(Strict<Body>.self, from: Data("{}".utf8)).body
         }
         return try await RequestReading.body(
             Body.self, of: request, context: context, within: longest, upTo: info.bodyLimit)

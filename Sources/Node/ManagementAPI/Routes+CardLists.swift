@@ -86,34 +86,34 @@ extension Routes {
 }
 
 /// A supplier's list may contain keys.
-struct UploadedList: Decodable, Sendable, SecretBody {
+struct UploadedList: CheckedBody, SecretBody {
     /// A file of 4 MiB in Base64, and the options.
     static let bodyBytes = (4 << 20) / 3 * 4 + ManagementLimits.bodyBytes
 
-    var name: String
+    var fileName: String?
     var content: Data
-    var defaults: ImportList.Group
-    var mixedLengths: Bool
-    var options = ListOptions()
+    var type: String?
+    var key: String
+    @JSONMember<Format.Flag> var mixedLengths: Bool
+    var columns: [String: String]?
+    var ignoreColumns: [String]?
+    var noHeader: Bool?
+    var encoding: TextEncoding?
+    var sheet: String?
 
-    private enum Keys: String, CodingKey, CaseIterable {
-        case name, content, type, key, mixedLengths, columns, ignoreColumns, noHeader, encoding, sheet
+    enum CodingKeys: String, CodingKey, CaseIterable {
+        case fileName = "name"
+        case content, type, key, mixedLengths, columns, ignoreColumns, noHeader, encoding, sheet
     }
 
-    init(from decoder: any Decoder) throws {
-        try decoder.rejectUnknownMembers(Keys.allCases.map(\.rawValue))
-        let members = try decoder.container(keyedBy: Keys.self)
-        name = try members.decodeIfPresent(String.self, forKey: .name)?.quotable ?? "list"
-        content = try members.decode(Data.self, forKey: .content)
-        defaults = ImportList.Group(
-            type: try members.decodeIfPresent(String.self, forKey: .type) ?? "", states: [],
-            key: try members.decode(String.self, forKey: .key))
-        mixedLengths = try members.decodeIfPresent(Bool.self, forKey: .mixedLengths) ?? false
-        options.columns = try members.decodeIfPresent([String: String].self, forKey: .columns) ?? [:]
-        options.ignoredColumns = try members.decodeIfPresent([String].self, forKey: .ignoreColumns) ?? []
-        options.hasNoHeader = try members.decodeIfPresent(Bool.self, forKey: .noHeader) ?? false
-        options.encoding = try members.decodeIfPresent(TextEncoding.self, forKey: .encoding)
-        options.sheet = try members.decodeIfPresent(String.self, forKey: .sheet)
+    var name: String { fileName?.quotable ?? "list" }
+    var defaults: ImportList.Group { ImportList.Group(type: type ?? "", states: [], key: key) }
+
+    var options: ListOptions {
+        var options = ListOptions()
+        (options.columns, options.ignoredColumns) = (columns ?? [:], ignoreColumns ?? [])
+        (options.hasNoHeader, options.encoding, options.sheet) = (noHeader ?? false, encoding, sheet)
+        return options
     }
 }
 

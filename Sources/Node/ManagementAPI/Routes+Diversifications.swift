@@ -113,7 +113,7 @@ private enum DiversificationBody: Decodable, Sendable {
 
     init(from decoder: any Decoder) throws {
         guard var list = try? decoder.unkeyedContainer() else {
-            self = .one(try DiversifyKey(from: decoder))
+            self = .one(try DiversifyKey(checking: decoder))
             return
         }
         let count = list.count ?? 0
@@ -134,7 +134,7 @@ private enum DiversificationBody: Decodable, Sendable {
         init(from decoder: any Decoder) throws {
             _ = try decoder.container(keyedBy: Keys.self)
             do {
-                request = .success(try DiversifyKey(from: decoder))
+                request = .success(try DiversifyKey(checking: decoder))
             } catch let error as ManagementError {
                 request = .failure(error)
             } catch let error as DecodingError {

@@ -19,7 +19,7 @@ extension ClusterAccess {
                 .accountUnknown, detail: "'\(name)' is not an active account with the role custodian.")
         }
         var plan = Ceremony.Plan(
-            algorithm: try ImportMasterKey.algorithm(named: request.algorithm), custodians: request.custodians
+            algorithm: try KeyAlgorithm.parse(request.algorithm), custodians: request.custodians
         )
         plan.comment = request.comment ?? ""
         plan.checkValue = request.checkValue.flatMap { Hex.decode($0) }

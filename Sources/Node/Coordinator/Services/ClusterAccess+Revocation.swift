@@ -83,7 +83,8 @@ extension ClusterAccess {
             let account = view.accounts.first(where: { $0.name == parts[2].removingPercentEncoding }),
             account.suspendedBy == nil
         else { return [] }
-        let kept = (try? JSONDecoder().decode(ChangeAccount.self, from: Data(request.body.utf8)))?.roles ?? []
+        let change = try? JSONDecoder().decode(Strict<ChangeAccount>.self, from: Data(request.body.utf8))
+        let kept = change?.body.roles ?? []
         return policy(view.rules, view.accounts).shortages(
             losing: account.roles.filter { !kept.contains($0) })
     }

@@ -68,13 +68,18 @@ extension Certificates {
                 guard cluster == nil || found.name.clusterName == cluster else {
                     throw .usage("The certificate belongs to another cluster, \(found.name.clusterName).")
                 }
-                return RevokeCertificate(found.id)
-            case (nil, let holder?, let serial?):
-                do throws(ManagementError) {
-                    return try RevokeCertificate(holder: holder, serial: serial)
-                } catch { throw .usage(error.detail, whatToDo: error.whatToDo) }
+                return try Self.request(holder: found.id.holder, serial: found.id.serial)
+            case (nil, let holder?, let serial?): return try Self.request(holder: holder, serial: serial)
             default: throw .usage("Name either a certificate file, or both --holder and --serial.")
             }
+        }
+
+        private static func request(holder: String, serial: String) throws(CommandFailure)
+            -> RevokeCertificate
+        {
+            do throws(ManagementError) {
+                return try RevokeCertificate(holder: holder, serial: serial)
+            } catch { throw .usage(error.detail, whatToDo: error.whatToDo) }
         }
     }
 

@@ -54,7 +54,7 @@ struct WrappedKeyOptions: ParsableArguments {
         do throws(ManagementError) {
             let body = ImportWrappedKey(
                 algorithm: algorithm, comment: comment, wrapped: try read(wrapped),
-                wrapping: try ImportWrappedKey.wrapping(named: wrapping), wrappingKey: wrappingKey,
+                wrapping: try ForeignWrapping.parse(wrapping), wrappingKey: wrappingKey,
                 checkValue: check, endpoint: endpoint.map { EndpointName($0) },
                 use: try use.usage(), supplier: supplier)
             try body.validate()
@@ -148,7 +148,7 @@ extension MasterKey {
             let body: AdoptMasterKey
             do throws(ManagementError) {
                 var named: KeyAlgorithm?
-                if let algorithm { named = try ImportMasterKey.algorithm(named: algorithm) }
+                if let algorithm { named = try KeyAlgorithm.parse(algorithm) }
                 body = AdoptMasterKey(
                     endpoint: EndpointName(endpoint), label: label, id: id, algorithm: named,
                     checkValue: checkValue, comment: comment, use: try use.usage())

@@ -131,7 +131,7 @@ extension MasterKey {
 
         private func algorithmNamed() throws(CommandFailure) -> KeyAlgorithm {
             do throws(ManagementError) {
-                return try ImportMasterKey.algorithm(named: algorithm)
+                return try KeyAlgorithm.parse(algorithm)
             } catch {
                 throw CommandFailure(local: error)
             }

@@ -131,7 +131,7 @@ struct MasterKey: AsyncParsableCommand {
 
         private func checkedBody() throws -> GenerateMasterKey {
             do throws(ManagementError) {
-                let algorithm = try GenerateMasterKey.algorithm(named: algorithm)
+                let algorithm = try KeyAlgorithm.Generated.parse(algorithm)
                 let body = GenerateMasterKey(
                     algorithm: algorithm, comment: comment, kind: kind, use: try use.usage())
                 try body.validate()

@@ -5,8 +5,8 @@ import Foundation
 import ManagementModel
 import Testing
 
-private func decode<Body: Decodable>(_ type: Body.Type, _ text: String) throws -> Body {
-    try JSONDecoder().decode(type, from: Data(text.utf8))
+private func decode<Body: CheckedBody>(_ type: Body.Type, _ text: String) throws -> Body {
+    try JSONDecoder().decode(Strict<Body>.self, from: Data(text.utf8)).body
 }
 
 private func component(_ hex: String, _ checkValue: String = "C6A13B") -> KeyComponent {
@@ -60,11 +60,11 @@ private let value = "000102030405060708090a0b0c0d0e0f"
         for (name, algorithm) in [
             ("AES192", KeyAlgorithm.aes192), ("aes-256", .aes256), ("2TDEA", .desEDE2), ("3des", .desEDE3),
         ] {
-            #expect(try ImportMasterKey.algorithm(named: name) == algorithm)
+            #expect(try KeyAlgorithm.parse(name) == algorithm)
         }
-        #expect(throws: ManagementError.self) { try ImportMasterKey.algorithm(named: "rot13") }
+        #expect(throws: ManagementError.self) { try KeyAlgorithm.parse("rot13") }
         // What can be imported cannot always be generated.
-        #expect(throws: ManagementError.self) { try GenerateMasterKey.algorithm(named: "aes192") }
+        #expect(throws: ManagementError.self) { try KeyAlgorithm.Generated.parse("aes192") }
     }
 
     @Test func aDerivationSurvivesJSON() throws {

@@ -6,9 +6,9 @@ import ManagementModel
 import Testing
 
 @Suite struct RequestTests {
-    private func refusal<Value: Decodable>(_ type: Value.Type, _ json: String) -> ManagementError? {
+    private func refusal<Value: CheckedBody>(_ type: Value.Type, _ json: String) -> ManagementError? {
         do {
-            _ = try JSONDecoder().decode(type, from: Data(json.utf8))
+            _ = try JSONDecoder().decode(Strict<Value>.self, from: Data(json.utf8))
             return nil
         } catch {
             return error as? ManagementError

@@ -7,7 +7,7 @@ tally_passed=0 tally_failed=0 tally_summary=''
 
 # tally NAME COMMAND...: adds the command's last line "N passed, N failed". Without one, it counts as one test.
 tally() {
-    local name=$1 log result status=0 passed failed began=$SECONDS
+    local name=$1 log result status=0 passed failed causes began=$SECONDS
     shift
     step "$name"
     log=$(mktemp)
@@ -15,6 +15,8 @@ tally() {
     if ! read -r passed _ failed _ < <(grep -aE '^[0-9]+ passed, [0-9]+ failed$' -- "$log" | tail -n 1); then
         passed=$((status == 0)) failed=0
     fi
+    # pytest's summary and the failed Swift tests, which are hard to find in a long log.
+    causes=$(awk '/^(FAILED|ERROR) [^ ]*\.py|^(failed|never ended): / && !seen[$0]++ && ++count <= 30' "$log")
     rm -f -- "$log"
     if ((status != 0 && failed == 0)); then failed=1; fi
     tally_passed=$((tally_passed + passed)) tally_failed=$((tally_failed + failed))
@@ -22,6 +24,7 @@ tally() {
     result+=" $name ($((SECONDS - began)) s)"
     # Also printed now: a run that exceeds its time limit never reaches the summary.
     say "$result"
+    if ((failed > 0)); then result+=${causes:+$'\n'$causes}; fi
     tally_summary+=$result$'\n'
 }
 

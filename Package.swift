@@ -380,7 +380,7 @@ let package = Package(
             path: "Tests/Unit/Clients/CertificateAuthorityTests"),
         .testTarget(
             name: "CoordinatorTests",
-            dependencies: ["ClusterModel", "Coordinator", "TransportSecurity", logging],
+            dependencies: ["ClusterModel", "Coordinator", "ManagementModel", "TransportSecurity", logging],
             path: "Tests/Unit/Node/CoordinatorTests"),
         .testTarget(
             name: "ApplicationGatewayTests",

@@ -158,10 +158,8 @@ extension Library {
             CKA.CLASS, CKA.LABEL, CKA.APPLICATION, CKA.OBJECT_ID, CKA.CERTIFICATE_TYPE, CKA.ISSUER,
             CKA.SERIAL_NUMBER, CKA.CERTIFICATE_CATEGORY, CKA.KEY_TYPE, CKA.SUBJECT, CKA.ID,
         ]
-        + Array(CKA.ENCRYPT...CKA.DERIVE) + [
-            CKA.START_DATE, CKA.END_DATE, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.VALUE_LEN, CKA.EC_PARAMS,
-            CKA.EC_POINT, CKA.ALLOWED_MECHANISMS,
-        ]
+        + Array(CKA.ENCRYPT...CKA.DERIVE) + [CKA.START_DATE, CKA.END_DATE, CKA.VALUE_LEN]
+        + ApplicationKey.Kind.publicComponents + [CKA.ALLOWED_MECHANISMS]
 
     // MARK: Asking for it
 
@@ -206,20 +204,17 @@ extension SessionObject {
 
 extension ApplicationKey {
     fileprivate var needsLength: Bool {
-        (kind == .aes || kind == .genericSecret) && template.value(CKA.VALUE_LEN) == nil
+        kind?.hasLengthAttribute == true && template.value(CKA.VALUE_LEN) == nil
     }
 
     /// The template of the session object that brings the value: it may leave the token host, wrapped, and may do what
     /// the key may. With a little more, its check value can be computed, or its public half; and master keys prove
     /// themselves by a derivation.
     fileprivate func carrier(isSensitive: Bool) -> [WireAttribute] {
-        let helping: [UInt64] =
-            switch kind {
-            case .ec, .edwards: [CKA.SIGN]
-            case .aes, .tripleDES, .twoKeyTripleDES:
-                KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
-            case .rsa, .genericSecret, nil: []
-            }
+        var helping: [UInt64] = kind?.pair?.publicValue == nil ? [] : [CKA.SIGN]
+        if kind?.isBlockCipher == true {
+            helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
+        }
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
         let asked = forReplicas.template.filter { uses.contains($0.type) && !helping.contains($0.type) }
             .map { WireAttribute($0.type, bytes: $0.value) }

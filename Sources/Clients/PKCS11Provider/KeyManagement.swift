@@ -320,7 +320,7 @@ extension SessionObject {
     ]
     /// What makes a key the key that it is: those, and CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_PARAMS and
     /// CKA_EC_POINT.
-    static let value = material.union([CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT])
+    static let value = material.union(ApplicationKey.Kind.publicComponents)
 }
 
 /// Hands output out by the two-call convention (PKCS#11 v2.40 §5.2): no buffer asks for the length, one that is too

@@ -5,27 +5,6 @@ internal import OperationWire
 // From an array of CK_ATTRIBUTE to values (PKCS#11 v2.40 §3.4). Lengths and counts come from the application and are
 // bounded before anything is read; a value whose length cannot be right is refused here, not on the HSM.
 
-/// How the value of an attribute lies in memory.
-enum AttributeShape {
-    case bool, number, numbers, bytes, template
-
-    init(_ type: UInt64) {
-        switch type {
-        case CKA.TOKEN, CKA.PRIVATE, CKA.TRUSTED, CKA.SENSITIVE...CKA.DERIVE,
-            CKA.EXTRACTABLE...CKA.ALWAYS_SENSITIVE, CKA.MODIFIABLE...CKA.DESTROYABLE, CKA.ALWAYS_AUTHENTICATE,
-            CKA.WRAP_WITH_TRUSTED:
-            self = .bool
-        case CKA.CLASS, CKA.CERTIFICATE_TYPE, CKA.CERTIFICATE_CATEGORY, CKA.JAVA_MIDP_SECURITY_DOMAIN,
-            CKA.NAME_HASH_ALGORITHM, CKA.KEY_TYPE, CKA.MODULUS_BITS, CKA.PRIME_BITS, CKA.SUB_PRIME_BITS,
-            CKA.VALUE_BITS, CKA.VALUE_LEN, CKA.KEY_GEN_MECHANISM, CKA.HW_FEATURE_TYPE:
-            self = .number
-        case CKA.ALLOWED_MECHANISMS: self = .numbers
-        case CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE: self = .template
-        default: self = .bytes
-        }
-    }
-}
-
 func readTemplate(
     _ start: UnsafePointer<CK_ATTRIBUTE>?, count: CK_ULONG, depth: Int = 1
 ) throws(Refusal) -> [WireAttribute] {

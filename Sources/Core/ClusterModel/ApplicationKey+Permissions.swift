@@ -10,11 +10,6 @@ extension ObjectAttribute {
     }
 }
 
-extension ApplicationKey.Kind {
-    /// The kinds that an HSM is expected to wrap if it generates them. Edwards keys need a trial.
-    package static var common: [Self] { allCases.filter { $0 != .edwards } }
-}
-
 extension ApplicationKey {
     /// The template as applications see it.
     package var effectiveTemplate: [ObjectAttribute] {
@@ -30,8 +25,7 @@ extension ApplicationKey {
             return self
         }
         var key = self
-        key.template.set(
-            ObjectAttribute(kind == .genericSecret ? CKA.SIGN : CKA.ENCRYPT, true))
+        key.template.set(ObjectAttribute(kind.descriptor.proof.uses[0], true))
         return key
     }
 }
@@ -41,10 +35,11 @@ extension ObjectRequest {
     package var isRejectedByOlderNodes: Bool {
         switch self {
         case .generate(let key), .keep(let key, _):
-            key.kind == .edwards || !key.isVerifiable && key.problem == nil
+            key.kind?.descriptor.predatesPartitions == false || !key.isVerifiable && key.problem == nil
         case .create(let attributes):
             attributes.number(CKA.CLASS) == CKO.PUBLIC_KEY
-                && attributes.number(CKA.KEY_TYPE) == ApplicationKey.Kind.edwards.keyType
+                && attributes.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }?.descriptor
+                    .predatesPartitions == false
         case .change(_, let attributes): attributes.contains { $0.isPermission }
         case .destroy: false
         }

@@ -49,69 +49,6 @@ package enum ObjectLabel {
 
 /// A key, or a pair, that an application has asked for.
 package struct ApplicationKey: Hashable, Sendable, Codable {
-    /// What kinds there are: those whose value every token can wrap, and whose copies can prove themselves.
-    package enum Kind: Hashable, Sendable, CaseIterable {
-        /// CKK_AES.
-        case aes
-        /// CKK_DES3.
-        case tripleDES
-        /// CKK_DES2.
-        case twoKeyTripleDES
-        /// CKK_GENERIC_SECRET.
-        case genericSecret
-        /// CKK_RSA.
-        case rsa
-        /// CKK_EC.
-        case ec
-        /// CKK_EC_EDWARDS: Ed25519 and Ed448.
-        case edwards
-
-        /// True for a public and a private half.
-        package var isPair: Bool { self == .rsa || self == .ec || self == .edwards }
-
-        /// The CKK_ number.
-        package var keyType: UInt64 {
-            switch self {
-            case .rsa: CKK.RSA
-            case .ec: CKK.EC
-            case .edwards: CKK.EC_EDWARDS
-            case .genericSecret: CKK.GENERIC_SECRET
-            case .twoKeyTripleDES: CKK.DES2
-            case .tripleDES: CKK.DES3
-            case .aes: CKK.AES
-            }
-        }
-
-        /// The mechanism that generates such keys, a CKM_ number: by it the catalog names the kind.
-        package var generation: UInt64 {
-            switch self {
-            case .rsa: CKM.RSA_PKCS_KEY_PAIR_GEN
-            case .ec: CKM.EC_KEY_PAIR_GEN
-            case .edwards: CKM.EC_EDWARDS_KEY_PAIR_GEN
-            case .twoKeyTripleDES: CKM.DES2_KEY_GEN
-            case .tripleDES: CKM.DES3_KEY_GEN
-            case .genericSecret: CKM.GENERIC_SECRET_KEY_GEN
-            case .aes: CKM.AES_KEY_GEN
-            }
-        }
-
-        /// What the secret key or private half of this kind may be allowed, CKA_ numbers (PKCS#11 v2.40 §4.9, §4.10).
-        package var uses: [UInt64] {
-            return isPair
-                ? [CKA.DECRYPT, CKA.SIGN, CKA.UNWRAP, CKA.DERIVE]
-                : [
-                    CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP,
-                    CKA.DERIVE,
-                ]
-        }
-
-        /// The kind with this CKK_ number.
-        package init?(keyType: UInt64) {
-            guard let kind = Self.allCases.first(where: { $0.keyType == keyType }) else { return nil }
-            self = kind
-        }
-    }
-
     /// What generates it, a CKM_ number.
     package var mechanism: UInt64
     /// The template of the secret key, or of the private half.
@@ -145,12 +82,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
 
     /// The length of a secret key in bytes; nil for others.
     package var secretBytes: Int? {
-        switch kind {
-        case .tripleDES: 24
-        case .twoKeyTripleDES: 16
-        case .aes, .genericSecret: template.number(CKA.VALUE_LEN).map { Int(clamping: $0) }
-        case .rsa, .ec, .edwards, nil: nil
-        }
+        guard let kind, !kind.isPair else { return nil }
+        return kind.fixedBytes ?? template.number(CKA.VALUE_LEN).map { Int(clamping: $0) }
     }
 
     /// Why it cannot be made; nil when it can.
@@ -164,33 +97,30 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
             if key.contains(where: { Self.never.contains($0.type) }) { return .inconsistent }
         }
         if template.flag(CKA.ALWAYS_AUTHENTICATE) { return .inconsistent }
-        switch kind {
-        case .aes:
+        // Applications have never been able to generate other two-key triple DES keys.
+        if kind == .twoKeyTripleDES, isImported != true, masterAlgorithm == nil { return .mechanism }
+        return sizeProblem(kind) ?? (forReplicas.isVerifiable ? nil : .useless)
+    }
+
+    private func sizeProblem(_ kind: Kind) -> ObjectProblem? {
+        switch kind.descriptor.form {
+        case .secret(let secret):
             guard let length = secretBytes else { return .incomplete }
-            guard [16, 24, 32].contains(length) else { return .value }
-        case .genericSecret:
-            guard let length = secretBytes else { return .incomplete }
-            guard ApplicationObjectLimits.secretBytes.contains(length) else { return .value }
-        case .tripleDES: break
-        // Applications have never been able to make other ones.
-        case .twoKeyTripleDES:
-            guard isImported == true || masterAlgorithm != nil else { return .mechanism }
-        case _ where isImported == true: break
-        case .rsa:
+            switch secret.length {
+            case .fixed: return nil
+            case .oneOf(let lengths): return lengths.contains(length) ? nil : .value
+            case .range(let lengths): return lengths.contains(length) ? nil : .value
+            }
+        case .pair where isImported == true: return nil
+        case .pair(let pair) where pair.sizeAttribute == CKA.MODULUS_BITS:
             guard let bits = publicTemplate?.number(CKA.MODULUS_BITS) else { return .incomplete }
-            guard (1_024...ApplicationObjectLimits.modulusBits).contains(bits) else { return .value }
-        case .ec, .edwards:
-            guard publicTemplate?.value(CKA.EC_PARAMS) != nil else { return .incomplete }
+            return (1_024...ApplicationObjectLimits.modulusBits).contains(bits) ? nil : .value
+        case .pair(let pair): return publicTemplate?.value(pair.sizeAttribute) == nil ? .incomplete : nil
         }
-        return forReplicas.isVerifiable ? nil : .useless
     }
 
     /// Whether it has a use with which its replicas can be compared.
-    var isVerifiable: Bool {
-        guard let kind else { return false }
-        return (kind.isPair ? Self.provingPrivateUses(kind) : Self.provingSecretUses(kind)).contains(
-            where: template.flag)
-    }
+    var isVerifiable: Bool { kind?.descriptor.proof.uses.contains(where: template.flag) ?? false }
 
     /// The algorithm of the master key that this is by its label (`KeyLabel.names`); nil for keys that are none.
     package var masterAlgorithm: KeyAlgorithm? {
@@ -209,16 +139,6 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     /// themselves; applications are held to what the template says.
     package var masterUsage: KeyUsage { KeyUsage(permittedBy: template).union(.derive) }
 
-    private static func provingSecretUses(_ kind: Kind) -> [UInt64] {
-        return kind == .genericSecret
-            ? [CKA.SIGN] : [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.DERIVE]
-    }
-
-    private static func provingPrivateUses(_ kind: Kind) -> [UInt64] {
-        if kind == .edwards { return [CKA.SIGN] }
-        return kind == .rsa ? [CKA.SIGN, CKA.DECRYPT, CKA.UNWRAP] : [CKA.SIGN, CKA.DERIVE]
-    }
-
     /// The same key with its permissions written down: when the application names none, the usual ones of its kind;
     /// when it names some, the others are denied.
     package func completed() -> ApplicationKey {
@@ -233,26 +153,15 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
             return complete
         }
         var key = self
-        switch kind {
-        case .rsa, .ec, .edwards:
-            let uses = [CKA.DECRYPT, CKA.SIGN, CKA.UNWRAP, CKA.DERIVE]
-            let usual = Self.provingPrivateUses(kind)
-            key.template = complete(template, usual, of: uses)
-            let publicUses = [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP]
-            key.publicTemplate = publicTemplate.map {
-                complete($0, kind == .rsa ? publicUses : [CKA.VERIFY], of: publicUses)
-            }
-        case .genericSecret:
-            let uses = [CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
-            key.template = complete(template, [CKA.SIGN, CKA.VERIFY], of: uses)
-        case .aes, .tripleDES, .twoKeyTripleDES:
-            let uses = [
-                CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.VERIFY, CKA.WRAP, CKA.UNWRAP,
-                CKA.DERIVE,
-            ]
+        switch kind.descriptor.form {
+        case .pair(let pair):
+            key.template = complete(template, pair.privateUses, of: Kind.privateUses)
+            key.publicTemplate = publicTemplate.map { complete($0, pair.publicUses, of: Kind.publicUses) }
+        case .secret(let secret):
             let diversifying = [CKA.ENCRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
-            let usual = KeyLabel.names(template) ? diversifying : Array(uses.prefix(6))
-            key.template = complete(template, usual, of: uses)
+            let isMasterKey = kind.isBlockCipher && KeyLabel.names(template)
+            key.template = complete(
+                template, isMasterKey ? diversifying : secret.defaultUses, of: secret.uses)
         }
         return key
     }

@@ -94,19 +94,10 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
                 return .incomplete
             }
         case CKO.PUBLIC_KEY:
-            switch attributes.number(CKA.KEY_TYPE) {
-            case CKK.RSA
-            where attributes.value(CKA.MODULUS) != nil
-                && attributes.value(CKA.PUBLIC_EXPONENT) != nil:
-                break
-            case CKK.EC
-            where attributes.value(CKA.EC_PARAMS) != nil && attributes.value(CKA.EC_POINT) != nil,
-                CKK.EC_EDWARDS
-            where attributes.value(CKA.EC_PARAMS) != nil
-                && attributes.value(CKA.EC_POINT) != nil:
-                break
-            case CKK.RSA, CKK.EC, CKK.EC_EDWARDS, nil: return .incomplete
-            default: return .value
+            guard let keyType = attributes.number(CKA.KEY_TYPE) else { return .incomplete }
+            guard let pair = ApplicationKey.Kind(keyType: keyType)?.pair else { return .value }
+            guard pair.publicAttributes.allSatisfy({ attributes.value($0) != nil }) else {
+                return .incomplete
             }
         case nil: return .incomplete
         default: return .secret

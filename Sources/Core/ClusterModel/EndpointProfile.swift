@@ -91,19 +91,6 @@ extension EndpointProfile: CustomStringConvertible {
 }
 
 extension ApplicationKey.Kind {
-    /// The name that people see.
-    package var name: String {
-        switch self {
-        case .aes: "AES"
-        case .tripleDES: "triple DES"
-        case .twoKeyTripleDES: "two-key triple DES"
-        case .genericSecret: "generic secret"
-        case .rsa: "RSA"
-        case .ec: "EC"
-        case .edwards: "Edwards"
-        }
-    }
-
     /// Two-key triple DES is only ever imported.
     fileprivate var isMissed: Bool { self != .twoKeyTripleDES }
 }

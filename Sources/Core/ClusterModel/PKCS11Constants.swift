@@ -145,6 +145,27 @@ package enum CKA: PKCS11Names {
     ]
 }
 
+/// The type of an attribute's value.
+package enum AttributeShape: Sendable {
+    case bool, number, numbers, bytes, template
+
+    @inlinable package init(_ type: UInt64) {
+        switch type {
+        case CKA.TOKEN, CKA.PRIVATE, CKA.TRUSTED, CKA.SENSITIVE...CKA.DERIVE,
+            CKA.EXTRACTABLE...CKA.ALWAYS_SENSITIVE, CKA.MODIFIABLE...CKA.DESTROYABLE, CKA.ALWAYS_AUTHENTICATE,
+            CKA.WRAP_WITH_TRUSTED:
+            self = .bool
+        case CKA.CLASS, CKA.CERTIFICATE_TYPE, CKA.CERTIFICATE_CATEGORY, CKA.JAVA_MIDP_SECURITY_DOMAIN,
+            CKA.NAME_HASH_ALGORITHM, CKA.KEY_TYPE, CKA.MODULUS_BITS, CKA.PRIME_BITS, CKA.SUB_PRIME_BITS,
+            CKA.VALUE_BITS, CKA.VALUE_LEN, CKA.KEY_GEN_MECHANISM, CKA.HW_FEATURE_TYPE:
+            self = .number
+        case CKA.ALLOWED_MECHANISMS: self = .numbers
+        case CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE: self = .template
+        default: self = .bytes
+        }
+    }
+}
+
 /// Return values.
 package enum CKR: PKCS11Names {
     @inlinable package static var OK: UInt64 { 0x0 }

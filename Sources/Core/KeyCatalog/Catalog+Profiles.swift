@@ -14,7 +14,9 @@ extension Catalog {
     /// Whether a copy of the key can come to the endpoint.
     package func canHold(_ key: ManagedKey, on name: EndpointName) -> Bool {
         if key.isSingleReplica { return key.generated?.endpoint == name }
-        guard let profile = endpoints[name]?.profile else { return key.application?.kind != .edwards }
+        guard let profile = endpoints[name]?.profile else {
+            return key.application?.kind?.needsQualification != true
+        }
         switch key.kind {
         case .master(_, let algorithm, _): return profile.holdsMasterKeys(algorithm)
         case .application(let application): return application.kind.map(profile.takesCopies) ?? false
@@ -76,7 +78,7 @@ extension Catalog {
 
     /// Whether the endpoint generates such keys, even if it cannot wrap them.
     private func generates(_ kind: ApplicationKey.Kind, on name: EndpointName) -> Bool {
-        guard kind == .edwards else { return profile(of: name).makes(kind) }
+        guard kind.needsQualification else { return profile(of: name).makes(kind) }
         return endpoints[name]?.mechanisms?.contains { $0.type == kind.generation } ?? true
     }
 }

@@ -1,60 +1,6 @@
 import ClusterModel
 
-// The names of key types and uses in the API, and the PKCS#11 templates that they stand for.
-
-package enum ApplicationKeyType: String, Sendable, Codable, CaseIterable {
-    case aes128, aes192, aes256, generic256, generic512, rsa2048, rsa3072, rsa4096, p256, p384, p521, ed25519,
-        ed448
-
-    package var kind: ApplicationKey.Kind {
-        switch self {
-        case .aes128, .aes192, .aes256: .aes
-        case .generic256, .generic512: .genericSecret
-        case .rsa2048, .rsa3072, .rsa4096: .rsa
-        case .p256, .p384, .p521: .ec
-        case .ed25519, .ed448: .edwards
-        }
-    }
-
-    /// The DER encoding of the curve's object identifier (RFC 5480, RFC 8410).
-    package var curve: [UInt8]? {
-        switch self {
-        case .p256: [6, 8, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 3, 1, 7]
-        case .p384: [6, 5, 0x2B, 0x81, 4, 0, 0x22]
-        case .p521: [6, 5, 0x2B, 0x81, 4, 0, 0x23]
-        case .ed25519: [6, 3, 0x2B, 0x65, 0x70]
-        case .ed448: [6, 3, 0x2B, 0x65, 0x71]
-        default: nil
-        }
-    }
-
-    /// Reads CKA_EC_PARAMS, which can also hold the name of an Edwards curve.
-    package init?(curve: [UInt8]) {
-        let named: [String: Self] = ["edwards25519": .ed25519, "edwards448": .ed448]
-        guard
-            let type = Self.allCases.first(where: { $0.curve == curve })
-                ?? named[String(decoding: curve.dropFirst(2), as: UTF8.self)]
-        else { return nil }
-        self = type
-    }
-
-    fileprivate var size: ObjectAttribute {
-        if let curve { return ObjectAttribute(CKA.EC_PARAMS, curve) }
-        let bits = UInt64(rawValue.drop { !$0.isNumber }) ?? 0
-        return kind == .rsa
-            ? ObjectAttribute(CKA.MODULUS_BITS, number: bits)
-            : ObjectAttribute(CKA.VALUE_LEN, number: bits / 8)
-    }
-
-    fileprivate var uses: [ApplicationKeyUse] {
-        switch kind {
-        case .rsa: [.sign, .verify, .encrypt, .decrypt, .wrap, .unwrap]
-        case .ec, .genericSecret: [.sign, .verify, .derive]
-        case .edwards: [.sign, .verify]
-        default: ApplicationKeyUse.allCases
-        }
-    }
-}
+// The request to generate a key for applications, and the PKCS#11 templates that it stands for.
 
 package enum ApplicationKeyUse: String, Sendable, Codable, CaseIterable {
     case sign, verify, encrypt, decrypt, wrap, unwrap, derive
@@ -131,8 +77,8 @@ extension GenerateApplicationKey {
             template.set(ObjectAttribute(use.attribute, true))
         }
         return ApplicationKey(
-            mechanism: kind.generation, template: kind.isPair ? template : template + [type.size],
-            publicTemplate: kind.isPair ? names + [type.size] : nil
+            mechanism: kind.generation, template: kind.isPair ? template : template + [type.variant.size],
+            publicTemplate: kind.isPair ? names + [type.variant.size] : nil
         ).completed()
     }
 }

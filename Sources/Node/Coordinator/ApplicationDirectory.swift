@@ -31,7 +31,7 @@ extension DirectoryPublisher {
         let template = application.effectiveTemplate
         let flags = uses(template).union([.isPrivate, .sensitive]).union(key.historyFlags)
         var attributes = further(template, beyond: managed)
-        for attribute in application.publicAttributes where attribute.type != CKA.EC_POINT {
+        for attribute in application.publicAttributes where attribute.type != kind.pair?.publicValue {
             attributes.append(.init(type: attribute.type, value: attribute.value))
         }
         let identity = key.generated?.identity.bytes ?? []

@@ -72,12 +72,9 @@ final class AuditSigner: Sendable {
 
     /// A pair on P-256 that signs and does nothing else.
     static var pair: ApplicationKey {
-        let curve: [UInt8] = [0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07]
-        return ApplicationKey(
+        ApplicationKey(
             mechanism: CKM.EC_KEY_PAIR_GEN, template: [ObjectAttribute(CKA.SIGN, true)],
-            publicTemplate: [
-                ObjectAttribute(CKA.EC_PARAMS, curve), ObjectAttribute(CKA.VERIFY, true),
-            ]
+            publicTemplate: [KeyTypeDescriptor.p256, ObjectAttribute(CKA.VERIFY, true)]
         ).completed()
     }
 }

@@ -36,10 +36,8 @@ extension DataWorker {
         CKA.CHECK_VALUE,
     ]
     /// The components of a public key.
-    private static let publicComponents = [
-        CKA.VALUE, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT, CKA.PRIME,
-        CKA.SUBPRIME, CKA.BASE,
-    ]
+    private static let publicComponents =
+        [CKA.VALUE] + ApplicationKey.Kind.publicComponents + [CKA.PRIME, CKA.SUBPRIME, CKA.BASE]
     /// Not allowed in a template for unwrapping.
     private static let generationOnly = Set(
         historical + publicComponents + [CKA.PRIME_BITS, CKA.SUB_PRIME_BITS, CKA.VALUE_BITS])
@@ -177,12 +175,8 @@ extension DataWorker {
             content.template.set(attribute)
         }
         if actual.number(CKA.CLASS) == CKO.SECRET_KEY {
-            content.secretBytes =
-                switch actual.number(CKA.KEY_TYPE).flatMap({ ApplicationKey.Kind(keyType: $0) }) {
-                case .tripleDES: KeyAlgorithm.desEDE3.keyBytes
-                case .twoKeyTripleDES: KeyAlgorithm.desEDE2.keyBytes
-                default: Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
-                }
+            let kind = actual.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
+            content.secretBytes = kind?.fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
         }
         return content
     }

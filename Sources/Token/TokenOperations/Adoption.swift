@@ -6,10 +6,12 @@ import PKCS11
 
 extension TokenOperator {
     /// The attributes that certificates and public keys keep, apart from their uses.
-    private static let publicTypes: [UInt64] = [
-        CKA.CLASS, CKA.LABEL, CKA.VALUE, CKA.CERTIFICATE_TYPE, CKA.ISSUER, CKA.SERIAL_NUMBER, CKA.KEY_TYPE,
-        CKA.SUBJECT, CKA.ID, CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT,
-    ]
+    private static let publicTypes: [UInt64] =
+        [
+            CKA.CLASS, CKA.LABEL, CKA.VALUE, CKA.CERTIFICATE_TYPE, CKA.ISSUER, CKA.SERIAL_NUMBER,
+            CKA.KEY_TYPE,
+            CKA.SUBJECT, CKA.ID,
+        ] + ApplicationKey.Kind.publicComponents
 
     func listForeign() throws -> [ForeignObject] {
         let classes = CKO.CERTIFICATE...CKO.SECRET_KEY
@@ -49,16 +51,14 @@ extension TokenOperator {
             of: object,
             [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS])
         let isExtractable = try session.attribute(.extractable, of: object) == true
-        guard kind.isPair else {
+        guard let pair = kind.pair else {
             return .foreignKey(
                 key, try secretProof(object, kind, key, challenge), isExtractable: isExtractable)
         }
-        if kind == .rsa {
-            key.publicAttributes = try rsaPublicHalf(object)
-        } else if let half = try? foreignObject(foreign.name, .publicKey) {
-            key.publicAttributes = try values(of: half, [CKA.EC_PARAMS, CKA.EC_POINT])
+        if pair.publicValue != nil, let half = try? foreignObject(foreign.name, .publicKey) {
+            key.publicAttributes = try values(of: half, pair.publicAttributes)
         } else {
-            key.publicAttributes = try ecPublicHalf(object)
+            key.publicAttributes = try publicHalf(of: object, kind)
         }
         return .foreignKey(
             key, try pairProof(object, kind, key, key.publicAttributes, challenge),

@@ -54,15 +54,13 @@ extension TokenOperator {
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey, _ challenge: [UInt8]
     ) throws -> [UInt8] {
         let uses = asked.template
-        if kind == .genericSecret {
+        guard case .blockCipher(let algorithm) = kind.descriptor.proof else {
             // CKM_SHA256_HMAC; tokens may want a key as long as the digest, so CKM_SHA_1_HMAC for shorter ones.
             let hash: UInt =
                 (asked.secretBytes ?? 0) >= HashFunction.sha256.digestBytes
                 ? UInt(CKM.SHA256_HMAC) : UInt(CKM.SHA_1_HMAC)
             return try session.sign(challenge, with: key, using: Mechanism(MechanismType(rawValue: hash)))
         }
-        // Only the cipher matters, and all lengths share it.
-        let algorithm: KeyAlgorithm = kind == .aes ? .aes256 : .desEDE3
         if uses.flag(CKA.ENCRYPT) {
             return try session.encrypt(challenge, with: key, using: algorithm.codebook)
         }
@@ -77,15 +75,35 @@ extension TokenOperator {
 
     // MARK: Pairs
 
-    /// The proof of a private key that fits these public attributes: it is of them alone.
+    /// The proof of a private key: a digest of its signature, or of the public attributes that it was shown to match.
     func pairProof(
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey,
         _ attributes: [ObjectAttribute], _ challenge: [UInt8]
     ) throws -> KeyProof {
-        if kind == .edwards { return Self.proof(try edwardsFingerprint(of: key, challenge)) }
-        try demandHalves(key, kind, asked, attributes, challenge)
-        let bytes = attributes.flatMap { ByteOrder.bigEndian($0.type) + $0.value }
+        let bytes: [UInt8]
+        switch kind.descriptor.proof {
+        case .deterministicSignature(let mechanism, let emptyParameter):
+            bytes = try signature(of: challenge, with: key, MechanismType(UInt(mechanism)), emptyParameter)
+        case .verifiedSignature(let mechanism, let alternative):
+            let signing = Mechanism(MechanismType(UInt(mechanism)))
+            try demandHalves(key, kind, asked, attributes, challenge, signing, otherwise: alternative)
+            bytes = attributes.flatMap { ByteOrder.bigEndian($0.type) + $0.value }
+        case .blockCipher, .hmac:
+            throw EndpointFailure(.invalidRequest, detail: "\(kind.name) keys are not pairs")
+        }
         return Self.proof(try session.digest(bytes, using: .digest(.sha256)))
+    }
+
+    private func signature(
+        of challenge: [UInt8], with key: ObjectHandle, _ type: MechanismType,
+        _ emptyParameter: [KeyTypeDescriptor.EmptyField]
+    ) throws -> [UInt8] {
+        do {
+            return try session.sign(challenge, with: key, using: Mechanism(type))
+        } catch  where error.returnValue == .mechanismParameterInvalid {
+            let fields: [ParameterField] = emptyParameter.map { $0 == .number ? .number(0) : .pointer([]) }
+            return try session.sign(challenge, with: key, using: Mechanism(type, structure: fields))
+        }
     }
 
     /// The public half as the token has it since the pair was generated there.
@@ -96,8 +114,7 @@ extension TokenOperator {
             throw EndpointFailure(
                 .keyNotFound, detail: "the public key of \(specification.label) is missing from the token")
         }
-        let types: [AttributeKey<[UInt8]>] =
-            kind == .rsa ? [.modulus, .publicExponent] : [.ecParameters, .ecPoint]
+        let types = (kind.pair?.publicAttributes ?? []).map { AttributeKey<[UInt8]>(AttributeType(UInt($0))) }
         let found = try session.attributes(of: key, types.map(\.type))
         return try types.map { type in
             guard let value = found[type], !value.isEmpty else {
@@ -111,17 +128,17 @@ extension TokenOperator {
     /// Throws unless the private key and the public attributes are halves of one pair.
     private func demandHalves(
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey,
-        _ attributes: [ObjectAttribute], _ challenge: [UInt8]
+        _ attributes: [ObjectAttribute], _ challenge: [UInt8], _ mechanism: Mechanism,
+        otherwise alternative: KeyTypeDescriptor.ProofWithoutSigning?
     ) throws {
         let uses = asked.template
         let fit = try withPublicHalf(of: key, kind, attributes) { publicKey in
-            if uses.flag(CKA.SIGN) {
-                let mechanism = kind == .rsa ? Mechanism.rsaPKCS : .ecdsa
+            if uses.flag(CKA.SIGN) || alternative == nil {
                 let digest = try session.digest(challenge, using: .digest(.sha256))
                 let signature = try session.sign(digest, with: key, using: mechanism)
                 return try session.verify(signature, of: digest, with: publicKey, using: mechanism)
             }
-            if kind == .ec { return try agree(key, attributes) }
+            if alternative == .agreement { return try agree(key, attributes) }
             if uses.flag(CKA.DECRYPT) {
                 let closed = try session.encrypt(challenge, with: publicKey, using: .rsaPKCS)
                 return try session.decrypt(closed, with: key, using: .rsaPKCS) == challenge
@@ -162,11 +179,9 @@ extension TokenOperator {
             $0[.keyType] = KeyType(rawValue: UInt(kind.keyType))
             $0[.token] = false
             $0[.private] = false
-            $0[.verify] = true
         }
-        if kind == .rsa {
-            template[.encrypt] = true
-            template[.wrap] = true
+        for use in kind.pair?.publicUses ?? [] {
+            template[AttributeKey<Bool>(AttributeType(UInt(use)))] = true
         }
         for attribute in attributes {
             template[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(attribute.type)))] = attribute.value

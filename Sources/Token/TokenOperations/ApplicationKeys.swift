@@ -18,7 +18,7 @@ extension TokenOperator {
         guard try specification.kind().isPair else {
             var template = try template(of: specification)
             // A triple DES key has a fixed length, and tokens refuse to be told it.
-            if key.kind == .aes || key.kind == .genericSecret, let length = key.secretBytes {
+            if key.kind?.hasLengthAttribute == true, let length = key.secretBytes {
                 template[.valueLength] = UInt(length)
             }
             try confirmObject(try generateKey(mechanism, template), specification)
@@ -109,7 +109,7 @@ extension TokenOperator {
     func template(of specification: ObjectSpecification) throws -> Template {
         var template = try specification.template()
         let kind = try specification.kind()
-        if [.aes, .tripleDES, .twoKeyTripleDES].contains(kind), template[.derive] == true,
+        if kind.isBlockCipher, template[.derive] == true,
             template[.encrypt] != true, try !derives(kind)
         {
             template[.encrypt] = true
@@ -211,11 +211,12 @@ extension ObjectSpecification {
         template[.private] = false
         template[.label] = label
         template[.id] = identity
-        if try kind() == .rsa {
+        let size = try kind().pair?.sizeAttribute
+        if size == CKA.MODULUS_BITS {
             template[.modulusBits] = UInt(asked.number(CKA.MODULUS_BITS) ?? 0)
             template[.publicExponent] = asked.value(CKA.PUBLIC_EXPONENT) ?? [1, 0, 1]
-        } else {
-            template[.ecParameters] = asked.value(CKA.EC_PARAMS) ?? []
+        } else if let size {
+            template[AttributeKey<[UInt8]>(AttributeType(UInt(size)))] = asked.value(size) ?? []
         }
         for use in [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP] {
             template[Self.flag(use)] = asked.flag(use)

@@ -40,7 +40,7 @@ extension TokenOperator {
         }
         var key = ApplicationKey(mechanism: kind.generation, template: template, publicTemplate: nil)
         key.isImported = true
-        if kind == .aes || kind == .genericSecret {
+        if kind.hasLengthAttribute {
             var length = attributes[.valueLength] ?? 0
             // Some tokens do not tell it of what was unwrapped. Key wrap adds 8 bytes, to whole blocks of 8, which AES
             // keys are and nearly all others.

@@ -73,7 +73,7 @@ extension TokenOperator {
                     try checked(export(object, key, for: $0), bytes: bytes)
                 })
         }
-        let attributes = kind == .rsa ? try rsaPublicHalf(object) : try ecPublicHalf(object)
+        let attributes = try publicHalf(of: object, kind)
         return PackagedObject(
             proof: try pairProof(object, kind, key, attributes, packaging.challenge), attributes: attributes,
             packages: try packages(of: object, key, for: packaging.destinations))
@@ -107,7 +107,20 @@ extension TokenOperator {
 
     // MARK: Public halves
 
-    func rsaPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
+    /// As much of the public key as the private key reveals.
+    func publicHalf(of key: ObjectHandle, _ kind: ApplicationKey.Kind) throws -> [ObjectAttribute] {
+        guard let pair = kind.pair else { return [] }
+        guard pair.encoding != .rsa else { return try rsaPublicHalf(key) }
+        let size = AttributeKey<[UInt8]>(AttributeType(UInt(pair.sizeAttribute)))
+        guard let parameters = try session.attribute(size, of: key) else {
+            throw EndpointFailure(.keyMismatch, detail: "the token does not report the curve of a key")
+        }
+        // Only ECDSA signatures reveal the public value.
+        guard pair.encoding == .ecPoint else { return [ObjectAttribute(pair.sizeAttribute, parameters)] }
+        return try ecPublicHalf(key, parameters)
+    }
+
+    private func rsaPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
         guard let modulus = try session.attribute(.modulus, of: key), !modulus.isEmpty else {
             throw EndpointFailure(.keyMismatch, detail: "the token does not report the modulus of an RSA key")
         }
@@ -119,14 +132,7 @@ extension TokenOperator {
         ]
     }
 
-    func ecPublicHalf(_ key: ObjectHandle) throws -> [ObjectAttribute] {
-        guard let parameters = try session.attribute(.ecParameters, of: key) else {
-            throw EndpointFailure(.keyMismatch, detail: "the token does not report the curve of a key")
-        }
-        // The point of an Edwards key cannot be recovered from signatures.
-        if try session.attribute(.keyType, of: key)?.rawValue == UInt(ApplicationKey.Kind.edwards.keyType) {
-            return [ObjectAttribute(CKA.EC_PARAMS, parameters)]
-        }
+    private func ecPublicHalf(_ key: ObjectHandle, _ parameters: [UInt8]) throws -> [ObjectAttribute] {
         var possible: Set<[UInt8]>?
         for _ in 0..<Self.signaturesForPoint {
             let digest = try session.randomBytes(HashFunction.sha256.digestBytes)

@@ -11,8 +11,6 @@ final class TrialRun {
     private var result: Qualification
 
     private static let block = [UInt8](repeating: 0, count: 16)
-    /// The OID of the curve P-256.
-    private static let curve: [UInt8] = [0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07]
     static let label = "HSMCluster trial"
 
     init(_ hsm: TokenOperator, listed: EndpointProfile, usesTokenObjects: Bool) {
@@ -116,9 +114,10 @@ final class TrialRun {
             }
         }
         if exports { try tryPrivateExport(to: destination) }
-        if exports, try hsm.wrapsEdwardsKeys(for: destination) {
-            result.profile.keyTypes.append(ApplicationKey.Kind.edwards.keyType)
+        for kind in ApplicationKey.Kind.allCases where exports && kind.needsQualification {
+            if try hsm.wrapsPairs(of: kind, for: destination) { result.profile.keyTypes.append(kind.keyType) }
         }
+        result.profile.keyTypes.sort()
         try trial("create a public object", .alwaysPrivate) {
             var template = WrappingKeyTemplate.publicKey(destination)
             template[.private] = false
@@ -135,7 +134,7 @@ final class TrialRun {
                 publicTemplate: Template {
                     $0[.token] = false
                     $0[.verify] = true
-                    $0[.ecParameters] = hasCurves ? Self.curve : nil
+                    $0[.ecParameters] = hasCurves ? KeyTypeDescriptor.p256.value : nil
                     $0[.modulusBits] = hasCurves ? nil : TransportKeyLimits.minimumBits
                     $0[.publicExponent] = hasCurves ? nil : [1, 0, 1]
                 },

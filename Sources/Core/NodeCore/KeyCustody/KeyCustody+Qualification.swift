@@ -34,7 +34,10 @@ extension KeyCustody {
             let hasChanged =
                 state.sawRefusal
                 || known.reachableToken(at: name)?.profile.map {
-                    $0.keyTypes != profile.keyTypes.filter { $0 != ApplicationKey.Kind.edwards.keyType }
+                    $0.keyTypes
+                        != profile.keyTypes.filter {
+                            ApplicationKey.Kind(keyType: $0)?.needsQualification != true
+                        }
                 } == true
             let mayRepeat = state.repeatedAt.map { moment.now - $0 >= Self.requalificationPeriod } ?? true
             guard profile.restrictions == nil || hasChanged && mayRepeat,

@@ -295,9 +295,8 @@ extension Directory.Key {
         func number(_ value: UInt64) -> [UInt8] {
             (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
         }
-        let parts: Set<UInt64> = [
-            CKA.MODULUS, CKA.PUBLIC_EXPONENT, CKA.EC_PARAMS, CKA.EC_POINT, CKA.ALLOWED_MECHANISMS,
-        ]
+        let parts =
+            (ApplicationKey.Kind(keyType: keyType)?.pair?.publicAttributes ?? []) + [CKA.ALLOWED_MECHANISMS]
         return [
             WireAttribute(CKA.CLASS, bytes: number(objectClass)),
             WireAttribute(CKA.KEY_TYPE, bytes: number(keyType)),

@@ -24,16 +24,21 @@ struct PublicKeyInfo {
                 Self.rsaEncryption, Self.element(0x30, Self.integer(modulus) + Self.integer(exponent)))
             return
         }
+        let known = ApplicationKeyType.allCases.first {
+            $0.kind.pair?.publicValue != nil && $0.variant.matches(attributes)
+        }
+        if let known, let raw = known.variant.rawPublicKey, let value = known.kind.pair?.publicValue {
+            type = known.rawValue
+            // The value may be wrapped in an OCTET STRING.
+            pem = attributes.value(value).map { Self.pem(raw.algorithm, $0.suffix(raw.bytes)) }
+            return
+        }
         guard let parameters = attributes.value(CKA.EC_PARAMS) else { return nil }
-        let known = ApplicationKeyType(curve: parameters)
         type = known?.rawValue ?? "ec"
         pem = attributes.value(CKA.EC_POINT).map { value in
-            guard let known, known.kind == .edwards, let curve = known.curve else {
-                // Most tokens wrap the point in an OCTET STRING.
-                let point = [2, 3].map { Array(value.dropFirst($0)) }.first { Self.element(4, $0) == value }
-                return Self.pem(Self.ecPublicKey + parameters, point ?? value)
-            }
-            return Self.pem(curve, value.suffix(known == .ed25519 ? 32 : 57))
+            // Most tokens wrap the point in an OCTET STRING.
+            let point = [2, 3].map { Array(value.dropFirst($0)) }.first { Self.element(4, $0) == value }
+            return Self.pem(Self.ecPublicKey + parameters, point ?? value)
         }
     }
 

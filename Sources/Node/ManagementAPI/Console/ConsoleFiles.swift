@@ -2,6 +2,7 @@
 // program.
 
 import ClusterModel
+import ManagementModel
 
 struct ConsoleFile: Sendable {
     let name: String
@@ -27,8 +28,18 @@ struct ConsoleFile: Sendable {
         for (name, text) in EmbeddedFiles.all {
             files["\(name)"] = ConsoleFile(name: "\(name)", text: "\(text)\n")
         }
+        files["key-types.js"] = ConsoleFile(name: "key-types.js", text: keyTypes)
         return files
     }()
+
+    /// The one generated module: the choices for a new key. EC comes first, because the first is preselected.
+    private static var keyTypes: String {
+        let all = ApplicationKeyType.allCases
+        let ordered =
+            all.filter { $0.kind == .ec } + all.filter { $0.kind != .ec && $0.kind.isPair }
+            + all.filter { !$0.kind.isPair }
+        return "export const types = [\(ordered.map { "'\($0.rawValue)'" }.joined(separator: ", "))]\n"
+    }
 
     /// The page itself.
     static let page = "index.html"

@@ -54,6 +54,15 @@ import Testing
         }
     }
 
+    @Test func theKeyTypesAreServedAsAModule() async throws {
+        try await RunningServer.with(ScriptedCluster()) { server, certificates in
+            let answer = try await Curl.call(server.url + "/console/key-types.js", certificates.client)
+            #expect(answer.headers["content-type"] == "text/javascript; charset=utf-8")
+            #expect(answer.body.hasPrefix("export const types = ['p256', "))
+            for type in ApplicationKeyType.allCases { #expect(answer.body.contains("'\(type.rawValue)'")) }
+        }
+    }
+
     @Test func aBrowserThatHasTheFileIsToldSo() async throws {
         try await RunningServer.with(ScriptedCluster()) { server, certificates in
             let url = server.url + "/console/main.js"

@@ -4,15 +4,13 @@ import { read, withParameters } from './cluster.js'
 import { closing, open } from './dialog.js'
 import { h } from './dom.js'
 import { count, time } from './format.js'
+import { types } from './key-types.js'
 import { paged, turning } from './pages.js'
 import { explained, field, mark, notice, panel, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
 import { isAvailable, remembered } from './state.js'
 
-const types = [
-  'p256', 'p384', 'p521', 'rsa2048', 'rsa3072', 'rsa4096', 'ed25519', 'ed448', 'aes128', 'aes192', 'aes256', 'generic256', 'generic512',
-]
 const filter = remembered(() => ({ partition: undefined, label: undefined }))
 
 const list = paged(async (after) => {

@@ -1,5 +1,5 @@
-// The console's files as a browser gets them: whole, declared, and with what keeps a browser safe. Tests/console looks
-// at them in a real one.
+// The console's files as a browser gets them: whole, declared, and with what keeps a browser safe.
+// Tests/e2e/console loads them in Chromium.
 
 import ClusterModel
 import Foundation

@@ -1,0 +1,1 @@
+"""The card registry, and virtual cards in virtual readers."""

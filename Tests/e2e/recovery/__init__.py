@@ -1,0 +1,1 @@
+"""Backups, restores, HSM replacement and key states."""

@@ -1,0 +1,118 @@
+"""A restore onto HSMs that are ahead of the backup: ownership, quarantined keys, and cards with newer keys."""
+
+import shutil
+
+import pytest
+
+from e2e.recovery.installation import (
+    HSMS,
+    Card,
+    await_endpoints,
+    await_ownership,
+    card_key,
+    connected,
+    enrol_recovery_key,
+    error_of,
+    key_states,
+    rejected,
+    replicas,
+    restore,
+    warns,
+)
+from e2e.support.cluster import Cluster
+from e2e.support.commands import wait_for
+from e2e.support.session import FIRST_KEY
+
+
+@pytest.mark.long
+@pytest.mark.limit(600)
+@pytest.mark.cluster(nodes=1)
+def test_an_old_backup_loses_nothing_that_the_hsms_have(cluster):
+    cluster.json("keys", "policy", "--deletion-delay", "off")
+    shares = enrol_recovery_key(cluster, "vault")
+    cluster.json("access", "add", "leaver", "--role", "auditor")
+    cards = [Card(cluster, serial) for serial in ("0A0A0A0A", "0B0B0B0B", "0C0C0C0C")]
+    for card in cards:
+        card.update()
+    with connected(cluster) as application:
+        application.generate_rsa("web")
+        cluster.json("backup", "old.backup")
+        application.generate_rsa("newer")
+        signatures = application.sign("web"), application.sign("newer")
+    newer = f"HSMCluster key {key_states(cluster)['newer']['number']}"
+    for card in cards[1:]:
+        cluster.generate()
+        card.update()
+    before = [replicas(cluster, name) for name in HSMS]
+
+    assert "leaver" in restore(cluster, cluster.folder / "old.backup")
+    await_endpoints(cluster, "in service", HSMS)
+    await_ownership(cluster, "read-only")
+    rejected(cluster, "endpoint-read-only", "masterkey", "generate", "--algorithm", "aes256", "--yes")
+    hide_the_owner_of_an_unreachable_hsm(cluster, HSMS[0])
+    lost = ["CMS MK 4100", "CMS MK 4101", newer]
+    wait_for(
+        "the quarantine",
+        lambda: [key["label"] for key in cluster.json("masterkey", "recover", "--check")["left"]] == lost,
+    )
+    assert warns(cluster, "quarantined")
+    assert cluster.json("masterkey", "recover", "--yes")["recovered"] == lost
+    assert not warns(cluster, "quarantined")
+    with connected(cluster) as application:
+        assert error_of(application.destroy, newer) == "CKR_TOKEN_WRITE_PROTECTED"
+        assert (application.sign("web"), application.sign(newer)) == signatures
+    assert "not been confirmed" in rejected(cluster, "key-state", "masterkey", "destroy", lost[0], "--yes")["detail"]
+    find_card_keys(cluster, *cards)
+    assert [replicas(cluster, name) for name in HSMS] == before
+
+    cluster.json("endpoints", "take-over", "--all", "--yes")
+    assert cluster.generate()["label"] == "CMS MK 4102"
+    with connected(cluster) as application:
+        application.destroy(newer)
+    wait_for("the destruction", lambda: all(newer not in dict(replicas(cluster, name)) for name in HSMS))
+    share_hsms_with_another_cluster(cluster, shares)
+
+
+def hide_the_owner_of_an_unreachable_hsm(cluster, name):
+    """Taking it over cannot work, so the status must show why it is unreachable."""
+    assert warns(cluster, f"take-over {name}")
+    cluster.script("kill", "endpoint", name)
+    wait_for("the connection error", lambda: not warns(cluster, f"take-over {name}"))
+    cluster.script("start", "endpoint", name)
+    wait_for("the owner", lambda: warns(cluster, f"take-over {name}"))
+    await_endpoints(cluster, "in service", HSMS)
+
+
+def find_card_keys(cluster, unchanged, middle, newest):
+    assert unchanged.authenticate()
+    assert not newest.authenticate() and newest.authenticate()
+    assert not middle.authenticate() and not middle.authenticate()
+    last_try = cluster.cli("credentials", "unblock", *middle.name, "--challenge", "00" * 8, ok=False)
+    assert last_try.returncode == 2, last_try
+    middle.tries = 3
+    cluster.json("credentials", "try-again", *middle.name, "--tries-left", 3)
+    assert middle.authenticate()
+
+
+def share_hsms_with_another_cluster(cluster, shares):
+    with Cluster(cluster.bin, cluster.port + 5, nodes=1, start=False, key=False) as other:
+        other.create()
+        for name in HSMS:
+            for file in (f"{name}/softhsm2.conf", f"secrets/{name}.pin"):
+                shutil.copy(cluster.folder / file, other.folder / file)
+        other.start()
+        await_ownership(other, "read-only")
+        rejected(other, "recovery-failed", "backup", "restore", cluster.folder / "old.backup", *shares)
+        other.json("keystore", "add", "HSM Keystore")
+        other.json("endpoints", "take-over", "--all", "--yes")
+        result = other.json("masterkey", "recover", "--yes")
+        assert result["recovered"] == [] and FIRST_KEY in [key["label"] for key in result["left"]]
+
+        # The first cluster has not necessarily noticed yet, so its token hosts must refuse.
+        before = [replicas(cluster, name) for name in HSMS]
+        with connected(cluster) as application:
+            error_of(application.destroy, "web")
+        await_ownership(cluster, "read-only")
+        assert [replicas(cluster, name) for name in HSMS] == before
+        assert FIRST_KEY in other.json("masterkey", "recover", "--yes", "--from-cluster", "local")["recovered"]
+        assert card_key(other) == card_key(cluster)

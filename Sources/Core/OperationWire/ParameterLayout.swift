@@ -99,7 +99,7 @@ extension WireMechanism {
         case (.bytes(let bytes), .gmac?): bytes.count == ParameterLayout.gmacIVBytes
         case (.bytes(let bytes), .edDSA?): (1...256).contains(bytes.count)
         case (.cbcEncryptData(let iv, _), .cbcData(let ivBytes)?): iv.count == ivBytes
-        case (.counterKDF(_, let parts), .counterKDF?): parts.allSatisfy(\.hasExpectedLayout)
+        case (.counterKDF(_, let parts), .counterKDF?): parts.allSatisfy { $0.hasExpectedLayout }
         default: false
         }
     }

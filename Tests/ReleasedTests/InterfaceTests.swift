@@ -28,7 +28,7 @@ import Testing
     func theAPITakesAndAnswersWhatItDid(release: Release) async throws {
         let released = Promises(try release.text("api.txt"))
         #expect(released.subjects.count == release.routes)
-        let today = try await promises("api", of: #require(OpenAPIDocument.text))
+        let today = try await promises("api", of: OpenAPIDocument.current.get().text)
         #expect(released.broken(by: today) == [])
     }
 

@@ -12,10 +12,13 @@ package protocol MemberFormat {
     static func parse(_ json: JSON) throws(ManagementError) -> Parsed
     /// Returns nil to omit the member.
     static func json(_ value: Parsed) -> JSON?
+    /// What the OpenAPI document says about every member in this format.
+    static var notes: [SchemaNote] { get }
 }
 
 extension MemberFormat {
     package static var absent: Parsed? { nil }
+    package static var notes: [SchemaNote] { [] }
 }
 
 @propertyWrapper
@@ -29,14 +32,25 @@ package struct JSONMember<Form: MemberFormat>: Hashable, Sendable, Codable {
     package func encode(to encoder: any Encoder) throws { try Form.json(wrappedValue).encode(to: encoder) }
 }
 
+/// A member before it is parsed. The type tells the schema generator which format the member has.
+private struct Unparsed<Form: MemberFormat>: Decodable, DocumentedType {
+    let json: Form.JSON
+
+    init(from decoder: any Decoder) throws {
+        json = try decoder.singleValueContainer().decode(Form.JSON.self)
+    }
+
+    static var schema: [SchemaNote] { Form.notes }
+}
+
 // Synthesized coders prefer these overloads to the generic ones, which cannot handle an absent member.
 
 extension KeyedDecodingContainer {
     package func decode<Form>(_: JSONMember<Form>.Type, forKey key: Key) throws -> JSONMember<Form> {
         guard let absent = Form.absent else {
-            return JSONMember(wrappedValue: try Form.parse(decode(Form.JSON.self, forKey: key)))
+            return JSONMember(wrappedValue: try Form.parse(decode(Unparsed<Form>.self, forKey: key).json))
         }
-        guard let json = try decodeIfPresent(Form.JSON.self, forKey: key) else {
+        guard let json = try decodeIfPresent(Unparsed<Form>.self, forKey: key)?.json else {
             return JSONMember(wrappedValue: absent)
         }
         return JSONMember(wrappedValue: try Form.parse(json))
@@ -51,6 +65,7 @@ extension KeyedEncodingContainer {
 
 extension Optional: MemberFormat where Wrapped: MemberFormat {
     package static var absent: Wrapped.Parsed?? { .some(nil) }
+    package static var notes: [SchemaNote] { Wrapped.notes }
     package static func parse(_ json: Wrapped.JSON) throws(ManagementError) -> Wrapped.Parsed? {
         try Wrapped.parse(json)
     }
@@ -75,6 +90,7 @@ package protocol NameFormat: MemberFormat
 where JSON == String, Parsed: RawRepresentable<String> & CaseIterable {}
 
 extension NameFormat {
+    package static var notes: [SchemaNote] { [.values(of: Parsed.allCases)] }
     package static func json(_ value: Parsed) -> String? { value.rawValue }
 
     /// The case with this name in upper or lower case. The error calls the value a `noun` and lists all names.
@@ -96,6 +112,9 @@ package protocol HexFormat: MemberFormat where JSON == String, Parsed == [UInt8]
 
 extension HexFormat {
     package static var byteCounts: ClosedRange<Int> { 0...Int.max }
+    package static var notes: [SchemaNote] {
+        [.hexadecimal(bytes: byteCounts.lowerBound, byteCounts.upperBound)]
+    }
 
     package static func parse(_ text: String) throws(ManagementError) -> [UInt8] {
         guard byteCounts.contains(text.utf8.count / 2), let bytes = Hex.decode(text) else { throw malformed }
@@ -132,6 +151,7 @@ package enum Format {
     /// The default value if absent, and always written.
     package enum OrDefault<Base: DefaultedFormat>: MemberFormat {
         package static var absent: Base.Parsed? { Base.defaultValue }
+        package static var notes: [SchemaNote] { Base.notes }
         package static func parse(_ json: Base.JSON) throws(ManagementError) -> Base.Parsed {
             try Base.parse(json)
         }
@@ -141,6 +161,7 @@ package enum Format {
     /// The default value if absent, and omitted if it has that value, so that older nodes accept the body.
     package enum OmitDefault<Base: DefaultedFormat>: MemberFormat {
         package static var absent: Base.Parsed? { Base.defaultValue }
+        package static var notes: [SchemaNote] { Base.notes }
         package static func parse(_ json: Base.JSON) throws(ManagementError) -> Base.Parsed {
             try Base.parse(json)
         }

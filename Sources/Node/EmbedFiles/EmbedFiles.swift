@@ -28,7 +28,7 @@ import PackagePlugin
         // What is no text would be no literal.
         let files = target.sourceFiles.map(\.url).filter { url in
             url.deletingLastPathComponent().lastPathComponent == "Files"
-                && ["css", "html", "js", "json", "svg"].contains(url.pathExtension)
+                && ["css", "html", "js", "svg"].contains(url.pathExtension)
         }.sorted { $0.path < $1.path }
         let output = context.pluginWorkDirectoryURL.appending(path: "EmbeddedFiles.swift")
         return [

@@ -43,13 +43,14 @@ extension API {
 
     static let previewCardList = ManagementOperation<Void, UploadedList, ListPreview>(
         "previewCardList", .post, "/v1/credential-lists/preview", .none, for: .frontEnd,
-        "Validate a card list and preview its import", bodyLimit: UploadedList.bodyBytes,
+        "Validate a card list and preview its import", options: .noRequestID,
+        bodyLimit: UploadedList.bodyBytes,
         examples: [#"{"content": "c2VyaWFsCjRGMDBBQTAyCg==", "type": "staff", "key": "factory"}"#])
 
     static let exportCardList = ManagementOperation<Void, NoBody, NoBody>(
         "exportCardList", .get, "/v1/credential-lists/export",
         .readByServer(
             [.init("format", .choice(["csv", "xlsx"], default: "csv"))] + OperationParameters.cardFilters),
-        for: .cardReading, "Export up to 100,000 cards as a file",
+        for: .cardReading, "Export up to 100,000 cards as a file", result: "The list.",
         mediaTypes: ["text/csv", "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"])
 }

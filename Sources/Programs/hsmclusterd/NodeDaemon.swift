@@ -11,9 +11,9 @@ struct NodeDaemon: AsyncParsableCommand {
         abstract: "Run or repair a node of an HSM cluster.",
         discussion: """
             'hsmclusterd --config FILE' runs the node; see 'hsmclusterd run --help' for its options. The \
-            other commands are for disaster recovery and require a stopped node.
+            commands restore, recover and rejoin are for disaster recovery and require a stopped node.
             """,
         version: SoftwareVersion.current,
-        subcommands: [NodeProgram.self, Restore.self, Recover.self, Rejoin.self],
+        subcommands: [NodeProgram.self, Restore.self, Recover.self, Rejoin.self, PrintOpenAPI.self],
         defaultSubcommand: NodeProgram.self)
 }

@@ -36,7 +36,8 @@ extension API {
 
     package static let removeAccount = ManagementOperation<String, NoBody, [AccountInfo]>(
         "removeAccount", .post, "/v1/accounts/{name}/remove", .account, for: .administrator,
-        "Remove an account and its tokens", errors: [.accountUnknown, .lastAdministrator])
+        "Remove an account and its tokens", result: "The remaining accounts.",
+        errors: [.accountUnknown, .lastAdministrator])
 
     package static let issueToken = ManagementOperation<String, IssueToken, IssuedToken>(
         "issueToken", .post, "/v1/accounts/{name}/tokens", .account, for: .administrator,

@@ -47,7 +47,7 @@ extension API {
         "Issue an update ticket", status: 201, examples: [#"{"seconds": 604800}"#])
 
     package static let recordAlgorithm = ManagementOperation<CredentialName, CardAlgorithm, CredentialInfo>(
-        "recordAlgorithm", .post, "/v1/credentials/{type}/{serial}/algorithm", .card,
+        "recordAlgorithm", .post, "/v1/credentials/{type}/{serial}/algorithm", .pivCard,
         for: .rolesOrTicket([.frontEnd]), "Record the algorithm that a PIV card reports",
         examples: [#"{"key": "aes192", "supportsAES": true}"#])
 

@@ -32,7 +32,7 @@ extension API {
         examples: [#"{"method": "sp800-108-cmac"}"#])
 
     package static let changeCardKey = ManagementOperation<String, ChangeCardKey, CredentialTypeInfo>(
-        "changeCardKey", .post, "/v1/credential-types/{type}/key", .cardType, for: .frontEnd,
+        "changeCardKey", .post, "/v1/credential-types/{type}/key", .pivCardType, for: .frontEnd,
         "Change the key algorithm of a card type",
         errors: [.credentialUnknown, .credentialState, .credentialConflict], examples: [#"{"key": "aes256"}"#]
     )
@@ -72,6 +72,6 @@ extension API {
         examples: [#"{"add": ["Issued"], "note": "left at the gate"}"#])
 
     package static let setReaderSerials = ManagementOperation<String, SetReaderSerials, CredentialTypeInfo>(
-        "setReaderSerials", .post, "/v1/credential-types/{type}/serials", .cardType, for: .frontEnd,
+        "setReaderSerials", .post, "/v1/credential-types/{type}/serials", .pivCardType, for: .frontEnd,
         "Declare the serial number format of a PIV type", examples: [#"{"serials": "decimal"}"#])
 }

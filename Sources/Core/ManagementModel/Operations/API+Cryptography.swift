@@ -13,18 +13,30 @@ extension API {
             rejected if it is malformed, empty, too long or larger than 1 MiB, or if it asks to reveal \
             keys without permission. If the node cannot derive any item, it returns 503; try another node. \
             Each item counts against the rate limit.
-            """, options: [.cryptographic, .batches], bodyLimit: DiversificationList.bodyBytes,
+            """, result: "Success. In a batch, each item has its own result or problem.",
+        options: [.cryptographic, .batches], bodyLimit: DiversificationList.bodyBytes,
         errors: [.masterKeyUnknown, .revealNotAllowed, .derivationFailed],
         examples: [
             .init(
                 "one", #"{"master": "CMS MK 4099", "method": "an10922", "input": "04782E21801D80"}"#,
-                summary: "One card"),
+                summary: "One card",
+                response: """
+                    {"bits": 256, "kcv": "8B7A1C", "kcvGlobalPlatform": "20F1D4", "master": "CMS MK 4099", \
+                    "method": "an10922"}
+                    """),
             .init(
                 "list",
                 """
                 [{"master": "CMS MK 4099", "method": "an10922", "input": "04782E21801D80"}, {"master": "CMS MK \
                 1", "method": "an10922", "input": "04782E21801D81"}]
-                """, summary: "Several cards"),
+                """, summary: "Several cards, one with an unknown master key",
+                response: """
+                    [{"result": {"bits": 256, "kcv": "8B7A1C", "kcvGlobalPlatform": "20F1D4", "master": "CMS \
+                    MK 4099", "method": "an10922"}}, {"problem": {"code": "master-key-unknown", "detail": "No \
+                    usable master key is labelled 'CMS MK 1'.", "retryable": false, "status": 404, "title": \
+                    "No such master key", "type": "urn:hsmcluster:problem:master-key-unknown", "whatToDo": \
+                    "See 'hsmcluster masterkey list' for the labels. Derivation requires a usable key."}}]
+                    """),
         ])
 
     package static let sign = ManagementOperation<Void, SignData, MadeSignature>(

@@ -32,8 +32,9 @@ extension API {
         description: """
             All nodes open the token temporarily, and one node tests the PIN once. The body is the same as \
             for `addEndpoint`. After the token rejects a PIN, no further login is attempted unless \
-            `pinCorrected` is set. `passed` is true if the endpoint is usable.
-            """, errors: [.endpointExists, .endpointTokenTaken],
+            `pinCorrected` is set.
+            """, result: "The test ran; `passed` is true if the endpoint is usable.",
+        errors: [.endpointExists, .endpointTokenTaken],
         examples: [
             """
             {"name": "hsm-d", "module": "/usr/lib/softhsm/libsofthsm2.so", "token": "pkcs11:token=hsm-d", \

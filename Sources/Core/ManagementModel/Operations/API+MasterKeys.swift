@@ -28,7 +28,8 @@ extension API {
 
     package static let changePassphrase = ManagementOperation<Void, ChangePassphrase, KeyStoreStatus>(
         "changePassphrase", .post, "/v1/key-stores/change-passphrase", .none, for: .custodian,
-        "Change the passphrase of a software key store", errors: [.noKeyStore, .softwareStoreLocked],
+        "Change the passphrase of a software key store", options: .ignoresAsync,
+        errors: [.noKeyStore, .softwareStoreLocked],
         examples: [#"{"name": "System Keystore"}"#])
 
     package static let removeKeyStore = ManagementOperation<Void, NamedKeyStore, [KeyStoreStatus]>(

@@ -20,15 +20,16 @@ extension API {
         examples: [#"{"id": 4, "address": "10.0.0.4:7100", "api": "https://10.0.0.4:7200"}"#])
 
     package static let listSites = ManagementOperation<Void, NoBody, [SiteStatus]>(
-        "listSites", .get, "/v1/sites", .none, for: .everyRole, "List the sites", options: .local)
+        "listSites", .get, "/v1/sites", .none, for: .everyRole, "List the sites", result: "All sites.",
+        options: .local)
 
     package static let declareSiteDown = ManagementOperation<String, NoBody, [SiteStatus]>(
         "declareSiteDown", .post, "/v1/sites/{name}/down", .site, for: .administrator,
-        "Declare a site down, so that new keys need no replica there")
+        "Declare a site down, so that new keys need no replica there", result: "All sites.")
 
     package static let declareSiteUp = ManagementOperation<String, NoBody, [SiteStatus]>(
         "declareSiteUp", .post, "/v1/sites/{name}/up", .site, for: .administrator,
-        "Withdraw the declaration that a site is down")
+        "Withdraw the declaration that a site is down", result: "All sites.")
 
     package static let getBackup = ManagementOperation<Void, NoBody, NoBody>(
         "getBackup", .get, "/v1/backup", .none, for: .rolesOrNode([.administrator]),
@@ -36,7 +37,8 @@ extension API {
         description: """
             The headers HSMCluster-As-Of and HSMCluster-Age-Milliseconds give the log index and age of the \
             backup. Restore it with 'hsmclusterd restore'.
-            """, options: .local, mediaTypes: ["application/octet-stream"], errors: [.notReady])
+            """, result: "The file.", options: .local, mediaTypes: ["application/octet-stream"],
+        errors: [.notReady])
 
     package static let promoteNode = ManagementOperation<NodeID, NoBody, [NodeStatus]>(
         "promoteNode", .post, "/v1/nodes/{id}/promote", .node, for: .administrator,

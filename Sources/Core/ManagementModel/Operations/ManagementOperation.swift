@@ -18,6 +18,7 @@ package struct ManagementOperation<
     ///   - permission: Who may call it.
     ///   - summary: One line for the reference.
     ///   - description: Details for the reference.
+    ///   - result: What the response contains, if its type does not say.
     ///   - status: The HTTP status of a success.
     ///   - options: Deviations from the usual handling.
     ///   - bodyLimit: The maximum size of the request body in bytes.
@@ -27,16 +28,16 @@ package struct ManagementOperation<
     package init(
         _ id: String, _ method: OperationInfo.Method, _ path: String,
         _ parameters: OperationParameters<Parameters>, for permission: Permission, _ summary: String,
-        description: String? = nil, status: Int = 200, options: OperationInfo.Options = [],
+        description: String? = nil, result: String? = nil, status: Int = 200,
+        options: OperationInfo.Options = [],
         bodyLimit: Int = ManagementLimits.bodyBytes, mediaTypes: [String] = [],
         errors: [ManagementError.Code] = [], examples: [OperationInfo.Example] = []
     ) {
         self.parameters = parameters
         info = OperationInfo(
             id: id, method: method, path: path, parameters: parameters.descriptions, permission: permission,
-            summary: summary, description: description, status: status, options: options,
-            bodyLimit: bodyLimit,
-            mediaTypes: mediaTypes, errors: errors, examples: examples)
+            summary: summary, description: description, result: result, status: status, options: options,
+            bodyLimit: bodyLimit, mediaTypes: mediaTypes, errors: errors, examples: examples)
     }
 
     fileprivate init(_ info: OperationInfo, _ parameters: OperationParameters<Parameters>) {

@@ -8,8 +8,8 @@ package struct OperationInfo: Sendable {
     }
 
     package struct Options: OptionSet, Sendable {
-        package let rawValue: UInt8
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        package let rawValue: UInt16
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// Reads only this node's state. Such calls have their own concurrency limit, so that they still work when
         /// all others hang.
@@ -26,6 +26,11 @@ package struct OperationInfo: Sendable {
         package static let staleReads = Self(rawValue: 1 << 5)
         /// Also accepts a list of bodies, and then returns a list.
         package static let batches = Self(rawValue: 1 << 6)
+        /// Documents `Prefer: respond-async` but always waits, as RFC 7240 allows. Released documents list the header,
+        /// so generated clients may pass it.
+        package static let ignoresAsync = Self(rawValue: 1 << 7)
+        /// Documents that a POST with its own route changes nothing and has no request ID.
+        package static let noRequestID = Self(rawValue: 1 << 8)
     }
 
     /// A request body in JSON. An operation's only example needs no name, and can be a string literal.
@@ -33,13 +38,16 @@ package struct OperationInfo: Sendable {
         package var name: String?
         package var json: String
         package var summary: String?
+        /// The response in JSON, where it helps to show one.
+        package var response: String?
 
         package init(stringLiteral json: String) { self.json = json }
 
-        package init(_ name: String, _ json: String, summary: String? = nil) {
+        package init(_ name: String, _ json: String, summary: String? = nil, response: String? = nil) {
             self.name = name
             self.json = json
             self.summary = summary
+            self.response = response
         }
     }
 
@@ -50,6 +58,7 @@ package struct OperationInfo: Sendable {
     package var permission: Permission
     package var summary: String
     package var description: String?
+    package var result: String?
     package var status: Int
     package var options: Options
     package var bodyLimit: Int

@@ -17,7 +17,8 @@ extension OperationParameters where Value == String {
     static var partition: Self { name(example: "web") }
     static var user: Self { name(example: "nginx") }
     static var account: Self { path(.account) { $0 } }
-    static var cardType: Self { path(.cardType) { $0 } }
+    static var cardType: Self { path(.cardType(example: "staff")) { $0 } }
+    static var pivCardType: Self { path(.cardType(example: "token")) { $0 } }
 
     static var keyName: Self {
         let key = ParameterDescription(
@@ -119,8 +120,11 @@ extension OperationParameters where Value == RequestID {
 }
 
 extension OperationParameters where Value == CredentialName {
-    static var card: Self {
-        Self([.cardType, .init("serial", .text(length: 1...64), example: "4F00AA01")]) {
+    static var card: Self { card(exampleType: "staff") }
+    static var pivCard: Self { card(exampleType: "token") }
+
+    private static func card(exampleType: String) -> Self {
+        Self([.cardType(example: exampleType), .init("serial", .text(length: 1...64), example: "4F00AA01")]) {
             CredentialName(type: $0.path["type"] ?? "", serial: $0.path["serial"] ?? "")
         } write: {
             RequestArguments(path: ["type": $0.type, "serial": $0.serial])
@@ -141,6 +145,8 @@ extension OperationParameters where Value == (account: String, id: String) {
 extension ParameterDescription {
     fileprivate static let account = Self(
         "name", .text(length: 1...64), "An account's name.", example: "anna")
-    fileprivate static let cardType = Self(
-        "type", .text(length: 1...32), "The type's name.", example: "staff")
+
+    fileprivate static func cardType(example: String) -> Self {
+        Self("type", .text(length: 1...32), "The type's name.", example: example)
+    }
 }

@@ -1,0 +1,27 @@
+// OpenAPI notes for the types in HSMRequests.swift.
+
+extension ShareEndpoint: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        "Declares a shared key store.",
+        .member("store", "Omit it to withdraw the declaration.", .identifier),
+        .member("with", "Further endpoints.", .maximumCount(63)),
+    ]
+}
+
+extension TokenObject: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        "An object of another application on an HSM.",
+        .member("label", .maximumCount(512)),
+        .member("id", "CKA_ID in hexadecimal.", .maximumCount(1024), .hexadecimal),
+        .member("replicas", "The endpoints that have the key, after its adoption."),
+    ]
+}
+
+extension AdoptObject: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        "The object to adopt.",
+        .member("label", .maximumCount(512)),
+        .member("id", "CKA_ID in hexadecimal.", .maximumCount(1024), .hexadecimal),
+        .member("allowSingleReplica", "Accept a key that cannot be replicated."),
+    ]
+}

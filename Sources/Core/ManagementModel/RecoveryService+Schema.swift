@@ -1,0 +1,34 @@
+// OpenAPI notes for the types in RecoveryService.swift.
+
+extension AddRecoveryKey: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("modulus", "The RSA modulus in hexadecimal. The exponent is 65537.")
+    ]
+}
+
+extension RecoverKeys: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("fromCluster", "Also accepts keys from HSMs that the cluster with this name has managed."),
+        .member("check", "Only lists the quarantined keys."),
+    ]
+}
+
+extension RestoreKey: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("record", "The member `record` of the key in the backup."),
+        .member("copies", "The key, wrapped for the transport key of each endpoint."),
+    ]
+}
+
+extension ChangeKeyState: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("key", "A label or a key number."),
+        .member(
+            "force",
+            """
+            Allows a transition that SP 800-57 does not, to correct a mistake. Also allows \
+            destroying a master key that cards may have received before a restore, and undeleting a \
+            key whose label and CKA_ID are in use.
+            """),
+    ]
+}

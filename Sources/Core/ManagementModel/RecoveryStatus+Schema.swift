@@ -1,0 +1,63 @@
+// OpenAPI notes for the types in RecoveryStatus.swift.
+
+extension RecoverySummary: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("keysAtRisk", "Keys that could no longer be copied after one more HSM failure."),
+        .member("keysStranded", "Keys that lack a replica and have no source."),
+        .member("rotationDueAt", "When the current master key is due for rotation, in seconds since 1970."),
+    ]
+}
+
+extension RecoveryStatus: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("keys", "The number of keys that a backup should contain."),
+        .member("keysToRestore", "Keys that have no source, and so can be copied only from a backup."),
+    ]
+}
+
+extension RecoveryKeyInfo: DocumentedType {
+    package static let schema: [SchemaNote] = [.member("keys", "The number of keys that are wrapped for it.")]
+}
+
+extension TokenOwnerInfo: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("condition", "`owned`, `read-only`, `zeroized`, `swapped` or `unknown`."),
+        .member("transportKey", "Present while keys can be restored to this HSM."),
+    ]
+}
+
+extension RollbackInfo: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("reconciled", "Whether the HSMs have been searched for newer keys.")
+    ]
+}
+
+extension KeyLifecycleInfo: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("number", .format("int64")),
+        .member("kind", "`master`, `application` or `internal`."),
+        .member(
+            "state", "`active`, `suspended`, `deactivated`, `compromised`, `destroyed` or `quarantined`."),
+        .member("recoveryKeys", "The recovery keys for which it is wrapped."),
+        .member("unconfirmed", "The HSMs that have not confirmed its destruction."),
+    ]
+}
+
+extension KeyEventInfo: DocumentedType {
+    package static let schema: [SchemaNote] = [.member("subject", "An endpoint, a recovery key or a state.")]
+}
+
+extension SignedKeyHistory: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member(
+            "report", "A `KeyHistoryReport` in JSON, as text so that the signed bytes are unambiguous.",
+            .containsJSON(KeyHistoryReport.self)),
+        .member(
+            "signature",
+            """
+            ECDSA with SHA-256 over the line \"hsmcluster key history\" and the SHA-256 hash of \
+            `report`: r and s in hexadecimal.
+            """),
+        .member("signer", "The public half of the audit key in PEM."),
+    ]
+}

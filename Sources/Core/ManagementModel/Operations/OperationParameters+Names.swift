@@ -1,4 +1,5 @@
-// Parameters that name the subject of an operation. Where no error is thrown, the catalog decides whether a name exists.
+// Parameters that name the subject of an operation. Where no error is thrown, the catalog decides whether a name
+// exists.
 
 import ClusterModel
 

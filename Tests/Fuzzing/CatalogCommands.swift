@@ -121,7 +121,7 @@ enum CatalogCommandsTarget: FuzzTarget {
         KeyIntent(
             operation: operation, requestID: identifier(&reader),
             keyStore: reader.choice([nil, "HSM", "Other"]), algorithm: reader.choice([.aes256, .aes128]),
-            usage: .derive, comment: "", createdAt: 0,
+            parameters: ResolvedKeyParameters(.init(), defaultUsage: .derive), createdAt: 0,
             highestLabelSeen: reader.choice([0, 4_100, UInt64(Int64.max) - 1, .max]),
             ambiguousLabel: text(&reader))
     }

@@ -14,8 +14,12 @@ enum ManagementRequestsTarget: FuzzTarget {
                 (1...ManagementLimits.keyStoreNameBytes).contains(request.name.utf8.count), "a name's length")
         }
         if let request = checked(GenerateMasterKey.self, data) {
-            hold(request.comment.utf8.count <= ManagementLimits.commentBytes, "a comment is too long")
-            hold(!request.comment.unicodeScalars.contains { $0.isControl }, "a comment has two lines")
+            hold(
+                request.parameters.comment.utf8.count <= ManagementLimits.commentBytes,
+                "a comment is too long")
+            hold(
+                !request.parameters.comment.unicodeScalars.contains { $0.isControl },
+                "a comment has two lines")
         }
         if let request = checked(AddEndpoint.self, data) {
             hold(request.definition.complaint == nil, "a definition that cannot be was accepted")
@@ -97,7 +101,8 @@ enum ManagementRequestsTarget: FuzzTarget {
             endpoints: [endpoint], keyStores: [store], masterKeys: [key], orphans: 1, warnings: ["w"])
         return [
             try seed("key-store", CreateKeyStore(name: "HSM Keystore", minimumReplicas: 2)),
-            try seed("master-key", GenerateMasterKey(algorithm: .aes128, comment: "für Karten")),
+            try seed(
+                "master-key", GenerateMasterKey(algorithm: .aes128, parameters: .init(comment: "für Karten"))),
             try seed("error", ManagementError(.noQuorum, detail: "2 of 5.", requestID: id)),
             try seed("status", status), try seed("master-keys", [key]), try seed("key-stores", [store]),
             Seed(name: "unknown-member", bytes: Array(#"{"name":"a","minimumReplica":1}"#.utf8)),

@@ -246,7 +246,8 @@ private struct World {
                 .addKeyStore(
                     name: "HSM", minimumReplicas: nil, software: nil, requestID: id)
             case 1:
-                .generateKey(.init(requestID: id, keyStore: nil, algorithm: .aes256, comment: "c"))
+                .generateKey(
+                    .init(requestID: id, keyStore: nil, algorithm: .aes256, parameters: .init(comment: "c")))
             case 2: .readCatalog
             case 3: .retryLogin(reader.choice(CatalogScenario.endpoints))
             case 4: decoded(reader.string()) ?? .readCatalog

@@ -48,11 +48,8 @@ extension Catalog {
         let number = try claim(label, on: source.endpoint)
         storeCounters(&changes)
         var key = ManagedKey(
-            operation: intent.operation, requestID: intent.requestID, number: number,
-            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
-            comment: intent.comment,
-            createdAt: intent.createdAt, minimumReplicas: keyStore.minimumReplicas,
-            repairSources: keyStore.repairSources, state: .pending, attempts: [], replicas: [:])
+            intent, number: number, keyStore: keyStore.name, minimumReplicas: keyStore.minimumReplicas,
+            repairSources: keyStore.repairSources)
         key.adopted = source
         key.template = intent.template
         key.labelText = label

@@ -39,11 +39,8 @@ extension Catalog {
         let sequence = hasNoPlace ? nil : nextSequence()
         storeCounters(&changes)
         var key = ManagedKey(
-            operation: intent.operation, requestID: intent.requestID, number: number,
-            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
-            comment: intent.comment,
-            createdAt: intent.createdAt, minimumReplicas: keyStore.minimumReplicas,
-            repairSources: keyStore.repairSources, state: .pending, attempts: [], replicas: [:])
+            intent, number: number, keyStore: keyStore.name, minimumReplicas: keyStore.minimumReplicas,
+            repairSources: keyStore.repairSources)
         key.importedCheckValue = importedCheckValue
         key.sequence = sequence
         key.template = intent.template
@@ -68,7 +65,7 @@ extension Catalog {
     func demandNew(_ intent: KeyIntent) throws(CatalogRefusal) {
         let isTaken = keyStores.values.contains { $0.requestID == intent.requestID }
         guard !isTaken, keys[intent.operation] == nil else { throw .requestConflict(intent.requestID) }
-        try demandBounds(comment: intent.comment)
+        try demandBounds(comment: intent.parameters.value.comment)
     }
 
     private func pendingKey(_ operation: OperationID) throws(CatalogRefusal) -> ManagedKey {

@@ -239,11 +239,9 @@ extension Catalog {
         }
         let identity = KeyIdentity(operation: intent.operation, term: .zero, attempt: 1)
         var key = ManagedKey(
-            operation: intent.operation, requestID: intent.requestID, number: number,
-            kind: .master(keyStore: keyStore.name, algorithm: intent.algorithm, usage: intent.usage),
-            comment: intent.comment,
-            createdAt: intent.createdAt, minimumReplicas: active.isSoftware ? 0 : active.minimumReplicas,
-            repairSources: active.repairSources, state: .pending, attempts: [], replicas: [:])
+            intent, number: number, keyStore: keyStore.name,
+            minimumReplicas: active.isSoftware ? 0 : active.minimumReplicas,
+            repairSources: active.repairSources)
         key.sealed = sealed
         key.sequence = sequence
         key.isFactoryKey = intent.isFactoryKey

@@ -257,5 +257,8 @@ extension Catalog {
 
 extension KeyIntent {
     fileprivate var labelText: String { label.map { "\($0), " } ?? "" }
-    fileprivate var commentText: String { ", \(usage.text)" + (comment.isEmpty ? "" : ", \(comment.quoted)") }
+    fileprivate var commentText: String {
+        let comment = parameters.value.comment
+        return ", \(usage.text)" + (comment.isEmpty ? "" : ", \(comment.quoted)")
+    }
 }

@@ -1,4 +1,5 @@
 import ClusterModel
+import WireFormat
 
 // Key ceremonies with split knowledge. The catalog records who has entered a component, never the component itself.
 
@@ -8,10 +9,9 @@ package struct Ceremony: Hashable, Sendable, Codable {
     package struct Plan: Hashable, Sendable, Codable {
         package var algorithm: KeyAlgorithm
         package var custodians: [String]
-        package var comment = ""
+        @Inlined package var parameters = MasterKeyParameters()
         /// The expected check value of the complete key.
         package var checkValue: [UInt8]?
-        package var usage: KeyUsage?
         /// The name of a supplier's factory key; nil for a master key.
         package var supplier: String?
 
@@ -21,12 +21,12 @@ package struct Ceremony: Hashable, Sendable, Codable {
         }
 
         var summary: String {
-            [
+            let parts = [
                 supplier.map { "the factory key \($0.quoted)" } ?? "a master key", "\(algorithm)",
-                usage?.text ?? "default uses", "custodians \(custodians.joined(separator: "+"))",
+                parameters.usage?.text ?? "default uses", "custodians \(custodians.joined(separator: "+"))",
                 checkValue.map { "KCV \(Hex.encode($0).uppercased())" },
-                comment.isEmpty ? nil : "comment \(comment.quoted)",
-            ].compactMap(\.self).joined(separator: ", ")
+            ]
+            return (parts + parameters.details).compactMap(\.self).joined(separator: ", ")
         }
     }
 

@@ -1,4 +1,5 @@
 import ClusterModel
+import WireFormat
 
 // What the larger commands carry.
 
@@ -41,9 +42,7 @@ package struct KeyIntent: Hashable, Sendable, Codable {
     package var keyStore: String?
     /// What kind of key.
     package var algorithm: KeyAlgorithm
-    package var usage: KeyUsage
-    /// Free text, at most `CatalogLimits.commentBytes`.
-    package var comment: String
+    @Inlined package var parameters: ResolvedKeyParameters
     /// Seconds since 1970.
     package var createdAt: Int64
     /// The highest decimal label number seen on any token in service; 0 when there is none.
@@ -61,8 +60,8 @@ package struct KeyIntent: Hashable, Sendable, Codable {
 
     package init(
         operation: OperationID, requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm,
-        usage: KeyUsage,
-        comment: String, createdAt: Int64, highestLabelSeen: UInt64, ambiguousLabel: String?,
+        parameters: ResolvedKeyParameters, createdAt: Int64, highestLabelSeen: UInt64,
+        ambiguousLabel: String?,
         numbering: KeyLabel.Numbering? = nil
     ) {
         self.numbering = numbering
@@ -70,12 +69,13 @@ package struct KeyIntent: Hashable, Sendable, Codable {
         self.requestID = requestID
         self.keyStore = keyStore
         self.algorithm = algorithm
-        self.usage = usage
-        self.comment = comment
+        self.parameters = parameters
         self.createdAt = createdAt
         self.highestLabelSeen = highestLabelSeen
         self.ambiguousLabel = ambiguousLabel
     }
+
+    package var usage: KeyUsage { parameters.usage }
 }
 
 /// How the one try of a PIN ended.

@@ -34,10 +34,11 @@ extension KeyUsage {
 extension KeyIntent {
     var summary: String {
         let kind = isFactoryKey == true ? "a supplier's factory key" : "a master key"
-        return [
+        let parts = [
             kind + (label.map { " \($0.quoted)" } ?? ""), "\(algorithm)", usage.text,
-            keyStore.map { "key store \($0.quoted)" }, comment.isEmpty ? nil : "comment \(comment.quoted)",
-        ].compactMap(\.self).joined(separator: ", ")
+            keyStore.map { "key store \($0.quoted)" },
+        ]
+        return (parts + parameters.value.details).compactMap(\.self).joined(separator: ", ")
     }
 }
 

@@ -3,45 +3,47 @@
 import ClusterModel
 
 /// The body of POST /v1/ceremonies.
-package struct StartCeremony: CheckedBody {
-    package var algorithm: String
-    package var custodians: [String]
-    package var comment: String?
-    /// The expected check value of the complete key, in hexadecimal.
-    package var checkValue: String?
-    @JSONMember<Uses?> package var use: [String]?
-    package var supplier: String?
+package struct StartCeremony: MasterKeyBody {
+    package struct Source: CheckedBody {
+        package var algorithm: String
+        package var custodians: [String]
+        /// The expected check value of the complete key, in hexadecimal.
+        package var checkValue: String?
+        package var supplier: String?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable {
-        case algorithm, custodians, comment, checkValue, use, supplier
-    }
-
-    package init(algorithm: String, custodians: [String]) {
-        self.algorithm = algorithm
-        self.custodians = custodians
-    }
-
-    package func validate() throws(ManagementError) {
-        try GenerateMasterKey(algorithm: KeyAlgorithm.parse(algorithm), comment: comment ?? "").validate()
-        try SupplierKeyName.check(supplier)
-        guard (2...CeremonyLimits.components).contains(custodians.count),
-            Set(custodians).count == custodians.count
-        else {
-            throw .invalid(
-                "the list of custodians is not valid",
-                "Name 2 to \(CeremonyLimits.components) different accounts.")
+        package enum CodingKeys: String, CodingKey, CaseIterable {
+            case algorithm, custodians, checkValue, supplier
         }
-        for name in custodians { try AccessLimits.validate(name: name) }
-        if let checkValue, !CeremonyLimits.checkValueBytes.contains(Hex.decode(checkValue)?.count ?? 0) {
-            throw .invalid("checkValue is not valid", "Write 6 to 16 hexadecimal digits.")
+
+        package func validate() throws(ManagementError) {
+            _ = try KeyAlgorithm.parse(algorithm)
+            try SupplierKeyName.check(supplier)
+            guard (2...CeremonyLimits.components).contains(custodians.count),
+                Set(custodians).count == custodians.count
+            else {
+                throw .invalid(
+                    "the list of custodians is not valid",
+                    "Name 2 to \(CeremonyLimits.components) different accounts.")
+            }
+            for name in custodians { try AccessLimits.validate(name: name) }
+            if let checkValue, !CeremonyLimits.checkValueBytes.contains(Hex.decode(checkValue)?.count ?? 0) {
+                throw .invalid("checkValue is not valid", "Write 6 to 16 hexadecimal digits.")
+            }
         }
     }
 
-    package enum Uses: MemberFormat {
-        package static func parse(_ words: [String]) throws(ManagementError) -> [String] {
-            try KeyUsage(words: words).words
-        }
-        package static func json(_ words: [String]) -> [String]? { words }
+    package var source: Source
+    package var common: MasterKeyMembers
+
+    package init(source: Source, common: MasterKeyMembers) { (self.source, self.common) = (source, common) }
+
+    package init(
+        algorithm: String, custodians: [String], parameters: MasterKeyParameters = .init(),
+        checkValue: String? = nil, supplier: String? = nil
+    ) {
+        source = Source(
+            algorithm: algorithm, custodians: custodians, checkValue: checkValue, supplier: supplier)
+        common = MasterKeyMembers(parameters)
     }
 }
 

@@ -3,65 +3,61 @@
 import ClusterModel
 
 /// The body of POST /v1/master-keys/import-wrapped.
-package struct ImportWrappedKey: CheckedBody {
-    @JSONMember<KeyAlgorithm> package var algorithm: KeyAlgorithm
-    /// What the operator wants to remember.
-    @JSONMember<Format.Text> package var comment: String
-    /// The wrapped key.
-    @JSONMember<Bytes> package var wrapped: [UInt8]
-    @JSONMember<ForeignWrapping> package var wrapping: ForeignWrapping
-    /// The label of the key that unwraps it, on the HSM.
-    package var wrappingKey: String
-    /// The key's check value, three to eight bytes.
-    @JSONMember<Bytes> package var checkValue: [UInt8]
-    /// The endpoint that has the wrapping key; nil for whichever has it.
-    package var endpoint: EndpointName?
-    /// What the key may do; nil for what the key store says.
-    @JSONMember<KeyUsage?> package var use: KeyUsage?
-    /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
-    package var supplier: String?
+package struct ImportWrappedKey: MasterKeyBody {
+    package struct Source: CheckedBody {
+        @JSONMember<KeyAlgorithm> package var algorithm: KeyAlgorithm
+        /// The wrapped key.
+        @JSONMember<Bytes> package var wrapped: [UInt8]
+        @JSONMember<ForeignWrapping> package var wrapping: ForeignWrapping
+        /// The label of the key that unwraps it, on the HSM.
+        package var wrappingKey: String
+        /// The key's check value, three to eight bytes.
+        @JSONMember<Bytes> package var checkValue: [UInt8]
+        /// The endpoint that has the wrapping key; nil for whichever has it.
+        package var endpoint: EndpointName?
+        /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
+        package var supplier: String?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable {
-        case algorithm, comment, wrapped, wrapping, wrappingKey, checkValue, endpoint, use, supplier
+        package enum CodingKeys: String, CodingKey, CaseIterable {
+            case algorithm, wrapped, wrapping, wrappingKey, checkValue, endpoint, supplier
+        }
+
+        /// Throws `invalid-request` when a value is out of bounds.
+        package func validate() throws(ManagementError) {
+            try SupplierKeyName.check(supplier)
+            guard (16...WrappedMasterKey.wrappedBytes).contains(wrapped.count) else {
+                throw .invalid(
+                    "the wrapped key has \(wrapped.count) bytes",
+                    "Provide 16 to \(WrappedMasterKey.wrappedBytes) bytes.")
+            }
+            try ImportWrappedKey.check(label: wrappingKey, "the wrapping key's label")
+            let allowed = CeremonyLimits.checkValueBytes
+            guard allowed.contains(checkValue.count) else {
+                throw .invalid(
+                    "the check value has \(checkValue.count) bytes",
+                    """
+                    Provide the first \(allowed.lowerBound) to \(allowed.upperBound) bytes of an encrypted zero \
+                    block.
+                    """
+                )
+            }
+        }
     }
 
-    /// Puts a request together. `validate` tells whether it is acceptable.
+    package var source: Source
+    package var common: MasterKeyMembers
+
+    package init(source: Source, common: MasterKeyMembers) { (self.source, self.common) = (source, common) }
+
     package init(
-        algorithm: KeyAlgorithm, comment: String = "", wrapped: [UInt8], wrapping: ForeignWrapping,
-        wrappingKey: String, checkValue: [UInt8], endpoint: EndpointName? = nil, use: KeyUsage? = nil,
+        algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(), wrapped: [UInt8],
+        wrapping: ForeignWrapping, wrappingKey: String, checkValue: [UInt8], endpoint: EndpointName? = nil,
         supplier: String? = nil
     ) {
-        self.use = use
-        self.supplier = supplier
-        self.algorithm = algorithm
-        self.comment = comment
-        self.wrapped = wrapped
-        self.wrapping = wrapping
-        self.wrappingKey = wrappingKey
-        self.checkValue = checkValue
-        self.endpoint = endpoint
-    }
-
-    /// Throws `invalid-request` when a value is out of bounds.
-    package func validate() throws(ManagementError) {
-        try GenerateMasterKey(algorithm: algorithm, comment: comment).validate()
-        try SupplierKeyName.check(supplier)
-        guard (16...WrappedMasterKey.wrappedBytes).contains(wrapped.count) else {
-            throw .invalid(
-                "the wrapped key has \(wrapped.count) bytes",
-                "Provide 16 to \(WrappedMasterKey.wrappedBytes) bytes.")
-        }
-        try Self.check(label: wrappingKey, "the wrapping key's label")
-        let allowed = CeremonyLimits.checkValueBytes
-        guard allowed.contains(checkValue.count) else {
-            throw .invalid(
-                "the check value has \(checkValue.count) bytes",
-                """
-                Provide the first \(allowed.lowerBound) to \(allowed.upperBound) bytes of an encrypted zero \
-                block.
-                """
-            )
-        }
+        source = Source(
+            algorithm: algorithm, wrapped: wrapped, wrapping: wrapping, wrappingKey: wrappingKey,
+            checkValue: checkValue, endpoint: endpoint, supplier: supplier)
+        common = MasterKeyMembers(parameters)
     }
 
     static func check(label: String, _ what: String) throws(ManagementError) {
@@ -140,51 +136,50 @@ package struct DiscoveredKey: Hashable, Sendable, Codable {
 }
 
 /// The body of POST /v1/master-keys/adopt.
-package struct AdoptMasterKey: CheckedBody {
-    package var endpoint: EndpointName
-    /// The label as `discover` shows it.
-    package var label: String
-    /// The CKA_ID in hexadecimal; nil when only one key there bears the label.
-    package var id: String?
-    /// The algorithm; nil when the token tells it.
-    @JSONMember<KeyAlgorithm?> package var algorithm: KeyAlgorithm?
-    /// The check value, as whoever made the key has it on paper.
-    @JSONMember<Uppercase> package var checkValue: String
-    /// What the operator wants to remember.
-    @JSONMember<Format.Text> package var comment: String
-    /// What the key may do; nil for what the key store says.
-    @JSONMember<KeyUsage?> package var use: KeyUsage?
+package struct AdoptMasterKey: MasterKeyBody {
+    package struct Source: CheckedBody {
+        package var endpoint: EndpointName
+        /// The label as `discover` shows it.
+        package var label: String
+        /// The CKA_ID in hexadecimal; nil when only one key there bears the label.
+        package var id: String?
+        /// The algorithm; nil when the token tells it.
+        @JSONMember<KeyAlgorithm?> package var algorithm: KeyAlgorithm?
+        /// The check value, as whoever made the key has it on paper.
+        @JSONMember<Uppercase> package var checkValue: String
 
-    package enum CodingKeys: String, CodingKey, CaseIterable {
-        case endpoint, label, id, algorithm, checkValue, comment, use
+        package enum CodingKeys: String, CodingKey, CaseIterable {
+            case endpoint, label, id, algorithm, checkValue
+        }
+
+        /// Throws `invalid-request` when a value is out of bounds.
+        package func validate() throws(ManagementError) {
+            try ImportWrappedKey.check(label: label, "the label")
+            guard Hex.decode(checkValue)?.count == 3 else {
+                throw .invalid(
+                    "the check value is not six hexadecimal digits", "Use the value shown by 'discover'.")
+            }
+            guard
+                id.map({ Hex.decode($0).map { $0.count <= EndpointLimits.attributeBytes } ?? false }) ?? true
+            else {
+                throw .invalid("the id is not hexadecimal, or too long", "Use the value shown by 'discover'.")
+            }
+        }
     }
 
-    /// Puts a request together. `validate` tells whether it is acceptable.
+    package var source: Source
+    package var common: MasterKeyMembers
+
+    package init(source: Source, common: MasterKeyMembers) { (self.source, self.common) = (source, common) }
+
     package init(
         endpoint: EndpointName, label: String, id: String? = nil, algorithm: KeyAlgorithm? = nil,
-        checkValue: String, comment: String = "", use: KeyUsage? = nil
+        checkValue: String, parameters: MasterKeyParameters = .init()
     ) {
-        self.use = use
-        self.endpoint = endpoint
-        self.label = label
-        self.id = id
-        self.algorithm = algorithm
-        self.checkValue = checkValue.uppercased()
-        self.comment = comment
-    }
-
-    /// Throws `invalid-request` when a value is out of bounds.
-    package func validate() throws(ManagementError) {
-        try GenerateMasterKey(algorithm: algorithm ?? .aes256, comment: comment).validate()
-        try ImportWrappedKey.check(label: label, "the label")
-        guard Hex.decode(checkValue)?.count == 3 else {
-            throw .invalid(
-                "the check value is not six hexadecimal digits", "Use the value shown by 'discover'.")
-        }
-        guard id.map({ Hex.decode($0).map { $0.count <= EndpointLimits.attributeBytes } ?? false }) ?? true
-        else {
-            throw .invalid("the id is not hexadecimal, or too long", "Use the value shown by 'discover'.")
-        }
+        source = Source(
+            endpoint: endpoint, label: label, id: id, algorithm: algorithm,
+            checkValue: checkValue.uppercased())
+        common = MasterKeyMembers(parameters)
     }
 
     package enum Uppercase: MemberFormat {

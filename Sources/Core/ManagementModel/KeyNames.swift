@@ -18,7 +18,7 @@ package struct CommentMasterKey: CheckedBody {
 
     /// Throws `invalid-request` when the comment is out of bounds.
     package func validate() throws(ManagementError) {
-        try GenerateMasterKey(algorithm: .aes256, comment: comment).validate()
+        try MasterKeyMembers(MasterKeyParameters(comment: comment)).validate()
     }
 }
 

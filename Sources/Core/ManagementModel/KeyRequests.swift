@@ -4,74 +4,72 @@
 import ClusterModel
 
 /// The body of POST /v1/master-keys/import.
-package struct ImportMasterKey: CheckedBody {
-    /// The algorithm; in JSON `aes128`, `aes192`, `aes256`, `des-ede2` or `des-ede3`, in either case.
-    @JSONMember<KeyAlgorithm> private var namedAlgorithm: KeyAlgorithm
-    /// What the operator wants to remember; no control characters, at most 256 bytes.
-    @JSONMember<Format.Text> package var comment: String
-    /// The components; the key is their exclusive or.
-    @JSONMember<Components> package var components: [KeyComponent]
-    /// The check value that the whole key must have; nil where nobody knows it.
-    @JSONMember<CheckValue?> package var checkValue: [UInt8]?
-    /// What the key may do; nil for what the key store says.
-    @JSONMember<KeyUsage?> package var use: KeyUsage?
-    /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
-    package var supplier: String?
+package struct ImportMasterKey: MasterKeyBody {
+    package struct Source: CheckedBody {
+        /// The algorithm; in JSON `aes128`, `aes192`, `aes256`, `des-ede2` or `des-ede3`, in either case.
+        @JSONMember<KeyAlgorithm> fileprivate var namedAlgorithm: KeyAlgorithm
+        /// The components; the key is their exclusive or.
+        @JSONMember<Components> package var components: [KeyComponent]
+        /// The check value that the whole key must have; nil where nobody knows it.
+        @JSONMember<CheckValue?> package var checkValue: [UInt8]?
+        /// What a supplier's factory key is called, which never becomes the key in use; nil for a master key.
+        package var supplier: String?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable {
-        case namedAlgorithm = "algorithm"
-        case comment, components, checkValue, use, supplier
-    }
-
-    /// Puts a request together. `validate` tells whether it is acceptable.
-    package init(
-        algorithm: KeyAlgorithm, comment: String = "", components: [KeyComponent],
-        checkValue: [UInt8]? = nil, use: KeyUsage? = nil, supplier: String? = nil
-    ) {
-        self.use = use
-        self.supplier = supplier
-        self.checkValue = checkValue
-        namedAlgorithm = algorithm
-        self.comment = comment
-        self.components = components
-        namedAlgorithm = self.algorithm
-    }
-
-    /// Triple DES with components of 16 bytes is the two-key form, whichever form the request names.
-    package var algorithm: KeyAlgorithm {
-        let isTwoKey = namedAlgorithm == .desEDE3 && components.allSatisfy { $0.value.count == 16 }
-        return isTwoKey && !components.isEmpty ? .desEDE2 : namedAlgorithm
-    }
-
-    /// Throws `invalid-request` or `component-refused` when a value is out of bounds.
-    package func validate() throws(ManagementError) {
-        try GenerateMasterKey(algorithm: algorithm, comment: comment).validate()
-        try SupplierKeyName.check(supplier)
-        guard (1...CeremonyLimits.components).contains(components.count) else {
-            throw .invalid(
-                "there are \(components.count) components",
-                "Provide 1 to \(CeremonyLimits.components) components, each in a separate file.")
+        package enum CodingKeys: String, CodingKey, CaseIterable {
+            case namedAlgorithm = "algorithm"
+            case components, checkValue, supplier
         }
-        for (index, component) in components.enumerated() {
-            guard component.value.count == algorithm.keyBytes else {
+
+        /// Triple DES with components of 16 bytes is the two-key form, whichever form the request names.
+        package var algorithm: KeyAlgorithm {
+            let isTwoKey = namedAlgorithm == .desEDE3 && components.allSatisfy { $0.value.count == 16 }
+            return isTwoKey && !components.isEmpty ? .desEDE2 : namedAlgorithm
+        }
+
+        /// Throws `invalid-request` or `component-refused` when a value is out of bounds.
+        package func validate() throws(ManagementError) {
+            try SupplierKeyName.check(supplier)
+            guard (1...CeremonyLimits.components).contains(components.count) else {
+                throw .invalid(
+                    "there are \(components.count) components",
+                    "Provide 1 to \(CeremonyLimits.components) components, each in a separate file.")
+            }
+            for (index, component) in components.enumerated() {
+                guard component.value.count == algorithm.keyBytes else {
+                    throw ManagementError(
+                        .componentRefused,
+                        detail: "Component \(index + 1) has \(component.value.count) bytes; "
+                            + "\(algorithm.displayName) has \(algorithm.keyBytes).")
+                }
+                try Self.check(component.checkValue, "component \(index + 1)")
+            }
+            if let checkValue { try Self.check(checkValue, "the whole key") }
+        }
+
+        private static func check(_ checkValue: [UInt8], _ what: String) throws(ManagementError) {
+            let allowed = CeremonyLimits.checkValueBytes
+            guard allowed.contains(checkValue.count) else {
                 throw ManagementError(
                     .componentRefused,
-                    detail: "Component \(index + 1) has \(component.value.count) bytes; "
-                        + "\(algorithm.displayName) has \(algorithm.keyBytes).")
+                    detail: "The check value of \(what) has \(checkValue.count) bytes, "
+                        + "not \(allowed.lowerBound) to \(allowed.upperBound).")
             }
-            try Self.check(component.checkValue, "component \(index + 1)")
         }
-        if let checkValue { try Self.check(checkValue, "the whole key") }
     }
 
-    private static func check(_ checkValue: [UInt8], _ what: String) throws(ManagementError) {
-        let allowed = CeremonyLimits.checkValueBytes
-        guard allowed.contains(checkValue.count) else {
-            throw ManagementError(
-                .componentRefused,
-                detail: "The check value of \(what) has \(checkValue.count) bytes, "
-                    + "not \(allowed.lowerBound) to \(allowed.upperBound).")
-        }
+    package var source: Source
+    package var common: MasterKeyMembers
+
+    package init(source: Source, common: MasterKeyMembers) { (self.source, self.common) = (source, common) }
+
+    package init(
+        algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(), components: [KeyComponent],
+        checkValue: [UInt8]? = nil, supplier: String? = nil
+    ) {
+        source = Source(
+            namedAlgorithm: algorithm, components: components, checkValue: checkValue, supplier: supplier)
+        common = MasterKeyMembers(parameters)
+        source.namedAlgorithm = source.algorithm
     }
 
     package enum CheckValue: HexFormat {

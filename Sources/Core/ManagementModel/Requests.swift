@@ -70,38 +70,26 @@ package struct CreateKeyStore: CheckedBody {
 }
 
 /// The body of POST /v1/master-keys.
-package struct GenerateMasterKey: CheckedBody {
-    /// The algorithm; in JSON `aes128`, `aes256` or `des-ede3`, in either case.
-    @JSONMember<KeyAlgorithm.Generated> package var algorithm: KeyAlgorithm
-    /// What the operator wants to remember; no control characters, at most 256 bytes.
-    @JSONMember<Format.Text> package var comment: String
-    /// The kind of key store that makes it; nil for that of the active one.
-    @JSONMember<KeyStoreKind?> package var kind: KeyStoreKind?
-    /// What the key may do; nil for what the key store says.
-    @JSONMember<KeyUsage?> package var use: KeyUsage?
+package struct GenerateMasterKey: MasterKeyBody {
+    package struct Source: CheckedBody {
+        /// The algorithm; in JSON `aes128`, `aes256` or `des-ede3`, in either case.
+        @JSONMember<KeyAlgorithm.Generated> package var algorithm: KeyAlgorithm
+        /// The kind of key store that makes it; nil for that of the active one.
+        @JSONMember<KeyStoreKind?> package var kind: KeyStoreKind?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case algorithm, comment, kind, use }
-
-    /// Puts a request together. `validate` tells whether it is acceptable.
-    package init(
-        algorithm: KeyAlgorithm, comment: String = "", kind: KeyStoreKind? = nil, use: KeyUsage? = nil
-    ) {
-        self.use = use
-        self.algorithm = algorithm
-        self.comment = comment
-        self.kind = kind
+        package enum CodingKeys: String, CodingKey, CaseIterable { case algorithm, kind }
     }
 
-    /// Throws `invalid-request` when a value is out of bounds.
-    package func validate() throws(ManagementError) {
-        guard comment.utf8.count <= ManagementLimits.commentBytes else {
-            throw .invalid(
-                "comment has \(comment.utf8.count) bytes",
-                "Shorten it to \(ManagementLimits.commentBytes) bytes.")
-        }
-        guard comment.unicodeScalars.allSatisfy({ !$0.isControl }) else {
-            throw .invalid("comment contains a control character", "Use a single line without tabs.")
-        }
+    package var source: Source
+    package var common: MasterKeyMembers
+
+    package init(source: Source, common: MasterKeyMembers) { (self.source, self.common) = (source, common) }
+
+    package init(
+        algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(), kind: KeyStoreKind? = nil
+    ) {
+        source = Source(algorithm: algorithm, kind: kind)
+        common = MasterKeyMembers(parameters)
     }
 }
 

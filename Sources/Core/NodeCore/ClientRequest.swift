@@ -1,5 +1,6 @@
 import ClusterModel
 import KeyCatalog
+import WireFormat
 
 // What a client may ask of the cluster through any node. Every request that changes something carries an
 // identifier of the client's choice, so that asking again (after a lost answer, through another node, of
@@ -70,21 +71,19 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var requestID: RequestID
         /// What kind of key.
         package var algorithm: KeyAlgorithm
-        /// Free text.
-        package var comment: String
+        @Inlined package var parameters: MasterKeyParameters
         /// Where it is.
         package var source: ManagedKey.AdoptedFrom
         /// What it must prove to be.
         package var keyCheckValue: String
-        /// What it may do; nil for what the key store says. Nodes of before do not say.
-        package var usage: KeyUsage?
         package init(
-            requestID: RequestID, algorithm: KeyAlgorithm, comment: String, source: ManagedKey.AdoptedFrom,
+            requestID: RequestID, algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(),
+            source: ManagedKey.AdoptedFrom,
             keyCheckValue: String
         ) {
             self.requestID = requestID
             self.algorithm = algorithm
-            self.comment = comment
+            self.parameters = parameters
             self.source = source
             self.keyCheckValue = keyCheckValue
         }
@@ -96,26 +95,24 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var requestID: RequestID
         /// What kind of key.
         package var algorithm: KeyAlgorithm
-        /// Free text.
-        package var comment: String
+        @Inlined package var parameters: MasterKeyParameters
         /// The key; its operation names it in the catalog.
         package var sealed: SealedKey
         /// What the vault proved about it.
         package var proof: KeyProof
         /// Whether it was put together from components.
         package var isImported: Bool
-        /// What it may do; nil for what the key store says. Nodes of before do not say.
-        package var usage: KeyUsage?
         /// The label of a supplier's factory key; nil for a master key.
         package var factoryLabel: String?
         package init(
-            requestID: RequestID, algorithm: KeyAlgorithm, comment: String, sealed: SealedKey,
+            requestID: RequestID, algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(),
+            sealed: SealedKey,
             proof: KeyProof,
             isImported: Bool
         ) {
             self.requestID = requestID
             self.algorithm = algorithm
-            self.comment = comment
+            self.parameters = parameters
             self.sealed = sealed
             self.proof = proof
             self.isImported = isImported
@@ -142,14 +139,11 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var keyStore: String?
         /// What kind of key.
         package var algorithm: KeyAlgorithm
-        /// Free text.
-        package var comment: String
+        @Inlined package var parameters: MasterKeyParameters
         /// What the key must prove to be.
         package var keyCheckValue: String
         /// The key for each endpoint, by name.
         package var packages: [Package]
-        /// What it may do; nil for what the key store says. Nodes of before do not say.
-        package var usage: KeyUsage?
         /// The label of a supplier's factory key; nil for a master key.
         package var factoryLabel: String?
 
@@ -165,13 +159,14 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         }
 
         package init(
-            requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm, comment: String,
+            requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm,
+            parameters: MasterKeyParameters = .init(),
             keyCheckValue: String, packages: [Package]
         ) {
             self.requestID = requestID
             self.keyStore = keyStore
             self.algorithm = algorithm
-            self.comment = comment
+            self.parameters = parameters
             self.keyCheckValue = keyCheckValue
             self.packages = packages
         }
@@ -185,23 +180,20 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var keyStore: String?
         /// What kind of key.
         package var algorithm: KeyAlgorithm
-        /// Free text.
-        package var comment: String
-        /// What it may do; nil for what its key store says. Nodes of before do not say.
-        package var usage: KeyUsage?
+        @Inlined package var parameters: MasterKeyParameters
         /// What an application wants it to be: its label and what else reads back. Nil for the next number.
         package var template: [ObjectAttribute]?
         /// The label of a supplier's factory key; nil for a master key.
         package var factoryLabel: String?
         package init(
-            requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm, comment: String,
-            usage: KeyUsage? = nil, template: [ObjectAttribute]? = nil
+            requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm,
+            parameters: MasterKeyParameters = .init(),
+            template: [ObjectAttribute]? = nil
         ) {
             self.requestID = requestID
             self.keyStore = keyStore
             self.algorithm = algorithm
-            self.comment = comment
-            self.usage = usage
+            self.parameters = parameters
             self.template = template
         }
 

@@ -141,7 +141,8 @@ private struct MapContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
         try superDecoder(forKey: key).unkeyedContainer()
     }
 
-    func superDecoder() throws -> any Decoder { ItemDecoder(item: try demand("super")) }
+    /// Reads from the same map; see `Inlined`.
+    func superDecoder() throws -> any Decoder { ItemDecoder(item: map) }
     func superDecoder(forKey key: Key) throws -> any Decoder {
         ItemDecoder(item: try demand(key.stringValue))
     }

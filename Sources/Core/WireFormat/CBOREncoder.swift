@@ -146,7 +146,8 @@ private struct ItemEncoder: Encoder {
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
         let number = output.container(isMap: true, depth: depth, begin: begin)
-        return KeyedEncodingContainer(MapContainer<Key>(output: output, depth: depth, number: number))
+        return KeyedEncodingContainer(
+            MapContainer<Key>(output: output, depth: depth, number: number, start: begin))
     }
 
     func unkeyedContainer() -> any UnkeyedEncodingContainer {
@@ -164,6 +165,7 @@ private struct MapContainer<Key: CodingKey>: KeyedEncodingContainerProtocol {
     let output: Output
     let depth: Int
     let number: Int
+    let start: Int
     var codingPath: [any CodingKey] { [] }
 
     private func begin(_ key: String) { output.begin(key, depth: depth, number: number) }
@@ -188,7 +190,8 @@ private struct MapContainer<Key: CodingKey>: KeyedEncodingContainerProtocol {
         child(key.stringValue).unkeyedContainer()
     }
 
-    func superEncoder() -> any Encoder { child("super") }
+    /// Writes into the same map; see `Inlined`.
+    func superEncoder() -> any Encoder { ItemEncoder(output: output, depth: depth, begin: start) }
     func superEncoder(forKey key: Key) -> any Encoder { child(key.stringValue) }
 
     private func child(_ key: String) -> ItemEncoder {

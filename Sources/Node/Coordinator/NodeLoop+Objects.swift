@@ -185,7 +185,7 @@ extension ClientRequest {
         let packages = zip(targets, packaged.packages).map { ImportKey.Package(endpoint: $0.name, key: $1) }
         self = .importObject(
             ImportKey(
-                requestID: id, keyStore: nil, algorithm: key.masterAlgorithm ?? .aes256, comment: "",
+                requestID: id, keyStore: nil, algorithm: key.masterAlgorithm ?? .aes256,
                 keyCheckValue: packaged.proof.keyCheckValue, packages: packages), kept)
     }
 }

@@ -16,7 +16,9 @@ enum CatalogScenario {
     static func intent(_ operation: Int) -> KeyIntent {
         KeyIntent(
             operation: identifiers[operation], requestID: identifiers[operation], keyStore: nil,
-            algorithm: .aes256, usage: .derive, comment: "key \(operation)", createdAt: 1_700_000_000,
+            algorithm: .aes256,
+            parameters: ResolvedKeyParameters(.init(comment: "key \(operation)"), defaultUsage: .derive),
+            createdAt: 1_700_000_000,
             highestLabelSeen: 0, ambiguousLabel: nil)
     }
 

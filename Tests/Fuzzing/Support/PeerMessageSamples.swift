@@ -103,7 +103,11 @@ enum PeerMessageSamples {
                 .addKeyStore(
                     name: "HSM", minimumReplicas: 2, software: nil, requestID: id)
             ),
-            ("key", .generateKey(.init(requestID: id, keyStore: nil, algorithm: .aes128, comment: "c"))),
+            (
+                "key",
+                .generateKey(
+                    .init(requestID: id, keyStore: nil, algorithm: .aes128, parameters: .init(comment: "c")))
+            ),
             ("read", .readCatalog), ("retry", .retryLogin(name)),
             ("claim", .claimLogin(name, node: NodeID(2))),
             ("login", .reportLogin(name, node: NodeID(2), outcome: .revoked)),

@@ -86,7 +86,7 @@ extension Simulation {
         key.isImported = true
         return .importObject(
             ClientRequest.ImportKey(
-                requestID: request, keyStore: nil, algorithm: .aes256, comment: "",
+                requestID: request, keyStore: nil, algorithm: .aes256,
                 keyCheckValue: Self.proof(of: secret, request.challenge).keyCheckValue,
                 packages: packages(of: secret)), key)
     }

@@ -80,7 +80,7 @@ extension Simulation {
         expect(of: number, by: now + 30_000_000) {
             .generate(
                 ClientRequest.GenerateKey(
-                    requestID: $0.freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256, comment: "")
+                    requestID: $0.freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256)
             )
         }
     }

@@ -66,7 +66,7 @@ extension CatalogHistory {
                 generateOutcome(of: request, operation.reply))
         case .importKey(let imported):
             let request = ClientRequest.GenerateKey(
-                requestID: imported.requestID, keyStore: nil, algorithm: imported.algorithm, comment: "")
+                requestID: imported.requestID, keyStore: nil, algorithm: imported.algorithm)
             generate(
                 request: "\(request.requestID)", variant: request.algorithm.rawValue, asked: asked,
                 answered: answered, generateOutcome(of: request, operation.reply))

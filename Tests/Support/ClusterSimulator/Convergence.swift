@@ -172,8 +172,7 @@ extension Simulation {
                 expect(of: number, by: end) {
                     .generate(
                         ClientRequest.GenerateKey(
-                            requestID: $0.freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256,
-                            comment: ""))
+                            requestID: $0.freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256))
                 }
             }
             expect(of: number, by: end) { _ in .read }

@@ -113,7 +113,7 @@ extension Simulation {
         let secret = newSecret()
         return .sealKey(
             ClientRequest.SealKey(
-                requestID: freshIdentifier(of: 8, nil), algorithm: .aes256, comment: "",
+                requestID: freshIdentifier(of: 8, nil), algorithm: .aes256,
                 sealed: SealedKey(
                     operation: operation, algorithm: .aes256, value: Self.sealed(secret, software),
                     saltMark: software.saltMark), proof: Self.proof(of: secret, operation.challenge),
@@ -125,7 +125,7 @@ extension Simulation {
         let secret = newSecret()
         return .importKey(
             ClientRequest.ImportKey(
-                requestID: freshIdentifier(of: 9, nil), keyStore: nil, algorithm: .aes128, comment: "",
+                requestID: freshIdentifier(of: 9, nil), keyStore: nil, algorithm: .aes128,
                 keyCheckValue: Self.proof(of: secret, []).keyCheckValue, packages: packages(of: secret)))
     }
 

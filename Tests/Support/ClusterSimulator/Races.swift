@@ -174,7 +174,7 @@ extension Simulation {
     private func askForKey(of number: Int) {
         guard isFaulty else { return }
         let request = ClientRequest.GenerateKey(
-            requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256)
         ask(.generate(request), of: number, client: nil)
     }
 

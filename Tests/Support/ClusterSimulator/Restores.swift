@@ -123,7 +123,9 @@ extension Simulation {
 
     private func newKey() -> ClientRequest {
         .generateKey(
-            .init(requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256, comment: "new"))
+            .init(
+                requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256,
+                parameters: .init(comment: "new")))
     }
 
     private func generateAnother(besides acknowledged: [ManagedKey]) {

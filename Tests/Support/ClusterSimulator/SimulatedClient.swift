@@ -90,8 +90,7 @@ extension Simulation {
         }
         let request = ClientRequest.GenerateKey(
             requestID: freshIdentifier(of: 2, nil), keyStore: nil,
-            algorithm: dice.pick(KeyAlgorithm.generated),
-            comment: "")
+            algorithm: dice.pick(KeyAlgorithm.generated))
         clients[number].open.append(request)
         return .generate(request)
     }

@@ -66,7 +66,8 @@ extension ScriptedCluster {
         _ request: ImportWrappedKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
         try await generateMasterKey(
-            GenerateMasterKey(algorithm: request.algorithm, comment: request.comment), requestID: requestID)
+            GenerateMasterKey(algorithm: request.algorithm, parameters: request.parameters),
+            requestID: requestID)
     }
 
     /// One key of another program.
@@ -84,7 +85,7 @@ extension ScriptedCluster {
         _ request: AdoptMasterKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
         try await generateMasterKey(
-            GenerateMasterKey(algorithm: request.algorithm ?? .aes256, comment: request.comment),
+            GenerateMasterKey(algorithm: request.algorithm ?? .aes256, parameters: request.parameters),
             requestID: requestID)
     }
 

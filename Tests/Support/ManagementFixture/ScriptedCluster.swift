@@ -275,7 +275,8 @@ package actor ScriptedCluster: LocalNode, AccessControl {
     ) async throws(ManagementError) -> MasterKeyStatus {
         imported.append(request)
         return try await generateMasterKey(
-            GenerateMasterKey(algorithm: request.algorithm, comment: request.comment), requestID: requestID)
+            GenerateMasterKey(algorithm: request.algorithm, parameters: request.parameters),
+            requestID: requestID)
     }
 
     /// The input itself as the key. Knows every master key but 'none'.
@@ -323,7 +324,7 @@ package actor ScriptedCluster: LocalNode, AccessControl {
             label: "CMS MK \(number)", keyID: number, algorithm: request.algorithm, kcv: "66E94B",
             active: true,
             state: .active, createdAt: Timestamp.text(secondsSince1970: 1_795_572_669),
-            keyStore: stores.first { $0.active }?.name ?? "main", comment: request.comment,
+            keyStore: stores.first { $0.active }?.name ?? "main", comment: request.parameters.comment,
             origin: EndpointName("hsm-a"), requestID: requestID,
             replicas: [
                 ReplicaStatus(endpoint: EndpointName("hsm-a"), verified: true),

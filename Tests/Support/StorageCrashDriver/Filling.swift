@@ -85,7 +85,9 @@ enum Filling {
         let identity = KeyIdentity(operation: operation, term: Term(1), attempt: 1)
         let intent = KeyIntent(
             operation: operation, requestID: RequestID(high: 3, low: number), keyStore: nil,
-            algorithm: .aes256, usage: .derive, comment: "key \(number)", createdAt: 1, highestLabelSeen: 0,
+            algorithm: .aes256,
+            parameters: ResolvedKeyParameters(.init(comment: "key \(number)"), defaultUsage: .derive),
+            createdAt: 1, highestLabelSeen: 0,
             ambiguousLabel: nil)
         return [
             .beginKey(intent), .beginAttempt(operation, endpoint: endpoints[0]),

@@ -11,7 +11,7 @@ extension KeyCustody {
         var intent = KeyIntent(
             operation: asking.freshIdentifier, requestID: request.requestID, keyStore: nil,
             algorithm: request.algorithm,
-            usage: usage(request.usage), comment: request.comment, createdAt: asking.askedAt,
+            parameters: resolved(request.parameters), createdAt: asking.askedAt,
             highestLabelSeen: 0,
             ambiguousLabel: nil, numbering: catalog.counters.numbering)
         // A key that an application has in the cluster keeps its name and what it may do.
@@ -20,14 +20,14 @@ extension KeyCustody {
         {
             intent.label = key.applicationLabel
             intent.template = application.template
-            intent.usage = application.masterUsage
+            intent.parameters.usage = application.masterUsage
         }
         submit(
             .beginAdoption(intent, request.source, keyCheckValue: request.keyCheckValue), for: asking.ticket)
     }
 
-    /// What a new key may do: what was asked for, or else what the key store in use says.
-    func usage(_ asked: KeyUsage?) -> KeyUsage {
-        asked ?? catalog.activeKeyStore?.usage ?? catalog.defaultUsage
+    /// Applies the defaults of the active key store.
+    func resolved(_ parameters: MasterKeyParameters) -> ResolvedKeyParameters {
+        ResolvedKeyParameters(parameters, defaultUsage: catalog.activeKeyStore?.usage ?? catalog.defaultUsage)
     }
 }

@@ -15,7 +15,7 @@ extension KeyCustody {
         guard hold(request, for: asking.ticket) else { return }
         var generate = ClientRequest.GenerateKey(
             requestID: request.requestID, keyStore: request.keyStore, algorithm: request.algorithm,
-            comment: request.comment, usage: request.usage)
+            parameters: request.parameters)
         generate.factoryLabel = request.factoryLabel
         startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
     }

@@ -24,7 +24,7 @@ extension KeyCustody {
         let labels = labelsSeen()
         var intent = KeyIntent(
             operation: request.sealed.operation, requestID: request.requestID, keyStore: nil,
-            algorithm: request.algorithm, usage: usage(request.usage), comment: request.comment,
+            algorithm: request.algorithm, parameters: resolved(request.parameters),
             createdAt: asking.askedAt,
             highestLabelSeen: labels.copied, ambiguousLabel: labels.ambiguous,
             numbering: catalog.counters.numbering)

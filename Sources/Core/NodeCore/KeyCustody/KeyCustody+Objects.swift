@@ -42,8 +42,9 @@ extension KeyCustody {
         guard let algorithm = application.masterAlgorithm else { return .failure(.masterLabel) }
         return .success(
             ClientRequest.GenerateKey(
-                requestID: requestID, keyStore: nil, algorithm: algorithm, comment: "",
-                usage: application.masterUsage, template: application.template))
+                requestID: requestID, keyStore: nil, algorithm: algorithm,
+                parameters: MasterKeyParameters(usage: application.masterUsage),
+                template: application.template))
     }
 
     private func isSecretKey(_ number: UInt64) -> Bool {

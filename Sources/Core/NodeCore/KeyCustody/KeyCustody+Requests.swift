@@ -113,8 +113,10 @@ extension KeyCustody {
         let labels = labelsSeen()
         var intent = KeyIntent(
             operation: item.asking.freshIdentifier, requestID: request.requestID, keyStore: request.keyStore,
-            algorithm: request.algorithm, usage: request.usage ?? keyStore.usage ?? catalog.defaultUsage,
-            comment: request.comment, createdAt: item.asking.askedAt, highestLabelSeen: labels.highest,
+            algorithm: request.algorithm,
+            parameters: ResolvedKeyParameters(
+                request.parameters, defaultUsage: keyStore.usage ?? catalog.defaultUsage),
+            createdAt: item.asking.askedAt, highestLabelSeen: labels.highest,
             ambiguousLabel: request.label == nil ? labels.ambiguous : nil,
             numbering: catalog.counters.numbering)
         intent.label = request.label

@@ -21,10 +21,9 @@ extension ClusterAccess {
         var plan = Ceremony.Plan(
             algorithm: try KeyAlgorithm.parse(request.algorithm), custodians: request.custodians
         )
-        plan.comment = request.comment ?? ""
+        plan.parameters = request.parameters
         plan.checkValue = request.checkValue.flatMap { Hex.decode($0) }
         plan.supplier = request.supplier
-        if let use = request.use { plan.usage = try KeyUsage(words: use) }
         try await change(.ceremony(requestID, .start(plan)), requestID)
         return info(try await ceremony(requestID))
     }
@@ -94,9 +93,8 @@ extension ClusterAccess {
             return KeyComponent(value: value, checkValue: Array(block.prefix(3)))
         }
         let request = ImportMasterKey(
-            algorithm: plan.algorithm, comment: plan.comment, components: components,
-            checkValue: plan.checkValue,
-            use: plan.usage, supplier: plan.supplier)
+            algorithm: plan.algorithm, parameters: plan.parameters, components: components,
+            checkValue: plan.checkValue, supplier: plan.supplier)
         // An import that was given up keeps its request ID, so the next attempt needs another.
         let importID = await onLoop { loop in
             var id = ceremony.id
@@ -164,9 +162,11 @@ extension ClusterAccess {
 
     private func info(_ ceremony: Ceremony) -> CeremonyInfo {
         let (plan, state) = (ceremony.plan, ceremony.state(at: Clock.wallClockSeconds))
-        var request = StartCeremony(algorithm: plan.algorithm.rawValue, custodians: plan.custodians)
-        (request.comment, request.use, request.supplier) = (plan.comment, plan.usage?.words, plan.supplier)
-        request.checkValue = plan.checkValue.map { Hex.encode($0).uppercased() }
+        var request = StartCeremony(
+            algorithm: plan.algorithm.rawValue, custodians: plan.custodians, parameters: plan.parameters,
+            checkValue: plan.checkValue.map { Hex.encode($0).uppercased() }, supplier: plan.supplier)
+        // The response contains the comment even if it is empty.
+        request.common.comment = plan.parameters.comment
         var info = CeremonyInfo(
             id: ceremony.id, request: request, state: state.rawValue, startedBy: ceremony.startedBy,
             expiresAt: ceremony.expiresAt)

@@ -11,7 +11,7 @@ extension ClusterKeys {
         async throws(ManagementError) -> MasterKeyStatus
     {
         // `use` always includes derivation, which cannot be added later. The catalog rejects a request for it alone.
-        var uses = request.use.map {
+        var uses = request.parameters.usage.map {
             key.usage.contains(.derive) || $0 == .derive ? $0 : $0.subtracting(.derive)
         }
         if uses == nil, let original = key.adopted?.object,

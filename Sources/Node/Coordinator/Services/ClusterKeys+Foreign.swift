@@ -40,7 +40,7 @@ extension ClusterKeys {
         let combined = try await packages(
             by: .importWrapped(wrapped), count: targets.count, from: names, requestID)
         return try await bringIn(
-            combined, targets, request.algorithm, request.comment, request.use, requestID,
+            combined, targets, request.algorithm, request.parameters, requestID,
             supplier: request.supplier)
     }
 
@@ -182,11 +182,10 @@ extension ClusterKeys {
         _ request: AdoptMasterKey, _ requestID: RequestID, _ object: ForeignKey, _ algorithm: KeyAlgorithm,
         _ originalUses: KeyUsage?
     ) -> ClientRequest.AdoptKey {
-        var adoption = ClientRequest.AdoptKey(
-            requestID: requestID, algorithm: algorithm, comment: request.comment,
+        ClientRequest.AdoptKey(
+            requestID: requestID, algorithm: algorithm,
+            parameters: request.parameters.defaulting(to: originalUses),
             source: .init(endpoint: request.endpoint, object: object), keyCheckValue: request.checkValue)
-        adoption.usage = request.use ?? originalUses
-        return adoption
     }
 
     /// Throws when there is no such endpoint; one that this node just can't reach is another matter.

@@ -18,15 +18,15 @@ extension ClusterKeys {
     package func importMasterKey(
         _ request: ImportMasterKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
-        if let parameters = try await vault(for: nil, makesDefault: true) {
+        if let store = try await vault(for: nil, makesDefault: true) {
             let ceremony = KeyComponents(
                 algorithm: request.algorithm, components: request.components, destinations: [],
                 checkValue: request.checkValue)
             return try await seal(
-                request.algorithm, request.comment, request.use, requestID, isImported: true,
+                request.algorithm, request.parameters, requestID, isImported: true,
                 supplier: request.supplier
             ) {
-                .combine(parameters, operation: $0, ceremony)
+                .combine(store, operation: $0, ceremony)
             }
         }
         let node = await onLoop { $0.snapshot }
@@ -37,7 +37,7 @@ extension ClusterKeys {
         let combined = try await packages(
             by: .combine(ceremony), count: targets.count, from: reachable(node), requestID)
         return try await bringIn(
-            combined, targets, request.algorithm, request.comment, request.use, requestID,
+            combined, targets, request.algorithm, request.parameters, requestID,
             supplier: request.supplier)
     }
 
@@ -61,8 +61,8 @@ extension ClusterKeys {
 
     /// Gives the leader a key that is wrapped for each of the targets.
     func bringIn(
-        _ combined: CombinedKey, _ targets: [EndpointRecord], _ algorithm: KeyAlgorithm, _ comment: String,
-        _ use: KeyUsage?, _ requestID: RequestID, supplier: String?
+        _ combined: CombinedKey, _ targets: [EndpointRecord], _ algorithm: KeyAlgorithm,
+        _ parameters: MasterKeyParameters, _ requestID: RequestID, supplier: String?
     ) async throws(ManagementError) -> MasterKeyStatus {
         if await onLoop({ $0.catalog.keyAwaitingImport(algorithm, checkValue: combined.keyCheckValue) })
             == nil
@@ -73,9 +73,9 @@ extension ClusterKeys {
             ClientRequest.ImportKey.Package(endpoint: $0.name, key: $1)
         }
         var imported = ClientRequest.ImportKey(
-            requestID: requestID, keyStore: nil, algorithm: algorithm, comment: comment,
+            requestID: requestID, keyStore: nil, algorithm: algorithm,
+            parameters: parameters.defaulting(to: supplier == nil ? nil : .factoryKey),
             keyCheckValue: combined.keyCheckValue, packages: packages)
-        imported.usage = use ?? supplier.map { _ in .factoryKey }
         imported.factoryLabel = supplier
         return try await finished(
             supplier == nil ? .importKey(imported) : .importFactoryKey(imported), requestID)

@@ -117,7 +117,7 @@ extension ClusterKeys {
 
     /// Lets the vault make a key, and waits until it is usable.
     func seal(
-        _ algorithm: KeyAlgorithm, _ comment: String, _ use: KeyUsage?, _ requestID: RequestID,
+        _ algorithm: KeyAlgorithm, _ parameters: MasterKeyParameters, _ requestID: RequestID,
         isImported: Bool, supplier: String? = nil,
         _ request: (OperationID) -> VaultRequest
     ) async throws(ManagementError) -> MasterKeyStatus {
@@ -126,9 +126,9 @@ extension ClusterKeys {
         case .success(.sealed(let sealed, let proof)):
             if isImported { try await demandNew(algorithm, proof.keyCheckValue, requestID) }
             var seal = ClientRequest.SealKey(
-                requestID: requestID, algorithm: algorithm, comment: comment, sealed: sealed, proof: proof,
-                isImported: isImported)
-            seal.usage = use ?? supplier.map { _ in .factoryKey }
+                requestID: requestID, algorithm: algorithm,
+                parameters: parameters.defaulting(to: supplier == nil ? nil : .factoryKey),
+                sealed: sealed, proof: proof, isImported: isImported)
             seal.factoryLabel = supplier
             return try await finished(supplier == nil ? .sealKey(seal) : .sealFactoryKey(seal), requestID)
         case .success: throw unexpected(requestID)

@@ -52,14 +52,13 @@ struct ClusterKeys: ServicePart {
             let parameters = try await vault(for: request.kind, makesDefault: true)
         {
             return try await seal(
-                request.algorithm, request.comment, request.use, requestID, isImported: false
+                request.algorithm, request.parameters, requestID, isImported: false
             ) {
                 .generate(parameters, operation: $0, request.algorithm)
             }
         }
         let generate = ClientRequest.GenerateKey(
-            requestID: requestID, keyStore: nil, algorithm: request.algorithm, comment: request.comment,
-            usage: request.use)
+            requestID: requestID, keyStore: nil, algorithm: request.algorithm, parameters: request.parameters)
         return try await finished(.generateKey(generate), requestID)
     }
 

@@ -23,7 +23,7 @@ struct CeremonyCommand: ParsableCommand {
                 ?? (one.waitingFor.isEmpty ? "" : ", waiting for \(one.waitingFor.joined(separator: ", "))")
             table.add(
                 "\(one.id)", one.request.algorithm, one.request.custodians.joined(separator: ", "),
-                one.state + progress, one.request.comment ?? "")
+                one.state + progress, one.request.parameters.comment)
         }
         return table.text(otherwise: "no key ceremonies")
     }
@@ -66,20 +66,20 @@ struct CeremonyCommand: ParsableCommand {
         @Option(help: "The expected check value of the complete key.")
         var checkValue: String?
 
-        @Option(help: "A comment to store with the key.")
-        var comment: String?
-
         @Option(help: "Store the key as a supplier's factory key with this name.")
         var supplier: String?
 
-        @OptionGroup var use: UseOptions
+        @OptionGroup var key: MasterKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            var body = StartCeremony(algorithm: algorithm, custodians: custodian)
-            (body.checkValue, body.comment, body.supplier) = (checkValue, comment, supplier)
-            do throws(ManagementError) { body.use = try use.usage()?.words } catch {
+            let body: StartCeremony
+            do throws(ManagementError) {
+                body = StartCeremony(
+                    algorithm: algorithm, custodians: custodian, parameters: try key.parameters(),
+                    checkValue: checkValue, supplier: supplier)
+            } catch {
                 return try options.fail(CommandFailure(local: error))
             }
             try await options.perform { client throws(ManagementClientError) in

@@ -44,7 +44,7 @@ struct WrappedKeyOptions: ParsableArguments {
     }
 
     func body(
-        _ algorithm: KeyAlgorithm, _ comment: String, _ use: UseOptions, _ supplier: String?
+        _ algorithm: KeyAlgorithm, _ key: MasterKeyOptions, _ supplier: String?
     ) throws(CommandFailure) -> ImportWrappedKey {
         guard let wrapped, let wrappingKey, let check = try wholeCheckValue() else {
             throw .usage(
@@ -53,10 +53,10 @@ struct WrappedKeyOptions: ParsableArguments {
         }
         do throws(ManagementError) {
             let body = ImportWrappedKey(
-                algorithm: algorithm, comment: comment, wrapped: try read(wrapped),
+                algorithm: algorithm, parameters: try key.parameters(), wrapped: try read(wrapped),
                 wrapping: try ForeignWrapping.parse(wrapping), wrappingKey: wrappingKey,
                 checkValue: check, endpoint: endpoint.map { EndpointName($0) },
-                use: try use.usage(), supplier: supplier)
+                supplier: supplier)
             try body.validate()
             return body
         } catch {
@@ -134,13 +134,10 @@ extension MasterKey {
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String?
 
-        @Option(help: "A comment to store with the key.")
-        var comment = ""
-
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
-        @OptionGroup var use: UseOptions
+        @OptionGroup var key: MasterKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
@@ -151,7 +148,7 @@ extension MasterKey {
                 if let algorithm { named = try KeyAlgorithm.parse(algorithm) }
                 body = AdoptMasterKey(
                     endpoint: EndpointName(endpoint), label: label, id: id, algorithm: named,
-                    checkValue: checkValue, comment: comment, use: try use.usage())
+                    checkValue: checkValue, parameters: try key.parameters())
                 try body.validate()
             } catch {
                 return try options.fail(CommandFailure(local: error))

@@ -50,9 +50,6 @@ extension MasterKey {
 
         @OptionGroup var wrappedKey: WrappedKeyOptions
 
-        @Option(help: "A comment to store with the key.")
-        var comment = ""
-
         @Option(
             help: ArgumentHelp("Store the key as a supplier's factory key with this name.", valueName: "name")
         )
@@ -61,7 +58,7 @@ extension MasterKey {
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
-        @OptionGroup var use: UseOptions
+        @OptionGroup var key: MasterKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
@@ -92,7 +89,7 @@ extension MasterKey {
                 guard component.isEmpty else {
                     throw .usage("Components and a wrapped key are mutually exclusive.")
                 }
-                body = try wrappedKey.body(try algorithmNamed(), comment, use, supplier)
+                body = try wrappedKey.body(try algorithmNamed(), key, supplier)
             } catch {
                 return try options.fail(error)
             }
@@ -142,8 +139,8 @@ extension MasterKey {
         ) throws(CommandFailure) -> ImportMasterKey {
             do throws(ManagementError) {
                 let body = ImportMasterKey(
-                    algorithm: algorithm, comment: comment, components: components, checkValue: checkValue,
-                    use: try use.usage(), supplier: supplier)
+                    algorithm: algorithm, parameters: try key.parameters(), components: components,
+                    checkValue: checkValue, supplier: supplier)
                 try body.validate()
                 return body
             } catch {

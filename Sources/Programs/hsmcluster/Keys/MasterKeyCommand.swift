@@ -97,9 +97,6 @@ struct MasterKey: AsyncParsableCommand {
             completion: .list(KeyAlgorithm.generated.map(\.rawValue)))
         var algorithm: String
 
-        @Option(help: "A comment to store with the key.")
-        var comment = ""
-
         @Option(
             name: .customLong("in"),
             help: ArgumentHelp(
@@ -110,7 +107,7 @@ struct MasterKey: AsyncParsableCommand {
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
-        @OptionGroup var use: UseOptions
+        @OptionGroup var key: MasterKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
@@ -133,7 +130,7 @@ struct MasterKey: AsyncParsableCommand {
             do throws(ManagementError) {
                 let algorithm = try KeyAlgorithm.Generated.parse(algorithm)
                 let body = GenerateMasterKey(
-                    algorithm: algorithm, comment: comment, kind: kind, use: try use.usage())
+                    algorithm: algorithm, parameters: try key.parameters(), kind: kind)
                 try body.validate()
                 return body
             } catch {

@@ -35,7 +35,8 @@ extension CardLedger {
     fileprivate mutating func importSupplierKey(_ number: UInt64, _ label: String) -> CatalogOutcome {
         var intent = KeyIntent(
             operation: identifier(number), requestID: identifier(number + 1_000), keyStore: nil,
-            algorithm: .aes128, usage: .factoryKey, comment: "", createdAt: 0, highestLabelSeen: 0,
+            algorithm: .aes128, parameters: ResolvedKeyParameters(.init(), defaultUsage: .factoryKey),
+            createdAt: 0, highestLabelSeen: 0,
             ambiguousLabel: nil)
         intent.label = label
         intent.isFactoryKey = true

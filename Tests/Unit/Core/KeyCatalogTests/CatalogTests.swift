@@ -30,7 +30,8 @@ func intent(
     .beginKey(
         KeyIntent(
             operation: identifier(number), requestID: identifier(request ?? number + 1_000), keyStore: nil,
-            algorithm: algorithm, usage: .derive, comment: "", createdAt: 0, highestLabelSeen: seen,
+            algorithm: algorithm, parameters: ResolvedKeyParameters(.init(), defaultUsage: .derive),
+            createdAt: 0, highestLabelSeen: seen,
             ambiguousLabel: ambiguous))
 }
 

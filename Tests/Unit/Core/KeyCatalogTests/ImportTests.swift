@@ -8,7 +8,8 @@ private func importIntent(_ number: UInt64, request: UInt64? = nil, value: Strin
     .beginImport(
         KeyIntent(
             operation: identifier(number), requestID: identifier(request ?? number + 1_000), keyStore: nil,
-            algorithm: .aes256, usage: .derive, comment: "", createdAt: 0, highestLabelSeen: 0,
+            algorithm: .aes256, parameters: ResolvedKeyParameters(.init(), defaultUsage: .derive),
+            createdAt: 0, highestLabelSeen: 0,
             ambiguousLabel: nil), keyCheckValue: value)
 }
 

@@ -52,7 +52,8 @@ import Testing
         let identity = try #require(taken.generated?.identity)
         var intent = KeyIntent(
             operation: identifier(3), requestID: identifier(103), keyStore: nil, algorithm: .aes256,
-            usage: [.derive, .encrypt], comment: "", createdAt: 0, highestLabelSeen: 0, ambiguousLabel: nil)
+            parameters: ResolvedKeyParameters(.init(), defaultUsage: [.derive, .encrypt]), createdAt: 0,
+            highestLabelSeen: 0, ambiguousLabel: nil)
         intent.label = label
         intent.template = taken.application?.template
         ledger.apply(

@@ -19,7 +19,8 @@ private let value = "000102030405060708090a0b0c0d0e0f"
 @Suite struct KeyRequestTests {
     @Test func anImportSurvivesJSONAndShowsNoComponent() throws {
         let request = ImportMasterKey(
-            algorithm: .aes128, comment: "ceremony", components: [component(value), component(value)])
+            algorithm: .aes128, parameters: .init(comment: "ceremony"),
+            components: [component(value), component(value)])
         let data = try JSONEncoder().encode(request)
         #expect(try JSONDecoder().decode(ImportMasterKey.self, from: data) == request)
         var dumped = ""

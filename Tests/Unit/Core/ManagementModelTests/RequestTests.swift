@@ -61,10 +61,11 @@ import Testing
     }
 
     @Test func commentsAreBoundedAndOnOneLine() throws {
-        try GenerateMasterKey(algorithm: .aes128, comment: "Erste Schlüssel, 2026").validate()
+        try GenerateMasterKey(algorithm: .aes128, parameters: .init(comment: "Erste Schlüssel, 2026"))
+            .validate()
         for comment in [String(repeating: "ä", count: 129), "a\nb", "a\u{202E}b"] {
             #expect(throws: ManagementError.self) {
-                try GenerateMasterKey(algorithm: .aes128, comment: comment).validate()
+                try GenerateMasterKey(algorithm: .aes128, parameters: .init(comment: comment)).validate()
             }
         }
     }

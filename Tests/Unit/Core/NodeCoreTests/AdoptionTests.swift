@@ -25,7 +25,7 @@ private func adoption(
 ) -> ClientRequest {
     .adoptKey(
         .init(
-            requestID: .init(high: 11, low: request), algorithm: .aes256, comment: "old",
+            requestID: .init(high: 11, low: request), algorithm: .aes256, parameters: .init(comment: "old"),
             source: .init(endpoint: endpoint, object: ForeignKey(label: label, identity: [9])),
             keyCheckValue: checkValue))
 }

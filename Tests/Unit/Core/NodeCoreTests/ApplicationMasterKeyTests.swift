@@ -80,7 +80,7 @@ import Testing
         var application = wanted("CMS MK 00")
         application.isImported = true
         let request = ClientRequest.ImportKey(
-            requestID: .init(high: 9, low: 5), keyStore: nil, algorithm: .aes256, comment: "",
+            requestID: .init(high: 9, low: 5), keyStore: nil, algorithm: .aes256,
             keyCheckValue: "424242",
             packages: cluster.tokens.keys.sorted().map {
                 .init(

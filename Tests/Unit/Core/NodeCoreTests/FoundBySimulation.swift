@@ -30,7 +30,8 @@ import Testing
             .beginKey(
                 KeyIntent(
                     operation: operation, requestID: .init(high: 1, low: 2), keyStore: nil,
-                    algorithm: .aes256, usage: .derive, comment: "", createdAt: 0, highestLabelSeen: 0,
+                    algorithm: .aes256, parameters: ResolvedKeyParameters(.init(), defaultUsage: .derive),
+                    createdAt: 0, highestLabelSeen: 0,
                     ambiguousLabel: nil)))
         for name in [a, b] { _ = apply(.beginAttempt(operation, endpoint: name)) }
         let attempts = try #require(catalog.keys[operation]).attempts.map(\.identity)
@@ -90,7 +91,7 @@ import Testing
         let cluster = TestCluster.ready()
         for name in [a, b, c] { cluster.tokens[name]?.hanging = ["export"] }
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         _ = cluster.ask(.generateKey(generate), of: NodeID(1))
         let leader = try #require(cluster.leader)
         func key() -> ManagedKey? { cluster.nodes[leader]?.node.catalog.keysInOrder.first }
@@ -130,7 +131,7 @@ import Testing
         let follower = try #require([1, 2].map { NodeID($0) }.first { $0 != cluster.leader })
         func ask(_ number: UInt64) {
             let generate = ClientRequest.GenerateKey(
-                requestID: .init(high: 5, low: number), keyStore: nil, algorithm: .aes256, comment: "")
+                requestID: .init(high: 5, low: number), keyStore: nil, algorithm: .aes256)
             cluster.post(
                 .request(
                     .generateKey(generate), id: ClientRequestID(9_000),

@@ -48,7 +48,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
         let leader = try #require(cluster.leader)
         let other = leader == NodeID(1) ? NodeID(2) : NodeID(1)
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let number = cluster.ask(.generateKey(generate), of: other)
         cluster.run(milliseconds: Int64(moment))
         cluster.crash(leader)
@@ -68,7 +68,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
             cluster.tokens[name]?.hanging = ["generate"]
         }
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let number = cluster.ask(.generateKey(generate), of: NodeID(1))
         cluster.run(milliseconds: 3_000)
         for name in [a, b, c] { cluster.tokens[name]?.hanging = [] }
@@ -85,7 +85,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
             cluster.tokens[name]?.effectHappens = false
         }
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let number = cluster.ask(.generateKey(generate), of: NodeID(1))
         cluster.run(milliseconds: 3_000)
         for name in [a, b, c] { cluster.tokens[name]?.hanging = [] }
@@ -99,7 +99,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
     func anOriginThatGoesAwayBeforeItIsCopiedIsReplaced(moment: Int) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 200)
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let number = cluster.ask(.generateKey(generate), of: NodeID(1))
         let leader = try #require(cluster.leader)
         cluster.run { cluster.nodes[leader]?.node.catalog.pendingKeys.first?.attempts.isEmpty == false }
@@ -197,7 +197,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
         let leader = try #require(cluster.leader)
         let others = [1, 2, 3].map { NodeID($0) }.filter { $0 != leader }
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let number = cluster.ask(.generateKey(generate), of: others[0])
         cluster.run { cluster.nodes[others[0]]?.node.catalog.pendingKeys.first?.attempts.isEmpty == false }
         let attempt = try #require(cluster.nodes[others[0]]?.node.catalog.pendingKeys.first?.attempts.first)

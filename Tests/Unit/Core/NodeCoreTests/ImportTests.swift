@@ -26,7 +26,7 @@ private func request(
                 usesSHA256: false))
     }
     return ClientRequest.ImportKey(
-        requestID: .init(high: 6, low: number), keyStore: nil, algorithm: .aes128, comment: "",
+        requestID: .init(high: 6, low: number), keyStore: nil, algorithm: .aes128,
         keyCheckValue: value ?? "\(secret % 999)", packages: packages)
 }
 

@@ -182,7 +182,7 @@ private struct Leader {
 @Suite struct KeyCustodyTests {
     private let generation = ClientRequest.generateKey(
         ClientRequest.GenerateKey(
-            requestID: RequestID(high: 2, low: 1), keyStore: nil, algorithm: .aes256, comment: ""))
+            requestID: RequestID(high: 2, low: 1), keyStore: nil, algorithm: .aes256))
 
     private func key(_ reply: ClientReply?) -> ManagedKey? {
         guard case .key(let key) = reply else { return nil }
@@ -223,7 +223,7 @@ private struct Leader {
         var leader = try Leader(hasLargeTokens: true)
         for number: UInt64 in 1...68 {
             let request = ClientRequest.GenerateKey(
-                requestID: RequestID(high: 2, low: number), keyStore: nil, algorithm: .aes256, comment: "")
+                requestID: RequestID(high: 2, low: number), keyStore: nil, algorithm: .aes256)
             _ = try leader.ask(.generateKey(request), number)
             try leader.run(.seconds(1))
         }
@@ -239,7 +239,7 @@ private struct Leader {
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {
         var leader = try Leader()
         let imported = ClientRequest.ImportKey(
-            requestID: RequestID(high: 2, low: 2), keyStore: nil, algorithm: .aes256, comment: "",
+            requestID: RequestID(high: 2, low: 2), keyStore: nil, algorithm: .aes256,
             keyCheckValue: "123579", packages: [])
         let ticket = try leader.ask(.importKey(imported), 1)
         try leader.run(.milliseconds(100))

@@ -69,7 +69,7 @@ extension TestCluster {
         let secret = 5_000 + number
         var request = ClientRequest.SealKey(
             requestID: .init(high: 9, low: number), algorithm: number == 1 ? .desEDE3 : .aes256,
-            comment: "key \(number)",
+            parameters: .init(comment: "key \(number)"),
             sealed: SealedKey(
                 operation: .init(high: 10, low: number), algorithm: number == 1 ? .desEDE3 : .aes256,
                 value: sealed(secret)),

@@ -61,7 +61,7 @@ import Testing
         let cluster = TestCluster.ready()
         let leader = try #require(cluster.leader)
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256, comment: "")
+            requestID: .init(high: 5, low: 1), keyStore: nil, algorithm: .aes256)
         let key = cluster.ask(.generateKey(generate), of: leader)
         cluster.run(milliseconds: 12)
         let transfer = cluster.ask(.transferLeadership(to: nil), of: leader)

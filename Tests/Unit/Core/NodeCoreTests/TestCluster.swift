@@ -460,7 +460,7 @@ final class TestCluster {
 
     func generate(_ request: UInt64, algorithm: KeyAlgorithm = .aes256, of id: NodeID) -> ClientReply? {
         let generate = ClientRequest.GenerateKey(
-            requestID: .init(high: 5, low: request), keyStore: nil, algorithm: algorithm, comment: "")
+            requestID: .init(high: 5, low: request), keyStore: nil, algorithm: algorithm)
         return reply(ask(.generateKey(generate), of: id), of: id)
     }
 

@@ -47,7 +47,8 @@ import TransportSecurity
                     API.createKeyStore, body: CreateKeyStore(name: "main", minimumReplicas: 3), requestID: id)
                 #expect(store.minimumReplicas == 3)
                 let key = try await client.call(
-                    API.generateMasterKey, body: GenerateMasterKey(algorithm: .desEDE3, comment: "Schlüssel"),
+                    API.generateMasterKey,
+                    body: GenerateMasterKey(algorithm: .desEDE3, parameters: .init(comment: "Schlüssel")),
                     requestID: id)
                 #expect(key.algorithm == "DES-EDE3" && key.comment == "Schlüssel" && key.requestID == id)
                 #expect(try await client.call(API.listMasterKeys) == [key])

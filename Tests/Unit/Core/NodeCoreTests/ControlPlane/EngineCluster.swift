@@ -101,8 +101,8 @@ final class EngineCluster {
         cluster.ask(
             .generateKey(
                 .init(
-                    requestID: .init(high: 5, low: cluster.nextRequest), keyStore: nil, algorithm: .aes256,
-                    comment: "")), of: id)
+                    requestID: .init(high: 5, low: cluster.nextRequest), keyStore: nil, algorithm: .aes256)),
+            of: id)
     }
 
     func write(_ count: Int = 1, through id: NodeID, at place: SourceLocation = #_sourceLocation) {

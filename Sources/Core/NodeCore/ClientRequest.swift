@@ -128,7 +128,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     case readAccess(AccessQuery)
     /// Ask who did what, as of now (linearizable).
     case readAudit(AuditQuery)
-    /// A node asks how far the log is committed now, to answer reads itself. Only nodes ask this.
+    /// A read barrier: returns an index that includes everything committed before the request. A local client gets it
+    /// once this node has applied that index, unless the node's catalog is stalled.
     case confirmRead
 
     /// The parameters of `importKey`. The key is in it only wrapped, for each endpoint that may receive it.
@@ -219,7 +220,7 @@ extension ClientRequest {
     /// Whether any catalog that has come far enough can answer it.
     var isRead: Bool {
         switch self {
-        case .readCatalog, .readCredentials, .readAccess, .readAudit: true
+        case .readCatalog, .readCredentials, .readAccess, .readAudit, .confirmRead: true
         default: false
         }
     }

@@ -209,7 +209,9 @@ extension Node {
         guard let read = leading?.reads.removeValue(forKey: token) else { return }
         switch outcome {
         case .ready(let index):
-            if case .confirmRead = read.request { return answer(read.ticket, .committed(index)) }
+            if case .confirmRead = read.request, case .remote = read.ticket {
+                return answer(read.ticket, .committed(index))
+            }
             // An entry that the others have written is committed, and seen at them, before a slow disk here lets it be
             // applied.
             guard appliedIndex >= index else { return hold(read, until: index) }
@@ -224,6 +226,7 @@ extension Node {
         case .readCredentials(let query): .credentialAnswer(catalog.answer(query))
         case .readAccess(let query): .access(AccessView(catalog.access, query))
         case .readAudit(let query): .audit(AuditPage(catalog.audit, query, signer: catalog.auditKey))
+        case .confirmRead: .committed(appliedIndex)
         default: .catalog(CatalogView(catalog, appliedIndex: appliedIndex))
         }
     }

@@ -94,7 +94,7 @@ extension ClusterEndpoints {
     private func upgradedCatalog(with name: EndpointName, _ requestID: RequestID?)
         async throws(ManagementError) -> Catalog
     {
-        _ = try await catalogView()
+        try await readBarrier()
         let node = await onLoop { $0.snapshot }
         guard node.catalog.endpoints[name]?.takesPart == true else {
             throw ManagementError(CatalogRefusal.endpointUnknown(name), requestID: requestID)

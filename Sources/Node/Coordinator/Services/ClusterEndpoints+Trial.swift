@@ -56,7 +56,7 @@ extension ClusterEndpoints {
     ) async throws(ManagementError) -> EndpointCheck {
         if request.pinCorrected { _ = try await ask(.retryLogin(trial), requestID: requestID) }
         // After this read, a follower's catalog contains the commands above.
-        _ = try await catalogView()
+        try await readBarrier()
         let (name, begin) = (request.endpoint.name, ContinuousClock.now)
         while true {
             let node = await onLoop { $0.snapshot }

@@ -70,7 +70,7 @@ final class ClusterEndpoints: ServicePart {
     func checkNodes(of definition: EndpointDefinition, _ requestID: RequestID) async throws(ManagementError) {
         guard let nodes = definition.nodes else { return }
         // Brings this node's list of members up to date.
-        _ = try await catalogView()
+        try await readBarrier()
         let node = await onLoop { $0.snapshot }
         // A misspelt site would count as a second site, although the HSM is lost together with the first.
         let sites = Set(nodes.map(node.site(of:)))

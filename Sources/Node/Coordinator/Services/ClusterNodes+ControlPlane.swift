@@ -15,7 +15,7 @@ extension ClusterNodes {
         let engine: ControlPlane.Engine = request.to == .etcd ? .etcd : .builtin
         func hasSwitched() async -> Bool { await onLoop { $0.snapshot.controlPlane.engine } == engine }
         // Both read the catalog, because this node may not have heard of an earlier migration yet.
-        if await hasSwitched() { try await waitForNewEngine(requestID) } else { _ = try await catalogView() }
+        if await hasSwitched() { try await waitForNewEngine(requestID) } else { try await readBarrier() }
         let (current, checked) = await onLoop { ($0.snapshot.controlPlane, $0.snapshot.migrationTarget) }
         guard current.engine != engine else { return await report().controlPlane }
         let migration = Migration(
@@ -33,7 +33,7 @@ extension ClusterNodes {
 
     private func waitForNewEngine(_ requestID: RequestID) async throws(ManagementError) {
         let deadline = ContinuousClock.now + .seconds(15)
-        while (try? await catalogView()) == nil {
+        while (try? await readBarrier()) == nil {
             guard ContinuousClock.now < deadline, (try? await Task.sleep(for: .milliseconds(200))) != nil
             else {
                 let reason = await report().controlPlane.etcd?.error ?? "no leader has been elected yet"

@@ -88,7 +88,7 @@ struct ClusterNodes: LocalNode, ServicePart {
         _ = try await ask(request, requestID: requestID)
         // A read is answered by this node once it has applied what was committed before: the change is in its view
         // then.
-        _ = try? await catalogView()
+        _ = try? await readBarrier()
         return await nodes()
     }
 }

@@ -116,16 +116,3 @@ struct ClusterRecovery: ServicePart {
         }
     }
 }
-
-extension ServicePart {
-    /// This node once it has applied everything that was committed before the call.
-    func currentNode() async throws(ManagementError) -> Node {
-        let index = try await catalogView().appliedIndex
-        for _ in 0..<250 {
-            let node = await onLoop { $0.snapshot }
-            if node.appliedIndex >= index { return node }
-            try? await Task.sleep(for: .milliseconds(20))
-        }
-        throw ManagementError(.notReady, detail: "This node is still catching up with the leader.")
-    }
-}

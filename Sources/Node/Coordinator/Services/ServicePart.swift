@@ -44,6 +44,25 @@ extension ServicePart {
             unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints)
     }
 
+    /// Waits until this node has applied everything that was committed before the call. If its catalog is stalled, the
+    /// leader responds instead, and the node has not reached the returned index yet.
+    @discardableResult
+    func readBarrier() async throws(ManagementError) -> LogIndex {
+        try await ask(.confirmRead, requestID: nil, for: \.committed)
+    }
+
+    /// This node once it has applied everything that was committed before the call.
+    func currentNode() async throws(ManagementError) -> Node {
+        let index = try await readBarrier()
+        // Repeats only while the catalog is stalled.
+        for _ in 0..<250 {
+            let node = await onLoop { $0.snapshot }
+            if node.appliedIndex >= index { return node }
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+        throw ManagementError(.notReady, detail: "This node is still catching up with the leader.")
+    }
+
     func catalogView() async throws(ManagementError) -> CatalogView {
         try await ask(.readCatalog, requestID: nil, for: \.catalog)
     }

@@ -35,6 +35,7 @@ extension ServicePart {
 extension ClientReply {
     var keyStore: KeyStore? { if case .keyStore(let value) = self { value } else { nil } }
     var key: ManagedKey? { if case .key(let value) = self { value } else { nil } }
+    var committed: LogIndex? { if case .committed(let value) = self { value } else { nil } }
     var catalog: CatalogView? { if case .catalog(let value) = self { value } else { nil } }
     var credentials: CredentialOutcome? { if case .credentials(let value) = self { value } else { nil } }
     var access: AccessView? { if case .access(let value) = self { value } else { nil } }

@@ -66,6 +66,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func readBarrierReturnsAnIndexThatTheNodeHasApplied(onLeader: Bool) throws {
+        let (cluster, follower, traffic) = try cluster()
+        let leader = try #require(cluster.leader)
+        let id = onLeader ? leader : follower
+        try #require(cluster.generate(1, of: leader) != nil)
+        let written = try #require(cluster.nodes[leader]).node.appliedIndex
+        for request in (0..<20).map({ _ in cluster.ask(.confirmRead, of: id) }) {
+            guard case .committed(let index)? = cluster.reply(request, of: id) else {
+                Issue.record("no index")
+                return
+            }
+            #expect(index >= written)
+            #expect(try #require(cluster.nodes[id]).node.appliedIndex >= index)
+        }
+        #expect(traffic.questions <= 2)
+    }
+
     @Test func aLostQuestionIsAskedAgain() throws {
         let (cluster, follower, traffic) = try cluster()
         traffic.losesNext = true

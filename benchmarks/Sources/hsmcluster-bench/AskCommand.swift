@@ -5,6 +5,7 @@ import ArgumentParser
 import ClusterModel
 import Foundation
 import Glibc
+import ManagementModel
 
 struct AskCommand: AsyncParsableCommand {
     enum Question: String, ExpressibleByArgument, CaseIterable { case write, read, derive, list }
@@ -83,7 +84,7 @@ struct AskCommand: AsyncParsableCommand {
     private static let facts = 500
 
     private static func masterKey(_ cluster: BenchCluster) async throws -> String {
-        let keys = try await cluster.withClient(except: nil) { try await $0.masterKeys() }
+        let keys = try await cluster.withClient(except: nil) { try await $0.call(API.listMasterKeys) }
         guard let key = keys.first(where: \.active) else {
             throw BenchError(description: "the cluster has no master key")
         }

@@ -51,7 +51,7 @@ struct BenchCluster {
         configuration.deadline = deadline
         let client = try ManagementClient(configuration)
         do {
-            _ = try await client.status()
+            _ = try await client.call(API.getStatus)
             let value = try await body(client)
             await client.shutdown()
             return value
@@ -93,7 +93,7 @@ struct BenchCluster {
             certificateFile: directory + "/client/admin.pem", keyFile: directory + "/client/admin.key")
         configuration.deadline = .seconds(2)
         return try await ManagementClient.with(configuration) {
-            client throws(ManagementClientError) in try await client.status()
+            client throws(ManagementClientError) in try await client.call(API.getStatus)
         }
     }
 

@@ -21,7 +21,7 @@ struct ClusterPart {
                 C_DeriveKey through the provider; median of \(context.rounds) interleaved rounds.
                 """)
         let key = try await cluster.withClient(except: nil) { client in
-            try await client.masterKeys().first { $0.active }
+            try await client.call(API.listMasterKeys).first { $0.active }
         }
         guard let label = key?.label else { throw BenchError(description: "the cluster has no master key") }
         var table = BenchReport.Table(columns: ["method", "per second", "p50 ms", "p99 ms"])

@@ -43,15 +43,17 @@ struct CatalogTarget: ControlTarget {
     }
 
     func prepare() async throws {
-        _ = try await client.defineCredentialType(
-            DefineCredentialType(name: Self.type, family: .minidriver), requestID: Self.fresh())
+        _ = try await client.call(
+            API.defineCredentialType, body: DefineCredentialType(name: Self.type, family: .minidriver),
+            requestID: Self.fresh())
     }
 
     private func serial(_ number: Int) -> String { String(format: "%012X", number) }
 
     func write(_ number: Int) async throws {
-        _ = try await client.registerCredentials(
-            RegisterCredentials(
+        _ = try await client.call(
+            API.registerCredentials,
+            body: RegisterCredentials(
                 type: Self.type, status: [.assigned], key: RegisterCredentials.factoryKey,
                 credentials: [.init(serial: serial(number), holder: "Holder \(number)")]),
             requestID: Self.fresh())

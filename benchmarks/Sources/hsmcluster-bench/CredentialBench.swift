@@ -46,14 +46,15 @@ struct CredentialBench: AsyncParsableCommand {
         let cluster = try BenchCluster(directory: directory, repository: ".")
         try await cluster.withClient(except: nil, deadline: Self.patience) { client in
             for type in ["bench", "campaign"] {
-                _ = try await client.defineCredentialType(
-                    DefineCredentialType(name: type, family: .minidriver), requestID: Self.fresh)
+                _ = try await client.call(
+                    API.defineCredentialType, body: DefineCredentialType(name: type, family: .minidriver),
+                    requestID: Self.fresh)
             }
             try await register(client, "bench", count - campaign)
             if campaign > 0 { try await register(client, "campaign", campaign) }
             try memory("after registration")
-            let key = try await client.generateMasterKey(
-                GenerateMasterKey(algorithm: .aes256), requestID: Self.fresh)
+            let key = try await client.call(
+                API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: Self.fresh)
             print("\(key.label) is in use")
             try await read(client)
             try memory("after \(pages) pages")
@@ -84,7 +85,9 @@ struct CredentialBench: AsyncParsableCommand {
         try await withThrowingTaskGroup(of: RegistrationResult.self) { group in
             func begin() {
                 guard let batch = batch() else { return }
-                group.addTask { try await client.registerCredentials(batch, requestID: Self.fresh) }
+                group.addTask {
+                    try await client.call(API.registerCredentials, body: batch, requestID: Self.fresh)
+                }
             }
             for _ in 0..<parallel { begin() }
             for try await result in group {
@@ -113,7 +116,7 @@ struct CredentialBench: AsyncParsableCommand {
                 query.after = Hex.encode([0, 0] + Array(serial.utf8))
             }
             let start = ContinuousClock.now
-            let page = try await client.credentials(query)
+            let page = try await client.call(API.listCredentials, query)
             if isAnywhere {
                 first.append(ContinuousClock.now - start)
             } else {
@@ -132,11 +135,13 @@ struct CredentialBench: AsyncParsableCommand {
     private func runCampaign(_ client: ManagementClient, _ cluster: BenchCluster) async throws {
         let start = ContinuousClock.now
         let id = Self.fresh
-        var info = try await client.startCampaign(StartCampaign(type: "campaign"), requestID: id)
+        var info = try await client.call(
+            API.startCampaign, body: StartCampaign(type: "campaign"), requestID: id)
         var killed: Int?
         while info.state == "running" {
             try await Task.sleep(for: .milliseconds(500))
-            info = try await client.startCampaign(StartCampaign(type: "campaign"), requestID: id)
+            info = try await client.call(
+                API.startCampaign, body: StartCampaign(type: "campaign"), requestID: id)
             guard killLeader, killed == nil, info.done > info.total / 2 else { continue }
             let leader = try await cluster.settled()
             kill(try cluster.process(ofNode: leader), SIGKILL)

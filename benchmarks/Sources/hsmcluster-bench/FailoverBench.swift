@@ -73,7 +73,8 @@ struct FailoverBench: AsyncParsableCommand {
             var random = SystemRandomNumberGenerator()
             let request = RequestID.version4(using: &random)
             return try await Self.measure {
-                _ = try await client.transferLeadership(to: target, requestID: request)
+                _ = try await client.call(
+                    API.transferLeadership, body: TransferLeadership(to: target), requestID: request)
             }
         }
     }
@@ -98,7 +99,8 @@ struct FailoverBench: AsyncParsableCommand {
         let name = "bench-\("\(request)".prefix(18))"
         for _ in 0..<longestWrite {
             do throws(ManagementClientError) {
-                _ = try await client.createKeyStore(CreateKeyStore(name: name), requestID: request)
+                _ = try await client.call(
+                    API.createKeyStore, body: CreateKeyStore(name: name), requestID: request)
                 return
             } catch {
                 // Between two leaders a refusal that invites to ask again is a fair answer.

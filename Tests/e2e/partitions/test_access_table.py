@@ -57,7 +57,7 @@ def pkcs11_rows(cluster, slots, owner, local):
             row = operations(session, key, data, signature)
             if name == owner:
                 assert allowed(session.aes) == row["Destroy"]
-            rows["same" if name == owner else "other", role or "no login", "local" if local else "TLS"] = row
+            rows["same" if name == owner else "other", role or "no login"] = row
     return dict(reversed(rows.items()))
 
 
@@ -99,8 +99,8 @@ def test_access_matches_the_documented_table(cluster):
             cluster.add_user(f"{name}-{role}", "--partition", name, "--role", role)
     tables = [markdown(["Role"], {(role,): api_row(cluster, role) for role in ACCOUNT_ROLES})]
     for owner in slots:
-        rows = pkcs11_rows(cluster, slots, owner, True) | pkcs11_rows(cluster, slots, owner, False)
-        tables.append(markdown(["Partition", "Role", "Interface"], rows))
+        for local in (True, False):
+            tables.append(markdown(["Partition", "Role"], pkcs11_rows(cluster, slots, owner, local)))
     cluster.json("partitions", "change", "default", "--allow-export", "false")
     for table in tables:
         assert f"\n{table}\n" in PAGE.read_text(), f"{PAGE.name} does not have this table:\n{table}"

@@ -1,4 +1,6 @@
 // What the cluster must know about a key type. KeyTypes.swift has the descriptors themselves.
+//
+// The enums that hold arrays are indirect: otherwise Embedded Swift 6.3 crashes when it compiles the Windows provider.
 
 /// The description of one key type. It is a class so that looking one up copies nothing.
 package final class KeyTypeDescriptor: Sendable {
@@ -31,7 +33,7 @@ package final class KeyTypeDescriptor: Sendable {
         self.predatesPartitions = predatesPartitions
     }
 
-    package enum Form: Sendable {
+    package indirect enum Form: Sendable {
         case secret(Secret)
         case pair(Pair)
     }
@@ -45,7 +47,7 @@ package final class KeyTypeDescriptor: Sendable {
     }
 
     /// The length of a secret key in bytes. CKA_VALUE_LEN gives it, unless it is fixed.
-    package enum Length: Sendable {
+    package indirect enum Length: Sendable {
         case fixed(Int)
         case oneOf([Int])
         case range(ClosedRange<Int>)
@@ -80,7 +82,7 @@ package final class KeyTypeDescriptor: Sendable {
     }
 
     /// How a replica shows that it is the same key as the others.
-    package enum Proof: Sendable {
+    package indirect enum Proof: Sendable {
         /// It processes the challenge with the cipher of this algorithm, whose key length is irrelevant.
         case blockCipher(KeyAlgorithm)
         /// It computes an HMAC of the challenge.

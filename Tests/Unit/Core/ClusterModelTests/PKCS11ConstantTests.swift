@@ -26,7 +26,7 @@ struct PKCS11ConstantTests {
     init() throws {
         var header: [String: UInt64] = [:]
         let text = try String(contentsOfFile: "/usr/include/p11-kit-1/p11-kit/pkcs11.h", encoding: .utf8)
-        for line in text.split(separator: "\n") where line.hasPrefix("#define CK") {
+        for line in text.split(separator: "\n") where line.hasPrefix("#define") {
             // A value is a number, a shift, an earlier constant, or a bitwise OR of these.
             let words = line.replacing("unsigned long", with: "").split { " \t()".contains($0) }
             let terms = words.dropFirst(2).joined().split(separator: "|").map { term in
@@ -53,7 +53,7 @@ struct PKCS11ConstantTests {
             let url = Repository.root.appending(path: "Sources/Core/ClusterModel/\(file)")
             for line in try String(contentsOf: url, encoding: .utf8).split(separator: "\n") {
                 if let match = line.prefixMatch(of: /package enum (CK.)/) { family = "\(match.1)_" }
-                guard line.hasPrefix("    @inlinable") else { continue }
+                guard line.hasPrefix("    @inlinable package static var") else { continue }
                 let match = try #require(line.firstMatch(of: /var (\w+): UInt64 \{ (\w+) \}/), "\(line)")
                 let number = try #require(Self.number(match.2))
                 constants[family + match.1] = number

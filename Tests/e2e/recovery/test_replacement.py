@@ -62,9 +62,9 @@ def await_sources(cluster, names):
     )
 
     def tokens_agree():
-        replicas, count = [replica for name in names for replica in replicas(cluster, name)], len(key_states(cluster))
-        sources = Counter(label for label, extractable in replicas if extractable)
-        return len(replicas) == count * len(names) and list(sources.values()) == [2] * count
+        found, count = [replica for name in names for replica in replicas(cluster, name)], len(key_states(cluster))
+        sources = Counter(label for label, extractable in found if extractable)
+        return len(found) == count * len(names) and list(sources.values()) == [2] * count
 
     wait_for("the tokens to match the catalog", tokens_agree)
 

@@ -255,10 +255,10 @@ package enum CKR: PKCS11Names {
     @inlinable package static var CRYPTOKI_ALREADY_INITIALIZED: UInt64 { 0x191 }
     @inlinable package static var MUTEX_BAD: UInt64 { 0x1A0 }
     @inlinable package static var MUTEX_NOT_LOCKED: UInt64 { 0x1A1 }
-    @inlinable package static var FIPS_SELF_TEST_FAILED: UInt64 { 0x1C1 }
-    @inlinable package static var LIBRARY_LOAD_FAILED: UInt64 { 0x1C2 }
-    @inlinable package static var PIN_TOO_WEAK: UInt64 { 0x1C3 }
-    @inlinable package static var PUBLIC_KEY_INVALID: UInt64 { 0x1C4 }
+    @inlinable package static var FIPS_SELF_TEST_FAILED: UInt64 { 0x1B6 }
+    @inlinable package static var LIBRARY_LOAD_FAILED: UInt64 { 0x1B7 }
+    @inlinable package static var PIN_TOO_WEAK: UInt64 { 0x1B8 }
+    @inlinable package static var PUBLIC_KEY_INVALID: UInt64 { 0x1B9 }
     @inlinable package static var FUNCTION_REJECTED: UInt64 { 0x200 }
     @inlinable package static var TOKEN_RESOURCE_EXCEEDED: UInt64 { 0x201 }
     @inlinable package static var VENDOR_DEFINED: UInt64 { 0x8000_0000 }
@@ -331,7 +331,7 @@ package enum CKR: PKCS11Names {
         CRYPTOKI_NOT_INITIALIZED: "CRYPTOKI_NOT_INITIALIZED",
         CRYPTOKI_ALREADY_INITIALIZED: "CRYPTOKI_ALREADY_INITIALIZED", MUTEX_BAD: "MUTEX_BAD",
         MUTEX_NOT_LOCKED: "MUTEX_NOT_LOCKED", 0x1B0: "NEW_PIN_MODE", 0x1B1: "NEXT_OTP",
-        0x1C0: "EXCEEDED_MAX_ITERATIONS", FIPS_SELF_TEST_FAILED: "FIPS_SELF_TEST_FAILED",
+        0x1B5: "EXCEEDED_MAX_ITERATIONS", FIPS_SELF_TEST_FAILED: "FIPS_SELF_TEST_FAILED",
         LIBRARY_LOAD_FAILED: "LIBRARY_LOAD_FAILED", PIN_TOO_WEAK: "PIN_TOO_WEAK",
         PUBLIC_KEY_INVALID: "PUBLIC_KEY_INVALID", FUNCTION_REJECTED: "FUNCTION_REJECTED",
         TOKEN_RESOURCE_EXCEEDED: "TOKEN_RESOURCE_EXCEEDED", 0x202: "OPERATION_CANCEL_FAILED",

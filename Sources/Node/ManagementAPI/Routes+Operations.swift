@@ -1,5 +1,5 @@
-// The state of long-running requests. The catalog knows key generations and campaigns; the rest is known only to the node
-// that accepted the request.
+// The state of long-running requests. The catalog knows key generations and campaigns; the rest is known only to the
+// node that accepted the request.
 
 import ClusterModel
 import Hummingbird

@@ -40,7 +40,7 @@ package struct RequestArguments: Sendable {
     }
 }
 
-/// One parameter in the OpenAPI document. It is in the path if the operation's path names it, and otherwise in the query.
+/// One parameter in the OpenAPI document. It is a query parameter unless the operation's path names it.
 package struct ParameterDescription: Sendable {
     package enum ValueType: Sendable {
         case text(length: ClosedRange<Int>? = nil, pattern: String? = nil)

@@ -21,6 +21,12 @@ struct PKCS11ConstantTests {
         "CKM_HKDF_KEY_GEN",
     ]
 
+    /// p11-kit 0.24 numbers these from 0x1C0. The values here are those of the PKCS#11 v3.1 header.
+    private static let corrections: [String: UInt64] = [
+        "CKR_EXCEEDED_MAX_ITERATIONS": 0x1B5, "CKR_FIPS_SELF_TEST_FAILED": 0x1B6,
+        "CKR_LIBRARY_LOAD_FAILED": 0x1B7, "CKR_PIN_TOO_WEAK": 0x1B8, "CKR_PUBLIC_KEY_INVALID": 0x1B9,
+    ]
+
     private let header: [String: UInt64]
 
     init() throws {
@@ -37,7 +43,7 @@ struct PKCS11ConstantTests {
             guard !terms.isEmpty, !terms.contains(nil) else { continue }
             header[String(words[1])] = terms.compactMap { $0 }.reduce(0, |)
         }
-        self.header = header
+        self.header = header.merging(Self.corrections) { $1 }
     }
 
     private static func number(_ text: Substring) -> UInt64? {

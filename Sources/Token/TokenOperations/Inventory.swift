@@ -58,8 +58,27 @@ struct Inventory {
         entries.min { $0.value.sequence < $1.value.sequence }?.key
     }
 
+    /// The keys with the cluster's labels, and other secret keys whose CKA_ID has the cluster's form: a supplier's key
+    /// can have any label. Of those, none is listed whose CKA_ID is listed already. It could be a copy that an operator
+    /// made, which the leader would destroy as a duplicate.
+    private var keys: [ObjectHandle: KeyObject] {
+        var keys = entries.compactMapValues { $0.isListed(labelPrefix: KeyLabel.prefix) ? $0.object : nil }
+        let others = entries.filter { handle, entry in
+            keys[handle] == nil && entry.objectClass == .secretKey
+                && entry.object.flatMap { KeyIdentity(bytes: $0.identity) } != nil
+        }
+        guard !others.isEmpty else { return keys }
+        var identities = Set(keys.values.map(\.identity))
+        for (handle, entry) in others.sorted(by: { $0.key.number < $1.key.number }) {
+            if let object = entry.object, identities.insert(object.identity).inserted {
+                keys[handle] = object
+            }
+        }
+        return keys
+    }
+
     mutating func update(since known: UInt64?) -> InventoryUpdate {
-        let current = entries.compactMapValues { $0.isListed(labelPrefix: KeyLabel.prefix) ? $0.object : nil }
+        let current = keys
         let base = known == revision ? reported : nil
         revision &+= 1
         reported = current

@@ -1,0 +1,26 @@
+"""A supplier's factory key has a label of the operator's choice, unlike every other key of the cluster."""
+
+import pytest
+
+from e2e.support.commands import wait_for
+
+SUPPLIER = "ACME 2026"
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1)
+def test_scans_find_the_replicas_of_a_supplier_key(cluster):
+    component = cluster.write("component", "00112233445566778899AABBCCDDEEFF\n")
+    cluster.cli(
+        "masterkey", "import", "--algorithm", "aes128", "--component", component, "--supplier", SUPPLIER, "--yes"
+    )
+    label = cluster.generate()["label"]
+
+    def lost():
+        return [each["subject"] for each in cluster.audit() if each["action"] == "master-key.replica-lost"]
+
+    # The report of a real loss shows that the HSM has been compared with the catalog.
+    with cluster.direct("hsm-a") as session:
+        session("C_DestroyObject", session.key(label))
+    wait_for("a report of the lost replica", lost)
+    assert lost() == [f"{label} on hsm-a"]

@@ -185,6 +185,11 @@ extension Routes {
 extension RequestArguments {
     init(_ request: Request, _ context: ManagementContext) {
         self.init(query: request.uri.queryParameters.map { (String($0.key), String($0.value)) })
-        for (name, value) in context.parameters { path[String(name)] = value.removingPercentEncoding ?? "" }
+        for (name, value) in context.parameters {
+            // Names reach the audit log, so control characters stay encoded.
+            let decoded = value.removingPercentEncoding ?? String(value)
+            let hasControls = decoded.unicodeScalars.contains { $0.properties.generalCategory == .control }
+            path[String(name)] = hasControls ? String(value) : decoded
+        }
     }
 }

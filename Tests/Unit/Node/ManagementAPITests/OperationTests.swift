@@ -65,9 +65,10 @@ import Testing
                 [
                     try await client.call(API.removeUser, name, requestID: id).removed,
                     try await client.call(API.getKeyHistory, name).report,
+                    try await client.call(API.removeUser, "a\n", requestID: id).removed,
                 ]
             }
-            #expect(responses == ["\(name) \(id)", name])
+            #expect(responses == ["\(name) \(id)", name, "a%0A \(id)"])
         }
     }
 

@@ -3,6 +3,7 @@
 import pytest
 
 from e2e.support.commands import wait_for
+from e2e.support.session import software_encrypt
 
 SUPPLIER = "ACME 2026"
 
@@ -10,7 +11,8 @@ SUPPLIER = "ACME 2026"
 @pytest.mark.short
 @pytest.mark.cluster(nodes=1)
 def test_scans_find_the_replicas_of_a_supplier_key(cluster):
-    component = cluster.write("component", "00112233445566778899AABBCCDDEEFF\n")
+    value = bytes(range(16))
+    component = cluster.write("component", f"{value.hex()}\n{software_encrypt(value, bytes(16))[:3].hex()}\n")
     cluster.cli(
         "masterkey", "import", "--algorithm", "aes128", "--component", component, "--supplier", SUPPLIER, "--yes"
     )

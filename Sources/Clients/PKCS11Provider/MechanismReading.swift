@@ -110,19 +110,7 @@ private func parameter(
     case .gmac:
         return memory.count == ParameterLayout.gmacIVBytes
             ? .bytes(Array(memory)) : try parameter(.gcm, memory)
-    case .numbers, .pss:
-        guard memory.count.isMultiple(of: MemoryLayout<CK_ULONG>.size) else { throw .parameter }
-        return .bytes(wideNumbers(memory))
-    case .counter:
-        // The bits that count, then the block.
-        let size = min(MemoryLayout<CK_ULONG>.size, memory.count)
-        guard size == MemoryLayout<CK_ULONG>.size else { throw .parameter }
-        return .bytes(wideNumbers(.init(rebasing: memory[..<size])) + memory[size...])
-    case .edDSA:
-        // Only Windows packs the flag without padding.
-        let rest = memory.dropFirst(hasWideNumbers ? MemoryLayout<CK_ULONG>.size : 1)
-        return .bytes(
-            boolByte(memory[0] != 0) + (try Structure(.init(rebasing: rest), "np").bytes(1, count: 0)))
+    case .structure(let structure): return .bytes(try flattened(memory, as: structure))
     case .oaep: return .oaep(try Structure(memory, "nnnpn").oaep())
     case .gcm where memory.count == Structure.length("pnpnn", 5):
         // The structure of the first v2.40 headers, without the vector's length in bits.
@@ -158,6 +146,36 @@ private func parameter(
     case .counterKDF: return try counterKDF(try Structure(memory, "nnpnp"))
     case .object: throw .parameter
     }
+}
+
+/// The transmitted form of a structure; see `ParameterStructure`.
+func flattened(
+    _ memory: UnsafeRawBufferPointer, as structure: ParameterStructure
+) throws(Refusal) -> [UInt8] {
+    var rest = memory[...]
+    func next(_ count: Int) throws(Refusal) -> UnsafeRawBufferPointer {
+        guard count <= rest.count else { throw .parameter }
+        defer { rest = rest.dropFirst(count) }
+        return UnsafeRawBufferPointer(rebasing: rest.prefix(count))
+    }
+    let word = MemoryLayout<CK_ULONG>.size
+    var scalars: [UInt8] = []
+    var start: UnsafeRawPointer?
+    var length: CK_ULONG = 0
+    for field in structure.fields {
+        switch field {
+        // Only Windows packs a flag without padding.
+        case .flag: scalars += boolByte(try next(hasWideNumbers ? word : 1)[0] != 0)
+        case .number: scalars += wideNumbers(try next(word))
+        case .inline(let count): scalars += try next(count)
+        case .pointer: start = UnsafeRawPointer(bitPattern: try next(8).loadUnaligned(as: UInt.self))
+        case .length: length = try next(word).loadUnaligned(as: CK_ULONG.self)
+        }
+    }
+    guard rest.isEmpty, length <= OperationLimits.parameterBytes, start != nil || length == 0 else {
+        throw .parameter
+    }
+    return scalars + UnsafeRawBufferPointer(start: start, count: Int(length))
 }
 
 private func counterKDF(_ memory: Structure) throws(Refusal) -> WireMechanism.Parameter {

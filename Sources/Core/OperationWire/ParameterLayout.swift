@@ -8,17 +8,16 @@ import ClusterModel
 package enum ParameterLayout: Hashable, Sendable {
     /// Bytes without a structure, of one of these lengths.
     case plain(ClosedRange<Int>)
-    /// This many CK_ULONG values.
-    case numbers(Int)
-    /// CK_AES_CTR_PARAMS.
-    case counter
-    case pss, oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object, rsaAESKeyWrap, counterKDF
+    case structure(ParameterStructure)
+    case oaep, gcm, ccm, stringData, cbcData(ivBytes: Int), ecdh, object, rsaAESKeyWrap, counterKDF
     /// A 12-byte IV (v2.40) or CK_GCM_PARAMS (v3.0 and later). The module receives the form that the application chose.
     case gmac
-    /// CK_EDDSA_PARAMS, passed as the prehash flag followed by the context.
-    case edDSA
 
     package static let gmacIVBytes = 12
+
+    private static func fields(_ fields: ParameterStructure.Field..., isOptional: Bool = false) -> Self {
+        .structure(ParameterStructure(fields: fields, isOptional: isOptional))
+    }
 
     package init?(_ type: UInt64) {
         switch type {
@@ -34,13 +33,13 @@ package enum ParameterLayout: Hashable, Sendable {
         case CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE: self = .ecdh
         case CKM.CONCATENATE_BASE_AND_KEY: self = .object
         case CKM.RSA_AES_KEY_WRAP: self = .rsaAESKeyWrap
-        case CKM.EDDSA: self = .edDSA
+        case CKM.EDDSA: self = .fields(.flag, .length, .pointer(limit: 255), isOptional: true)
         case CKM.SP800_108_COUNTER_KDF: self = .counterKDF
-        case CKM.AES_CTR: self = .counter
+        case CKM.AES_CTR: self = .fields(.number, .inline(16))
         case CKM.RSA_PKCS_PSS, CKM.SHA1_RSA_PKCS_PSS, CKM.SHA256_RSA_PKCS_PSS...CKM.SHA512_RSA_PKCS_PSS,
             CKM.SHA224_RSA_PKCS_PSS, CKM.SHA3_256_RSA_PKCS_PSS...CKM.SHA3_512_RSA_PKCS_PSS,
             CKM.SHA3_224_RSA_PKCS_PSS:
-            self = .pss
+            self = .fields(.number, .number, .number, isOptional: true)
         // CK_MAC_GENERAL_PARAMS and CK_EXTRACT_PARAMS.
         case CKM.SHA512_224_HMAC_GENERAL, CKM.SHA512_256_HMAC_GENERAL, CKM.SHA512_T_HMAC_GENERAL,
             CKM.DES_MAC_GENERAL, CKM.DES3_MAC_GENERAL, CKM.DES3_CMAC_GENERAL, CKM.MD2_HMAC_GENERAL,
@@ -51,14 +50,14 @@ package enum ParameterLayout: Hashable, Sendable {
             CKM.SHA3_512_HMAC_GENERAL, CKM.EXTRACT_KEY_FROM_KEY, CKM.CAMELLIA_MAC_GENERAL,
             CKM.ARIA_MAC_GENERAL, CKM.SEED_MAC_GENERAL, CKM.AES_MAC_GENERAL,
             CKM.AES_CMAC_GENERAL:
-            self = .numbers(1)
+            self = .fields(.number)
         // The same for CDMF, CAST and IDEA, and CK_RC2_PARAMS.
         case CKM.CDMF_MAC_GENERAL, CKM.CAST_MAC_GENERAL, CKM.CAST3_MAC_GENERAL, CKM.CAST5_MAC_GENERAL,
             CKM.IDEA_MAC_GENERAL, CKM.RC2_ECB, CKM.RC2_MAC:
-            self = .numbers(1)
+            self = .fields(.number)
         // CK_RC2_MAC_GENERAL_PARAMS, CK_RC5_PARAMS and CK_RC5_MAC_GENERAL_PARAMS.
-        case CKM.RC2_MAC_GENERAL, CKM.RC5_ECB, CKM.RC5_MAC: self = .numbers(2)
-        case CKM.RC5_MAC_GENERAL: self = .numbers(3)
+        case CKM.RC2_MAC_GENERAL, CKM.RC5_ECB, CKM.RC5_MAC: self = .fields(.number, .number)
+        case CKM.RC5_MAC_GENERAL: self = .fields(.number, .number, .number)
         // The other party's Diffie-Hellman value: up to 16,384 bits and a leading zero.
         case CKM.DH_PKCS_DERIVE: self = .plain(1...2_049)
         // The IV of DES and triple DES, and the initial value of AES key wrap.
@@ -87,17 +86,15 @@ extension WireMechanism {
     package var hasExpectedLayout: Bool {
         switch (parameter, ParameterLayout(type)) {
         // Some tokens have defaults for these. For the others, NSS would follow the null pointer.
-        case (.none, nil), (.none, .plain?), (.none, .pss?), (.none, .edDSA?): true
+        case (.none, nil), (.none, .plain?): true
+        case (.none, .structure(let structure)?): structure.isOptional
         case (.oaep, .oaep?), (.gcm, .gcm?), (.gcm, .gmac?), (.ccm, .ccm?),
             (.stringData, .stringData?),
             (.ecdh1, .ecdh?), (.object, .object?), (.rsaAESKeyWrap, .rsaAESKeyWrap?):
             true
         case (.bytes(let bytes), .plain(let lengths)?): lengths.contains(bytes.count)
-        case (.bytes(let bytes), .numbers(let count)?): bytes.count == 8 * count
-        case (.bytes(let bytes), .pss?): bytes.count == 3 * 8
-        case (.bytes(let bytes), .counter?): bytes.count == 8 + 16
+        case (.bytes(let bytes), .structure(let structure)?): structure.lengths.contains(bytes.count)
         case (.bytes(let bytes), .gmac?): bytes.count == ParameterLayout.gmacIVBytes
-        case (.bytes(let bytes), .edDSA?): (1...256).contains(bytes.count)
         case (.cbcEncryptData(let iv, _), .cbcData(let ivBytes)?): iv.count == ivBytes
         case (.counterKDF(_, let parts), .counterKDF?): parts.allSatisfy { $0.hasExpectedLayout }
         default: false

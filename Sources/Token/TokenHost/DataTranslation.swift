@@ -24,13 +24,10 @@ enum DataTranslation {
         switch wire.parameter {
         case .none: return Mechanism(type)
         case .bytes(let parameter):
-            guard case .edDSA? = ParameterLayout(wire.type) else {
+            guard case .structure(let layout)? = ParameterLayout(wire.type) else {
                 return Mechanism(type, parameter: parameter)
             }
-            return structure([
-                .number(UInt(parameter[0])), .number(UInt(parameter.count - 1)),
-                .pointer(Array(parameter.dropFirst())),
-            ])
+            return structure(fields(of: layout, in: parameter))
         case .oaep(let parameter): return structure(oaep(parameter))
         case .gcm(let iv, let ivBits, let additionalData, let tagBits):
             return structure(
@@ -54,6 +51,23 @@ enum DataTranslation {
             return structure([
                 .number(UInt(prf)), .number(UInt(parts.count)), .structure(list), .number(0), .structure([]),
             ])
+        }
+    }
+
+    /// `bytes` is the transmitted form of the structure, and has one of its valid lengths.
+    private static func fields(of structure: ParameterStructure, in bytes: [UInt8]) -> [ParameterField] {
+        let string = Array(bytes.dropFirst(structure.scalarBytes))
+        var rest = bytes[...]
+        return structure.fields.map { field in
+            let scalar = rest.prefix(field.scalarBytes)
+            rest = rest.dropFirst(scalar.count)
+            return switch field {
+            case .flag: .number(UInt(scalar[scalar.startIndex]))
+            case .number: .number(scalar.withUnsafeBytes { $0.loadUnaligned(as: UInt.self) })
+            case .inline: .inline(Array(scalar))
+            case .pointer: .pointer(string)
+            case .length: .number(UInt(string.count))
+            }
         }
     }
 

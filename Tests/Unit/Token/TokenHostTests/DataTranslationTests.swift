@@ -1,0 +1,24 @@
+import OperationWire
+import PKCS11
+import Testing
+
+@testable import TokenHost
+
+@Suite struct DataTranslationTests {
+    private func expect(_ type: UInt64, _ bytes: [UInt8], becomes fields: [ParameterField]) throws {
+        let mechanism = try DataTranslation.mechanism(WireMechanism(type, .bytes(bytes))) {
+            _ throws(DataRefusal) in throw .keyHandle
+        }
+        #expect(mechanism == Mechanism(MechanismType(rawValue: UInt(type)), structure: fields))
+    }
+
+    @Test func edDSAParametersGetTheirLengthAndPointer() throws {
+        try expect(0x1057, [1, 7, 8, 9], becomes: [.number(1), .number(3), .pointer([7, 8, 9])])
+        try expect(0x1057, [0], becomes: [.number(0), .number(0), .pointer([])])
+    }
+
+    @Test func scalarsKeepTheirOrder() throws {
+        let block = [UInt8](1...16)
+        try expect(0x1086, [0, 1, 0, 0, 0, 0, 0, 0] + block, becomes: [.number(256), .inline(block)])
+    }
+}

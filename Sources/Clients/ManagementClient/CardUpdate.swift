@@ -50,7 +50,7 @@ extension ManagementClient {
     package func update<Card: UpdatableCard>(
         _ name: CredentialName, card: inout Card, ticket: String? = nil
     ) async throws -> CredentialInfo {
-        let info = try await call(API.beginUpdate, name, ticket: ticket, requestID: Self.freshID())
+        let info = try await call(API.beginUpdate, name, ticket: ticket)
         return try await finish(info, name, card: &card, ticket: ticket)
     }
 
@@ -60,7 +60,7 @@ extension ManagementClient {
     package func reset<Card: UpdatableCard>(
         _ name: CredentialName, card: inout Card
     ) async throws -> CredentialInfo {
-        let info = try await call(API.resetCard, name, requestID: Self.freshID())
+        let info = try await call(API.resetCard, name)
         return try await finish(info, name, card: &card, ticket: nil)
     }
 
@@ -83,8 +83,7 @@ extension ManagementClient {
             guard info.update != nil else { return info }
             let key = try await telling(name, proved.attempt, isKeyTaken: false, ticket) {
                 let key = try await call(
-                    API.getNewCardKey, name, body: NewKeyRequest(attempt: proved.attempt), ticket: ticket,
-                    requestID: Self.freshID())
+                    API.getNewCardKey, name, body: NewKeyRequest(attempt: proved.attempt), ticket: ticket)
                 try await card.demandPresence()
                 return key
             }
@@ -110,7 +109,7 @@ extension ManagementClient {
             if let attempt {
                 let outcome = CardOutcome(attempt: attempt, accepted: true, isKeyTaken: isKeyTaken)
                 _ = try? await call(
-                    API.reportCard, name, body: outcome, ticket: ticket, requestID: Self.freshID())
+                    API.reportCard, name, body: outcome, ticket: ticket)
             }
             throw error
         }
@@ -125,19 +124,14 @@ extension ManagementClient {
         let request = CardChallenge(
             challenge: try await card.challenge(), triesLeft: try await card.triesLeft())
         let answer = try await call(
-            API.answerCard, name, body: request, ticket: ticket, requestID: Self.freshID())
+            API.answerCard, name, body: request, ticket: ticket)
         guard let response = Hex.decode(answer.response) else { throw CardUpdateError.unexpectedAnswer }
         let verdict = try await card.authenticate(
             response: response, challenge: answer.challenge.flatMap { Hex.decode($0) })
         let outcome = CardOutcome(
             attempt: answer.attempt, accepted: verdict.isAccepted, proof: verdict.proof)
         let info = try await call(
-            API.reportCard, name, body: outcome, ticket: ticket, requestID: Self.freshID())
+            API.reportCard, name, body: outcome, ticket: ticket)
         return (verdict.isAccepted, answer.attempt, info)
-    }
-
-    private static func freshID() -> RequestID {
-        var generator = SystemRandomNumberGenerator()
-        return .version4(using: &generator)
     }
 }

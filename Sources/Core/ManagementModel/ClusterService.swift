@@ -17,7 +17,7 @@ package struct OperationCall<Parameters: Sendable, Body: Sendable>: Sendable {
     package init(
         _ parameters: Parameters, _ body: Body, id: RequestID = RequestID(high: 0, low: 0),
         ticket: TicketValue? = nil,
-        timeLimit: Duration = .seconds(5)
+        timeLimit: Duration = API.hsmTimeLimit
     ) {
         self.parameters = parameters
         self.body = body

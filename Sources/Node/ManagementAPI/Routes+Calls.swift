@@ -8,9 +8,6 @@ import Hummingbird
 import ManagementModel
 
 extension Routes {
-    /// How long an HSM's response is awaited when the caller sets no timeout.
-    static var usual: Duration { .seconds(5) }
-
     func respond<Parameters, Body, Value>(
         to operation: ManagementOperation<Parameters, Body, Value>, _ request: Request,
         _ context: ManagementContext,
@@ -66,7 +63,7 @@ extension Routes {
         return call
     }
 
-    var hsmTimeLimit: Duration { RequestTime.limit.map { min($0, deadline) } ?? Self.usual }
+    var hsmTimeLimit: Duration { RequestTime.limit.map { min($0, deadline) } ?? API.hsmTimeLimit }
 
     func body<Body: Decodable & Sendable>(
         of info: OperationInfo, _ request: Request, _ context: ManagementContext

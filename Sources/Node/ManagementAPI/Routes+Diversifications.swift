@@ -78,7 +78,8 @@ extension Routes {
                 .timeout, detail: "The request timed out before this item was processed.")
             return items.map { _ in .problem(late) }
         }
-        let call = OperationCall((), items.compactMap { try? $0.get() }, timeLimit: min(left, Self.usual))
+        let call = OperationCall(
+            (), items.compactMap { try? $0.get() }, timeLimit: min(left, API.hsmTimeLimit))
         do throws(ManagementError) {
             var results = try await service.call(API.diversifyBatch, call)[...]
             return items.map { item in

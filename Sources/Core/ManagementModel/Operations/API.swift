@@ -6,6 +6,9 @@ package enum API {
         accounts,
         controls, ceremonies,
     ]
+
+    /// How long an HSM's response is awaited when the caller sets no timeout.
+    package static let hsmTimeLimit = Duration.seconds(5)
 }
 
 /// Operations on one topic.

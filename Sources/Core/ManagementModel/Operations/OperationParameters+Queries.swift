@@ -16,10 +16,8 @@ extension RequestArguments {
 
 extension OperationParameters where Value == ListCredentials {
     package static var cardFilters: [ParameterDescription] {
-        let states = [
-            "Assigned", "Cert enrolled", "Issued", "Initiated", "Retired", "Update needed",
-            "Update under way",
-        ]
+        let states =
+            CredentialStatus.known.words + [ListCredentials.updateNeeded, ListCredentials.updateUnderWay]
         return [
             .init("type", .text(), "Only cards of this type."),
             .init("state", .choices(states), "Only cards in these states; may be repeated."),

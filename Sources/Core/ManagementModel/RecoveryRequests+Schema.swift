@@ -1,4 +1,4 @@
-// OpenAPI notes for the types in RecoveryService.swift.
+// OpenAPI notes for the types in RecoveryRequests.swift.
 
 extension AddRecoveryKey: DocumentedType {
     package static let schema: [SchemaNote] = [

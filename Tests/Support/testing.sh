@@ -1,6 +1,6 @@
 # Builds the Swift tests and runs pytest. Sourced after lib.sh and packages.sh.
 
-# shellcheck shell=bash disable=SC2034 # used by the scripts that source this file
+# shellcheck shell=bash disable=SC2034,SC2154 # shared with the scripts that source this file
 set -euo pipefail
 
 # Debian's Python has the modules that TEST_PACKAGES installs.
@@ -21,6 +21,30 @@ build_tests() {
 
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.
 run_tests() { "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "$@" || (($? == NO_TESTS)); }
+
+# run_in_two_streams FOREGROUND BACKGROUND OPTION...: runs the tests of two marker expressions at once, and tallies
+# both. Most tests mostly wait, so this takes little longer than one. Needs $scratch, and clean_up as the exit trap.
+run_in_two_streams() {
+    local status=0
+    "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "${@:3}" -m "$2" </dev/null &>"$scratch/log" &
+    background=$!
+    tally "foreground tests" run_tests "${@:3}" -m "$1"
+    tail --pid "$background" --follow --lines +1 -- "$scratch/log"
+    wait "$background" || status=$?
+    background=''
+    tally "background tests" repeat_result "$status"
+}
+
+# repeat_result STATUS: the background tests' summary and exit code.
+repeat_result() {
+    tail -n 60 -- "$scratch/log"
+    (($1 == 0 || $1 == NO_TESTS))
+}
+
+clean_up() {
+    if [[ -n ${background:-} ]] && kill "$background" 2>/dev/null; then wait "$background" || true; fi
+    rm -rf -- "$scratch"
+}
 
 # list_tests OPTION...: one test per line. Ends the script if an option is invalid or a test file does not load.
 list_tests() {

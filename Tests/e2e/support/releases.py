@@ -29,6 +29,7 @@ def previous_programs(pytestconfig, request):
     if folder := pytestconfig.option.upgrade_from:
         return folder.resolve()
     sources = request.getfixturevalue("previous_sources")
+    options = "-debug-info-format", "none", "--disable-index-store"
     for product in "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-pkcs11":
-        run("swift", "build", "-debug-info-format", "none", "--product", product, cwd=sources, timeout=None)
+        run("swift", "build", *options, "--product", product, cwd=sources, timeout=None)
     return sources / ".build/debug"

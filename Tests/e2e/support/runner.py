@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from e2e.support.commands import locked
+
 
 def pytest_addoption(parser):
     add = parser.getgroup("runner").addoption
@@ -32,10 +34,13 @@ class Runner:
     def __init__(self, config):
         self.config = config
         self.file = config.option.results
-        self.recorded = json.loads(self.file.read_text()) if self.file and self.file.exists() else {}
+        self.recorded = self.read_record()
         self.earlier = []
         self.reports = collections.defaultdict(list)
         self.total = collections.Counter()
+
+    def read_record(self):
+        return json.loads(self.file.read_text()) if self.file and self.file.exists() else {}
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, items):
@@ -85,10 +90,13 @@ class Runner:
     def record(self, name, passed, seconds):
         if not self.file:
             return
-        self.recorded[name] = {"passed": passed, "seconds": round(seconds)}
-        new = self.file.with_suffix(".new")
-        new.write_text(json.dumps(self.recorded, indent=2) + "\n")
-        new.replace(self.file)
+        lock, new = self.file.with_suffix(".lock"), self.file.with_suffix(".new")
+        lock.touch()
+        # The foreground and the background tests share the file.
+        with locked(lock):
+            recorded = self.read_record() | {name: {"passed": passed, "seconds": round(seconds)}}
+            new.write_text(json.dumps(recorded, indent=2) + "\n")
+            new.replace(self.file)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, exitstatus):

@@ -46,7 +46,6 @@ etcd-server|etcd|the external control plane
 etcd-client|etcdctl|compacts and restores etcd
 python3-pytest|=|runs the tests
 python3-pip|pip3|fetches the published test vectors of key derivation
-python3-pykcs11|=|inspects tokens independently
 python3-cryptography|=|checks derived keys independently
 python3-openpyxl|=|writes and reads workbooks independently
 python3-yaml|=|edits the configuration of test clusters
@@ -182,8 +181,9 @@ check_swift() {
 }
 
 # The options of every build, the same everywhere so that one build serves `up` and the tests.
-# CI omits debug information, which takes minutes to generate and is stripped from the package in any case.
-readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error ${CI:+-debug-info-format none})
+# Debug information takes time to generate, and the package is stripped in any case. --disable-index-store would
+# save more, but SwiftPM cannot build tests with it.
+readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error -debug-info-format none)
 
 # build_products CONFIGURATION 'PRODUCT...' [OPTION...]: builds the products in one invocation, so that their modules
 # compile in parallel, and prints the folder that contains them. Progress goes to standard error.

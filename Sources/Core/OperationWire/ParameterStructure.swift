@@ -1,3 +1,5 @@
+// The provider and the token host convert a parameter by its fields, so a new structure needs no code in either.
+
 /// A mechanism parameter that consists of scalars and at most one byte string behind a pointer.
 ///
 /// It travels as `WireMechanism.Parameter.bytes`: the scalars in the order of the fields, then the byte string.

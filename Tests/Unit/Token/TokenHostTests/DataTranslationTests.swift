@@ -4,6 +4,8 @@ import Testing
 
 @testable import TokenHost
 
+// The token host rebuilds the C structure of a parameter from its transmitted form.
+
 @Suite struct DataTranslationTests {
     private func expect(_ type: UInt64, _ bytes: [UInt8], becomes fields: [ParameterField]) throws {
         let mechanism = try DataTranslation.mechanism(WireMechanism(type, .bytes(bytes))) {

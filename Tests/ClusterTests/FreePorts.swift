@@ -6,8 +6,9 @@ import Glibc
 enum FreePorts {
     /// A base port such that the ports of the nodes and of etcd (base + n, base + 100 + n, …) are all free just now.
     static func base(nodes: Int) throws -> Int {
+        guard let range else { throw CommandError(description: "other test processes hold all port ranges") }
         for _ in 0..<attempts {
-            let base = Int.random(in: 34...105) * 300 + Int.random(in: 0...9) * 10
+            let base = range + 10 * Int.random(in: 0..<(rangeSize - 500) / 10)
             if (1...nodes).allSatisfy({ node in
                 [0, 100, 200, 300, 400].allSatisfy { isFree(base + $0 + node) }
             }) {
@@ -17,21 +18,36 @@ enum FreePorts {
         throw CommandError(description: "found no free ports in \(attempts) attempts")
     }
 
+    /// The start of this process's range. Ports are free between the test and their use, so two processes must not
+    /// choose from the same ones. The first port, which no node uses, stays bound to mark the range as taken.
+    private static let range = stride(from: 10_200, to: 32_768 - rangeSize, by: rangeSize).first {
+        bound(to: $0, reusingAddress: false) != nil
+    }
+
     private static func isFree(_ port: Int) -> Bool {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
-        var one: Int32 = 1
-        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
+        guard let descriptor = bound(to: port, reusingAddress: true) else { return false }
+        close(descriptor)
+        return true
+    }
+
+    private static func bound(to port: Int, reusingAddress: Bool) -> Int32? {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        var reuse: Int32 = reusingAddress ? 1 : 0
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuse, socklen_t(MemoryLayout<Int32>.size))
         var address = LoopbackSocket.address(port)
-        return withUnsafePointer(to: &address) { pointer in
+        let isBound = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
             }
         }
+        if isBound { return descriptor }
+        close(descriptor)
+        return nil
     }
 
     private static let attempts = 200
+    private static let rangeSize = 2_800
 }
 
 /// A plain TCP connection to this machine, for saying things that no well-behaved peer says.

@@ -8,6 +8,12 @@ readonly PYTEST=(/usr/bin/python3 -m pytest "$REPOSITORY/Tests/e2e")
 readonly REPORT_OPTIONS=(--verbosity=1 --durations=20)
 # pytest's exit code if the selection is empty.
 readonly NO_TESTS=5
+# Equal to STREAMS in runner.py.
+readonly STREAMS=3
+# Below the ports of Tests/ClusterTests.
+readonly DEFAULT_BASE_PORT=9100
+# The process IDs of the streams in the background, by stream number.
+running=()
 
 # swift_tests CONFIGURATION: prints the path of the test program.
 swift_tests() { printf '%s' "$REPOSITORY/.build/$1/HSMClusterPackageTests.xctest"; }
@@ -22,27 +28,36 @@ build_tests() {
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.
 run_tests() { "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "$@" || (($? == NO_TESTS)); }
 
-# run_in_two_streams FOREGROUND BACKGROUND OPTION...: runs the tests of two marker expressions at once, and tallies
-# both. Most tests mostly wait, so this takes little longer than one. Needs $scratch, and clean_up as the exit trap.
-run_in_two_streams() {
-    local status=0
-    "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "${@:3}" -m "$2" </dev/null &>"$scratch/log" &
-    background=$!
-    tally "foreground tests" run_tests "${@:3}" -m "$1"
-    tail --pid "$background" --follow --lines +1 -- "$scratch/log"
-    wait "$background" || status=$?
-    background=''
-    tally "background tests" repeat_result "$status"
+# run_in_streams BASE_PORT OPTION...: runs all streams at once and tallies each, because most tests mostly wait. The
+# first stream prints as it runs, the others after it. Needs $scratch, and clean_up as the exit trap.
+run_in_streams() {
+    local stream status
+    for ((stream = 2; stream <= STREAMS; stream++)); do
+        "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "${@:2}" --stream="$stream" --base-port=$(($1 + 10 * (stream - 1))) \
+            </dev/null &>"$scratch/stream-$stream.log" &
+        running[stream]=$!
+    done
+    tally "stream 1" run_tests "${@:2}" --stream=1 --base-port="$1"
+    for stream in "${!running[@]}"; do
+        tail --pid "${running[stream]}" --follow --lines +1 -- "$scratch/stream-$stream.log"
+        status=0
+        wait "${running[stream]}" || status=$?
+        unset 'running[stream]'
+        tally "stream $stream" repeat_result "$scratch/stream-$stream.log" "$status"
+    done
 }
 
-# repeat_result STATUS: the background tests' summary and exit code.
+# repeat_result LOG STATUS: the summary and exit code of a stream that has ended.
 repeat_result() {
-    tail -n 60 -- "$scratch/log"
-    (($1 == 0 || $1 == NO_TESTS))
+    tail -n 60 -- "$1"
+    (($2 == 0 || $2 == NO_TESTS))
 }
 
 clean_up() {
-    if [[ -n ${background:-} ]] && kill "$background" 2>/dev/null; then wait "$background" || true; fi
+    if ((${#running[@]} > 0)); then
+        kill "${running[@]}" 2>/dev/null || true
+        wait "${running[@]}" || true
+    fi
     rm -rf -- "$scratch"
 }
 

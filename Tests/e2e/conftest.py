@@ -33,7 +33,7 @@ GRACE_SECONDS = 45
 def pytest_addoption(parser):
     add = parser.getgroup("hsmcluster").addoption
     add("--bin", type=Path, metavar="DIR", default=REPOSITORY / ".build/debug", help="the programs and the provider")
-    add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs need a distance of 10")
+    add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs must differ by 10 to 40")
     add("--package", type=Path, metavar="FILE.deb", help="the package for the installation tests")
     add("--upgrade-from", type=Path, metavar="DIR", help="the previous release's programs; default: build them")
     add("--seed", type=int, metavar="N", default=1, help="the first seed of call sequences and of fault locations")

@@ -11,7 +11,7 @@ from e2e.api.document import localized, save_document
 from e2e.support.commands import REPOSITORY
 from e2e.support.pypi import installed
 
-pytestmark = pytest.mark.short
+pytestmark = [pytest.mark.short, pytest.mark.stream(3)]
 
 
 @pytest.mark.limit(600)

@@ -20,7 +20,10 @@ def registry(cluster, tmp_path):
 
 @pytest.fixture(scope="module")
 def readers():
-    """Fails if the machine has another PC/SC service, whose readers could hold real cards."""
+    """Fails if the machine has another PC/SC service, whose readers could hold real cards.
+
+    All tests that use this must therefore be in one stream.
+    """
     with subprocess.Popen(["pcscd", "--foreground"]) as service:
 
         def has_started():

@@ -10,7 +10,13 @@ from e2e.cards.readers import GIDS_FACTORY_KEY, PIV_FACTORY_KEY, Card, check_val
 from e2e.support.commands import eventually, execute, run, wait_for
 from e2e.support.session import FIRST_KEY
 
-pytestmark = [pytest.mark.short, pytest.mark.root, pytest.mark.usefixtures("readers"), pytest.mark.cluster(shared=True)]
+pytestmark = [
+    pytest.mark.short,
+    pytest.mark.root,
+    pytest.mark.stream(3),
+    pytest.mark.usefixtures("readers"),
+    pytest.mark.cluster(shared=True),
+]
 
 OTHER_KEY = "AABBCCDDEEFF00112233445566778899AABBCCDDEEFF0011"
 PIV_SERIAL, GIDS_SERIAL = "00BC614E", "0102030405060708090A0B0C0D0E0F10"

@@ -7,7 +7,13 @@ import pytest
 from e2e.cards.readers import PIV_FACTORY_KEY, Card, check_value, reader_name
 from e2e.support.commands import execute
 
-pytestmark = [pytest.mark.short, pytest.mark.root, pytest.mark.usefixtures("readers"), pytest.mark.cluster(shared=True)]
+pytestmark = [
+    pytest.mark.short,
+    pytest.mark.root,
+    pytest.mark.stream(3),
+    pytest.mark.usefixtures("readers"),
+    pytest.mark.cluster(shared=True),
+]
 
 # The position of SET MANAGEMENT KEY among the commands of an update.
 KEY_CHANGE = 9

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.short, pytest.mark.background]
+pytestmark = pytest.mark.short
 
 # Suites and functions.
 BASIC = [
@@ -29,6 +29,7 @@ SILENCE = 540
 
 
 @pytest.mark.basic
+@pytest.mark.stream(3)
 @pytest.mark.limit(1800)
 def test_basic_scenarios(swift_tests, programs, pytestconfig):
     passed = swift_tests(BASIC_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)
@@ -36,6 +37,7 @@ def test_basic_scenarios(swift_tests, programs, pytestconfig):
         assert [name for name in BASIC if not any(name in test for test in passed)] == [], "renamed or skipped"
 
 
+@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_other_scenarios(swift_tests, programs):
     swift_tests(rf"(?!{BASIC_PATTERN})ClusterTests\.", SILENCE, HSMCLUSTER_BIN=programs)

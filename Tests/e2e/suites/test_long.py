@@ -26,7 +26,7 @@ def test_ratios(script, programs):
     script("benchmarks/check", "--bin", programs, "--provider", programs / "libhsmcluster-pkcs11.so", silence=1200)
 
 
-@pytest.mark.background
+@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_provider(script):
     script("cluster/provider/build")
@@ -47,30 +47,30 @@ def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
     script("env", f"HSMCLUSTER_BIN={programs}", "Tests/chaos", *options)
 
 
-@pytest.mark.background
+@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_seeds(script, pytestconfig, seed):
     # Within 400 seeds, every fault must have occurred while each other one was active.
     script("Tests/simulate", "--seeds", 3000, "--coverage", 400)
-    # A seed takes about 30 ms of CPU time.
-    per_core = 50_000 * hours if (hours := pytestconfig.option.hours) else 4000
+    # A seed takes about 250 ms of CPU time.
+    per_core = 6000 * hours if (hours := pytestconfig.option.hours) else 1000
     script("Tests/simulate", "--seeds", per_core * len(os.sched_getaffinity(0)), "--seed", seed * 1000)
 
 
-@pytest.mark.background
+@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_bugs(script):
     script("Tests/planted-bugs", "--check")
     script("Tests/planted-bugs", silence=1200)
 
 
-@pytest.mark.background
+@pytest.mark.stream(2)
 def test_links(script, swift_program, pytestconfig):
     links = 100_000 if pytestconfig.option.full else 20_000
     script("Tests/soak", "--links", links, "--test-program", swift_program, silence=links // 40)
 
 
-@pytest.mark.background
+@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_decoders(script, pytestconfig):
     script("Tests/Fuzzing/run", "--seconds", 300 if pytestconfig.option.full else 20)

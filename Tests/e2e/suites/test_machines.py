@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.short, pytest.mark.background, pytest.mark.root]
+pytestmark = [pytest.mark.short, pytest.mark.stream(3), pytest.mark.root]
 
 
 @pytest.mark.limit(1800)

@@ -8,10 +8,14 @@ import pytest
 
 from e2e.support.commands import locked
 
+# Equal to those that Tests/Support/testing.sh starts.
+STREAMS = (1, 2, 3)
+
 
 def pytest_addoption(parser):
     add = parser.getgroup("runner").addoption
     add("--part", action="append", default=[], metavar="NAME", help="only this folder, file or function, without test_")
+    add("--stream", type=int, choices=STREAMS, help="only the tests of this stream")
     add("--list", action="store_true", help="list the selected tests instead of running them")
     add("--results", type=Path, metavar="FILE", help="record passed tests in this file, and do not repeat those in it")
     add("--full", action="store_true", help="give the long tests their full durations")
@@ -28,6 +32,13 @@ def parts_of(item):
     """The names that select a test: its folder, its file and its function."""
     names = item.path.parent.name, item.path.stem, item.originalname
     return {name.removeprefix("test_").replace("_", "-") for name in names}
+
+
+def stream_of(item):
+    marker = item.get_closest_marker("stream")
+    if marker and marker.args[0] not in STREAMS:
+        raise pytest.UsageError(f"{item.nodeid} would never run: its stream is not one of {STREAMS}")
+    return marker.args[0] if marker else 1
 
 
 class Runner:
@@ -49,6 +60,7 @@ class Runner:
             raise pytest.UsageError(f"unknown part '{min(unknown)}'; --list shows the folders, files and functions")
         yield
         selected = [item for item in items if not wanted or wanted & parts_of(item)]
+        selected = [item for item in selected if self.config.option.stream in (None, stream_of(item))]
         self.earlier = [item.nodeid for item in selected if item.nodeid in self.recorded]
         remaining = [item for item in selected if item.nodeid not in self.recorded]
         self.config.hook.pytest_deselected(items=[item for item in items if item not in remaining])
@@ -92,7 +104,7 @@ class Runner:
             return
         lock, new = self.file.with_suffix(".lock"), self.file.with_suffix(".new")
         lock.touch()
-        # The foreground and the background tests share the file.
+        # All streams share the file.
         with locked(lock):
             recorded = self.read_record() | {name: {"passed": passed, "seconds": round(seconds)}}
             new.write_text(json.dumps(recorded, indent=2) + "\n")

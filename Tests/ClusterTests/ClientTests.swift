@@ -7,16 +7,21 @@ import Testing
 extension ClusterScenarios {
     @Suite(.serialized, ClientCluster()) struct ClientTests {
         @Test func aForeignClientWorksWithKeysInTheCluster() async throws {
-            try await clientsWorkWithKeysInTheCluster(client: "pkcs11-tool")
+            try await check(client: "pkcs11-tool")
         }
 
+        @Test(arguments: ["functions", "java", "openssl"])
+        func clientsWorkWithKeysInTheCluster(client: String) async throws { try await check(client: client) }
+
         @Test(arguments: [
-            "bind", "functions", "gnupg", "gnutls", "java", "java-ca", "knot", "nginx", "nss", "opendnssec",
-            "openssl",
-            "openvpn", "p11-kit",
+            "bind", "gnupg", "gnutls", "java-ca", "knot", "nginx", "nss", "opendnssec", "openvpn", "p11-kit",
             "python", "ssh", "strongswan", "stunnel",
         ])
-        func clientsWorkWithKeysInTheCluster(client: String) async throws {
+        func furtherClientsWorkWithKeysInTheCluster(client: String) async throws {
+            try await check(client: client)
+        }
+
+        private func check(client: String) async throws {
             let cluster = try #require(ClientCluster.current)
             let outcome = try await cluster.run(client: client)
             #expect(outcome.exitCode == 0, "\(outcome.everything)")

@@ -11,9 +11,8 @@ from e2e.api.document import localized, save_document
 from e2e.support.commands import REPOSITORY
 from e2e.support.pypi import installed
 
-pytestmark = [pytest.mark.short, pytest.mark.stream(3)]
 
-
+@pytest.mark.long
 @pytest.mark.limit(600)
 @pytest.mark.cluster(nodes=1)
 def test_responses_to_boundary_values_match_the_document(cluster):
@@ -23,6 +22,8 @@ def test_responses_to_boundary_values_match_the_document(cluster):
     assert cluster.json("status")["quorum"]
 
 
+@pytest.mark.short
+@pytest.mark.stream(3)
 def test_a_generated_client_performs_the_tasks_of_a_front_end(cluster):
     packages = installed("openapi-python-client==0.29.1")
     # The generator and the client need newer libraries than the system's, so they run in their own processes.
@@ -33,6 +34,8 @@ def test_a_generated_client_performs_the_tasks_of_a_front_end(cluster):
     cluster.run(sys.executable, tasks, cluster.url(), cluster.folder, **variables)
 
 
+@pytest.mark.short
+@pytest.mark.stream(3)
 def test_the_client_in_the_manual_fails_over(cluster):
     program = re.search("```python\n(.*?)```", (REPOSITORY / "docs/API.md").read_text(), re.DOTALL)[1]
     program = localized(cluster, program).replace('"ca.pem"', '"ca/ca.pem"').replace('"client.', '"client/admin.')

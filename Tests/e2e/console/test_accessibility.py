@@ -34,43 +34,48 @@ CHECK = """
         `${id}: ${help}: ${nodes.slice(0, 3).map((node) => node.html + ' ' + node.failureSummary).join(' | ')}`)"""
 
 
-@pytest.mark.short
 @pytest.mark.limit(600)
+@pytest.mark.parametrize(
+    "appearances",
+    [
+        pytest.param([("light", 1280), ("dark", 390)], id="light-wide,dark-narrow", marks=pytest.mark.short),
+        pytest.param([("light", 390), ("dark", 1280)], id="light-narrow,dark-wide", marks=pytest.mark.long),
+    ],
+)
 @NEW_INSTALLATION
-def test_every_view_is_accessible(browser, cluster, token):
+def test_every_view_is_accessible(browser, cluster, token, appearances):
     axe = next(installed(AXE, "--no-deps").glob("**/axe.min.js")).read_text()
     cluster.json("credentials", "types", "define", "staff", "--family", "minidriver")
     cluster.json("credentials", "register", "staff", "4F00AA01", "--holder", "Dora Example", "--card-key", "factory")
     found = []
-    for scheme in ("light", "dark"):
-        for width in (1280, 390):
-            page = browser.open(cluster.url(1) + "/", width=width, scheme=scheme)
-            page.sees("Sign in")
-            # Through the protocol, which the page's own security policy does not bind.
-            page.call("Runtime.evaluate", {"expression": axe})
-            check(page, f"sign-in, {scheme}, {width}", found)
-            sign_in(page, token)
-            for name in VIEWS:
-                view(page, name)
-                page.until("an answer", "return !document.querySelector('main').innerText.includes('Loading…')")
-                check(page, f"{name}, {scheme}, {width}", found)
-                if dialog := DIALOGS.get(name):
-                    page.click(dialog)
-                    check(page, f"{dialog}, {scheme}, {width}", found)
-                    if name == "Connections":
-                        check_connection(page)
-                        check(page, f"a checked connection, {scheme}, {width}", found)
-                    page.click("Cancel")
-                if name == "Smart cards":
-                    page.click("4F00AA01", "td a")
-                    page.until(
-                        "the card's history",
-                        "return document.querySelector('main table')?.innerText.includes('Registered')",
-                    )
-                    check(page, f"a card, {scheme}, {width}", found)
-                    page.click("← All smart cards")
-            too_wide = page.run("return document.documentElement.scrollWidth > innerWidth")
-            assert not too_wide, f"the page is wider than its window of {width}"
+    for scheme, width in appearances:
+        page = browser.open(cluster.url(1) + "/", width=width, scheme=scheme)
+        page.sees("Sign in")
+        # Through the protocol, which the page's own security policy does not bind.
+        page.call("Runtime.evaluate", {"expression": axe})
+        check(page, f"sign-in, {scheme}, {width}", found)
+        sign_in(page, token)
+        for name in VIEWS:
+            view(page, name)
+            page.until("an answer", "return !document.querySelector('main').innerText.includes('Loading…')")
+            check(page, f"{name}, {scheme}, {width}", found)
+            if dialog := DIALOGS.get(name):
+                page.click(dialog)
+                check(page, f"{dialog}, {scheme}, {width}", found)
+                if name == "Connections":
+                    check_connection(page)
+                    check(page, f"a checked connection, {scheme}, {width}", found)
+                page.click("Cancel")
+            if name == "Smart cards":
+                page.click("4F00AA01", "td a")
+                page.until(
+                    "the card's history",
+                    "return document.querySelector('main table')?.innerText.includes('Registered')",
+                )
+                check(page, f"a card, {scheme}, {width}", found)
+                page.click("← All smart cards")
+        too_wide = page.run("return document.documentElement.scrollWidth > innerWidth")
+        assert not too_wide, f"the page is wider than its window of {width}"
     assert found == [], "\n".join(found)
     keyboard(browser, cluster, token)
 

@@ -2,8 +2,6 @@
 
 import pytest
 
-pytestmark = pytest.mark.short
-
 # Suites and functions.
 BASIC = [
     "ChaosHistoryTests",
@@ -24,10 +22,12 @@ BASIC = [
     "aTPMIsRefusedForMasterKeysInOneSentenceAndSignsForApplications",
 ]
 BASIC_PATTERN = rf"ClusterTests\.(?:.*/)?(?:{'|'.join(BASIC)})[/(]"
+LONG_PATTERN = r"ClusterTests\..*/furtherClientsWorkWithKeysInTheCluster\("
 # Above the time limit in ClusterScenarios.swift, which fails only the test that hangs.
 SILENCE = 540
 
 
+@pytest.mark.short
 @pytest.mark.basic
 @pytest.mark.stream(3)
 @pytest.mark.limit(1800)
@@ -37,7 +37,14 @@ def test_basic_scenarios(swift_tests, programs, pytestconfig):
         assert [name for name in BASIC if not any(name in test for test in passed)] == [], "renamed or skipped"
 
 
+@pytest.mark.short
 @pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_other_scenarios(swift_tests, programs):
-    swift_tests(rf"(?!{BASIC_PATTERN})ClusterTests\.", SILENCE, HSMCLUSTER_BIN=programs)
+    swift_tests(rf"(?!{BASIC_PATTERN}|{LONG_PATTERN})ClusterTests\.", SILENCE, HSMCLUSTER_BIN=programs)
+
+
+@pytest.mark.long
+@pytest.mark.limit(1800)
+def test_further_clients(swift_tests, programs):
+    swift_tests(LONG_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)

@@ -59,9 +59,11 @@ def test_seeds(script, pytestconfig, seed):
 
 @pytest.mark.stream(2)
 @pytest.mark.standalone
-def test_bugs(script):
+def test_bugs(script, pytestconfig):
     script("Tests/planted-bugs", "--check")
-    script("Tests/planted-bugs", silence=1200)
+    # This run only measures: it rewrites the table, and does not fail if a bug is not found.
+    if pytestconfig.option.full:
+        script("Tests/planted-bugs", silence=1200)
 
 
 @pytest.mark.stream(2)

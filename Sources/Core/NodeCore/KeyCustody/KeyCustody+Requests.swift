@@ -28,6 +28,7 @@ extension KeyCustody {
 
     private func isSame(_ request: ClientRequest.GenerateKey, _ key: ManagedKey) -> Bool {
         request.algorithm == key.master?.algorithm
+            && (request.parameters.usage == nil || request.parameters.usage == key.master?.usage)
             && (request.keyStore == nil || request.keyStore == key.master?.keyStore)
             && (request.label == nil || request.label == key.label)
     }

@@ -8,6 +8,7 @@ readonly PYTEST=(/usr/bin/python3 -m pytest "$REPOSITORY/Tests/e2e")
 readonly REPORT_OPTIONS=(--verbosity=1 --durations=20)
 # pytest's exit code if the selection is empty.
 readonly NO_TESTS=5
+readonly PYTEST_USAGE_ERROR=4
 # Equal to STREAMS in runner.py.
 readonly STREAMS=3
 # Below the ports of Tests/ClusterTests.
@@ -65,8 +66,17 @@ clean_up() {
 list_tests() {
     local output status=0
     output=$("${PYTEST[@]}" --list --verbosity=-2 "$@" 2>&1) || status=$?
+    if ((status == PYTEST_USAGE_ERROR)); then usage_error "$output"; fi
     if ((status != 0 && status != NO_TESTS)); then fail "$output"; fi
     sed -n '/\.py::/p' <<<"$output"
+}
+
+# require_tests OPTION...: like list_tests, and also ends the script if nothing is selected.
+require_tests() {
+    local tests
+    tests=$(list_tests "$@") || exit
+    if [[ -z $tests ]]; then usage_error "no test is selected; for the long tests of a part, use Tests/release"; fi
+    say "$tests"
 }
 
 # unpack PACKAGE FOLDER ASSUME_YES: fills FOLDER/usr/bin with the programs, the provider and the fault module.

@@ -29,7 +29,7 @@ build_tests() {
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.
 run_tests() { "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "$@" || (($? == NO_TESTS)); }
 
-# run_in_streams BASE_PORT OPTION...: runs all streams at once and tallies each, because most tests mostly wait. The
+# run_in_streams BASE_PORT OPTION...: runs all streams at once, so that no core idles while a test waits. The
 # first stream prints as it runs, the others after it. Needs $scratch, and clean_up as the exit trap.
 run_in_streams() {
     local stream status

@@ -134,7 +134,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 12
+    package static let newestVersion: UInt64 = 13
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {

@@ -33,16 +33,32 @@
 #define OUT(NAME) CK_BYTE *NAME, CK_ULONG *NAME##_length
 #define TEMPLATE CK_ATTRIBUTE *template, CK_ULONG count
 
+static long now(void) {
+    struct timespec time;
+    clock_gettime(CLOCK_MONOTONIC, &time);
+    return time.tv_sec * 1000000000L + time.tv_nsec;
+}
+
+// A pseudo-random number that differs between calls and between processes: the SplitMix64 output function.
+static unsigned long random_number(void) {
+    static atomic_ulong calls;
+    unsigned long number = (unsigned long)now() + atomic_fetch_add(&calls, 0x9E3779B97F4A7C15);
+    number = (number ^ number >> 30) * 0xBF58476D1CE4E5B9;
+    number = (number ^ number >> 27) * 0x94D049BB133111EB;
+    return number ^ number >> 31;
+}
+
 #include "VendorRules.h"
 #include "MemoryToken.h"
 #include "GMAC.h"
 #include "ReusedHandles.h"
+#include "Corruption.h"
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
 typedef enum {
     NOTHING, HANG, FREEZE, CRASH, CRASH_THREAD, EXIT, LEAK, LOGOUT, DROP, RENUMBER, EXPIRE, VECTOR, DELAY, BLOCK,
-    ANSWER,
+    ANSWER, CORRUPTION,
 } action_t;
 
 typedef struct {
@@ -50,6 +66,7 @@ typedef struct {
     action_t action;
     unsigned long value;   // the return value, or a delay in nanoseconds
     unsigned long every;   // only every so manieth call
+    unsigned long share;   // only this many of 1,000 calls, chosen at random
     int once;              // only the first call after the file has changed
     atomic_ulong calls;
 } order_t;
@@ -75,12 +92,6 @@ static atomic_ulong generation;
 // When each unit of the modelled HSM is free, in nanoseconds of CLOCK_MONOTONIC.
 static atomic_long own_units[UNITS];
 static _Atomic(atomic_long *) units;
-
-static long now(void) {
-    struct timespec time;
-    clock_gettime(CLOCK_MONOTONIC, &time);
-    return time.tv_sec * 1000000000L + time.tv_nsec;
-}
 
 static void sleep_until(long instant) {
     struct timespec time = {instant / 1000000000L, instant % 1000000000L};
@@ -137,6 +148,7 @@ static int understand(const char *line, plan_t *plan) {
     else if (strcmp(action, "renumber") == 0) order->action = RENUMBER;
     else if (strcmp(action, "expire") == 0) order->action = EXPIRE;
     else if (strcmp(action, "vector") == 0) order->action = VECTOR;
+    else if (strcmp(action, "corrupt") == 0) order->action = CORRUPTION;
     else if (strcmp(action, "busy") == 0) { order->action = ANSWER; order->value = CKR_DEVICE_MEMORY; }
     else if (strncmp(action, "delay=", 6) == 0) {
         order->action = DELAY;
@@ -148,6 +160,7 @@ static int understand(const char *line, plan_t *plan) {
     order->once = strcmp(more, "once") == 0;
     if (strncmp(more, "every=", 6) == 0) order->every = strtoul(more + 6, NULL, 10);
     if (order->every == 0) order->every = 1;
+    order->share = strncmp(more, "share=", 6) == 0 ? strtoul(more + 6, NULL, 10) : 1000;
     plan->count++;
     return 1;
 }
@@ -245,6 +258,25 @@ static void *crash(void *unused) {
 // True when the call under way is to write an initialization vector of the HSM's own, as AWS CloudHSM does for AES-GCM.
 static _Thread_local int makes_vector;
 
+// Counts a call that the rule names, and returns whether the rule applies to it.
+static int is_due(order_t *order) {
+    unsigned long call = atomic_fetch_add(&order->calls, 1);
+    return (order->once ? call == 0 : call % order->every == 0) && random_number() % 1000 < order->share;
+}
+
+static int is_corrupted(const char *function) {
+    look();
+    int applies = 0;
+    pthread_rwlock_rdlock(&lock);
+    for (int index = 0; index < plan.count && !applies; index++) {
+        order_t *order = &plan.orders[index];
+        applies = order->action == CORRUPTION
+            && (strcmp(order->function, function) == 0 || strcmp(order->function, "results") == 0) && is_due(order);
+    }
+    pthread_rwlock_unlock(&lock);
+    return applies;
+}
+
 // Carries out what is ordered for `function`. True when `result` is to be returned.
 static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE session, CK_RV *result) {
     note(function);
@@ -258,9 +290,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         order_t *order = &plan.orders[index];
         int applies = strcmp(order->function, function) == 0
             || (is_operation && strcmp(order->function, "operations") == 0);
-        if (!applies) continue;
-        unsigned long call = atomic_fetch_add(&order->calls, 1);
-        if (order->once ? call > 0 : call % order->every != 0) continue;
+        if (!applies || order->action == CORRUPTION || !is_due(order)) continue;
         action = order->action;
         value = order->value;
     }
@@ -271,7 +301,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         if (*result != CKR_OK) return 1;
     }
     switch (action) {
-        case NOTHING: return 0;
+        case NOTHING: case CORRUPTION: return 0;
         case HANG: for (;;) pause();
         case FREEZE: freeze(); return 0;
         case CRASH: abort();
@@ -531,6 +561,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     add_vendor_rules(&real);
     if (getenv("FAULTY_MODULE_GMAC") != NULL) add_gmac(&real);
     if (getenv("FAULTY_MODULE_REUSES_HANDLES") != NULL) reuse_handles(&real);
+    add_corruption(&real);
     faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;
 #define STAND_BEFORE(NAME) faulty.NAME = faulty_##NAME

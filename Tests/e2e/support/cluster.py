@@ -7,11 +7,13 @@ import ssl
 import subprocess
 import sys
 import tempfile
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from http.client import HTTPSConnection
 from pathlib import Path
+from typing import NamedTuple
 
 import yaml
 
@@ -50,6 +52,14 @@ class Settings:
     prepare: Callable | None = None
 
 
+class Corruption(NamedTuple):
+    """A wrong result of the fault module. `time` is comparable with time.monotonic()."""
+
+    time: float
+    function: str
+    label: str
+
+
 class Cluster(ExitStack):
     """A context manager. Leaving it runs the callbacks that tests added, stops the cluster and removes its folder."""
 
@@ -63,6 +73,8 @@ class Cluster(ExitStack):
         self.rules = dict(self.settings.vendors or {})
         # Pairs of a node and an endpoint that it opens.
         self.routes = []
+        # For each route, the rule sets of the faults that are in effect.
+        self.injected = defaultdict(list)
         self.sites, self.peer_proxies, self.client_proxies = {}, {}, {}
         self.children, self.prepared = [], None
         self.environment = {
@@ -407,6 +419,18 @@ class Cluster(ExitStack):
     def control_file(self, node, endpoint):
         """With the setting `faults`, the file of rules for one route."""
         return self.folder / f"faults-{node}-{endpoint}"
+
+    def routes_to(self, endpoint):
+        return [route for route in self.routes if route[1] == endpoint]
+
+    def corruptions(self, endpoint):
+        """The wrong results that an HSM has returned so far, oldest first."""
+        files = [self.control_file(*route) for route in self.routes_to(endpoint)] + [
+            self.folder / f"{endpoint}.control"
+        ]
+        records = [Path(f"{file}.corrupted") for file in files]
+        lines = [line for file in records if file.exists() for line in file.read_text().split("\n")[:-1]]
+        return sorted(Corruption(float(at), *rest) for at, *rest in (line.split(" ", 2) for line in lines))
 
     def order(self, name, *faults):
         """With the setting `vendors`, gives an HSM its rules and these faults."""

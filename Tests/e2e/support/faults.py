@@ -58,15 +58,32 @@ def paused(find):
 
 @contextmanager
 def module_rules(cluster, routes, rules):
-    files = [cluster.control_file(*route) for route in routes]
-    for file in files:
-        file.with_suffix(".new").write_text("".join(f"{rule}\n" for rule in rules))
-        file.with_suffix(".new").rename(file)
+    """Adds rules for the fault module to those of other faults on the same routes."""
+
+    def update(change):
+        for route in routes:
+            change(cluster.injected[route], rules)
+            file = cluster.control_file(*route)
+            file.with_suffix(".new").write_text("".join(f"{rule}\n" for one in cluster.injected[route] for rule in one))
+            file.with_suffix(".new").rename(file)
+
+    update(list.append)
     try:
         yield
     finally:
-        for file in files:
-            file.unlink()
+        update(list.remove)
+
+
+def corrupt(cluster, endpoint, functions=("results",), share=1000):
+    """The HSM returns `share` of 1,000 results wrong, with CKR_OK. Cluster.corruptions lists them."""
+    rules = [f"{function} corrupt share={share}" for function in functions]
+    return module_rules(cluster, cluster.routes_to(endpoint), rules)
+
+
+def failing(cluster, endpoint, functions=("operations",), share=200):
+    """The HSM returns CKR_DEVICE_ERROR for `share` of 1,000 calls."""
+    rules = [f"{function} 0x30 share={share}" for function in functions]
+    return module_rules(cluster, cluster.routes_to(endpoint), rules)
 
 
 def routes_cut(cluster, routes, silent):
@@ -176,7 +193,7 @@ def token_host_paused(cluster, rng):
 @contextmanager
 def hsm_restarted(cluster, rng):
     endpoint = rng.choice(cluster.endpoints)
-    routes = [route for route in cluster.routes if route[1] == endpoint]
+    routes = cluster.routes_to(endpoint)
     with routes_cut(cluster, routes, silent=False):
         # SoftHSM keeps sessions in the calling process, so this loses them as a power cut does.
         for node, _ in routes:
@@ -186,7 +203,7 @@ def hsm_restarted(cluster, rng):
 
 def hsm_silent(cluster, rng):
     endpoint = rng.choice(cluster.endpoints)
-    return routes_cut(cluster, [route for route in cluster.routes if route[1] == endpoint], silent=True)
+    return routes_cut(cluster, cluster.routes_to(endpoint), silent=True)
 
 
 def node_without_hsms(cluster, rng):

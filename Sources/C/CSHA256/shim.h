@@ -16,6 +16,15 @@ static inline void CSHA256_hash(const unsigned char *bytes, size_t count, unsign
     SHA256_Final(digest, &context);
 }
 
+static inline void CSHA256_begin(SHA256_CTX *context) { SHA256_Init(context); }
+
+static inline void CSHA256_add(SHA256_CTX *context, const unsigned char *bytes, size_t count) {
+    SHA256_Update(context, bytes, count);
+}
+
+// Writes 32 bytes to `digest`, and leaves the context as it is.
+static inline void CSHA256_peek(SHA256_CTX context, unsigned char *digest) { SHA256_Final(digest, &context); }
+
 #pragma clang diagnostic pop
 
 #endif

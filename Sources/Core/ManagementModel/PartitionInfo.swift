@@ -106,6 +106,18 @@ package struct KeyListPage: Hashable, Sendable, Codable {
     }
 }
 
+/// Names one key or other object.
+package struct KeySelector: Hashable, Sendable {
+    /// A label, a number or an operation ID.
+    package var key: String
+    package var partition: String?
+
+    package init(_ key: String, in partition: String? = nil) {
+        self.key = key
+        self.partition = partition
+    }
+}
+
 /// Selects items of the inventory.
 package struct KeyListQuery: Hashable, Sendable {
     /// Includes certificates, public keys and data objects.

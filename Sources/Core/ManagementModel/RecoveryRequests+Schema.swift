@@ -23,6 +23,8 @@ extension RestoreKey: DocumentedType {
 extension ChangeKeyState: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("key", "A label or a key number."),
+        .member("partition", "The key's partition. Required for a label that several partitions have used."),
+        .member("masterKeyOnly", "Rejects the request unless `key` names a master key or a factory key."),
         .member(
             "force",
             """

@@ -91,8 +91,12 @@ package struct ChangeKeyState: CheckedBody {
     package var reason: String?
     /// Allows a transition that SP 800-57 does not, to correct a mistake.
     package var force: Bool?
+    package var partition: String?
+    package var masterKeyOnly: Bool?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case key, action, reason, force }
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case key, action, reason, force, partition, masterKeyOnly
+    }
 
     package init(key: String, action: KeyTransition, reason: String?, force: Bool?) {
         self.key = key

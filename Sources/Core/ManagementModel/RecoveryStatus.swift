@@ -83,6 +83,8 @@ package struct KeyLifecycleInfo: Hashable, Sendable, Codable {
     package var id: OperationID
     package var number: UInt64
     package var label: String
+    /// Absent in responses from earlier versions.
+    package var partition: String?
     /// `master`, `application` or `internal`.
     package var kind: String
     /// A `KeyState`, or `quarantined`.

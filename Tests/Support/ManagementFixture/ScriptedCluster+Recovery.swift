@@ -40,7 +40,7 @@ extension ScriptedCluster {
         return Self.keyState
     }
 
-    package func history(ofKey name: String) -> SignedKeyHistory {
+    package func history(ofKey name: KeySelector) -> SignedKeyHistory {
         SignedKeyHistory(report: "{}", signature: "", signer: "")
     }
 }

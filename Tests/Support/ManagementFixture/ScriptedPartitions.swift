@@ -26,6 +26,7 @@ enum ScriptedPartitions {
         service.handle(API.removeUser) { RemovedName(removed: $0.parameters) }
         service.handle(API.listKeys) { _ in KeyListPage(keys: [item]) }
         service.handle(API.getKey) { _ in item }
+        service.handle(API.findKey) { _ in item }
         service.handle(API.generateKey) { _ in item }
         service.handle(API.moveKeys) { _ in [item] }
         service.handle(API.destroyKey) { DestroyedObject(destroyed: $0.parameters) }

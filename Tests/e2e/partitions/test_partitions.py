@@ -84,6 +84,34 @@ def test_a_second_cms_has_unique_labels_and_a_quota(cluster):
     assert [key["label"] for key in cluster.json("masterkey", "list")] == before
 
 
+def test_key_names_are_resolved_within_one_partition(cluster):
+    old = cluster.generate()
+    label, number = old["label"], old["keyID"]
+    cluster.generate()
+    cluster.json("partitions", "create", "names")
+    names = ("--partition", "names")
+
+    def generate(name, *options):
+        return cluster.json("keys", "generate", name, "--type", "aes256", *options)["id"]
+
+    namesake, _, twin, _ = generate(label, *names), generate(number, *names), generate("twin", *names), generate("twin")
+    assert cluster.json("keys", "suspend", number)["label"] == label
+    for _ in range(2):
+        assert cluster.json("masterkey", "destroy", label, "--yes")["number"] == number
+    for other in [label, *names], [namesake]:
+        assert cluster.error("masterkey", "destroy", *other, "--yes") == "key-unknown"
+    assert cluster.error("keys", "destroy", label, "--yes") == "key-unknown"
+
+    assert cluster.json("keys", "destroy", "twin", "--partition", "default", "--yes")["destroyed"] != twin
+    for command in ["destroy", "--yes"], ["suspend"], ["purge", "--yes"], ["history"], ["move", "--to", "default"]:
+        assert cluster.error("keys", *command, "twin") == "key-ambiguous"
+    assert cluster.json("keys", "show", "twin", *names)["id"] == twin
+    assert cluster.json("keys", "suspend", "twin", *names)["number"] == twin
+    states = {key["label"]: key["state"] for key in cluster.json("keys", "states", *names)}
+    assert states == {label: "active", str(number): "active", "twin": "suspended"}
+    assert cluster.error("keys", "states", "--partition", "misspelled") == "partition-unknown"
+
+
 def test_changes_to_a_user_reach_open_sessions(cluster):
     slot = cluster.add_partition("till")
     with cluster.module() as module:

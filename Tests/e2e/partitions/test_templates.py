@@ -88,7 +88,9 @@ def test_only_keys_created_for_export_are_exported(cluster):
 def test_edwards_keys_need_the_single_replica_setting_on_softhsm(cluster):
     slot = cluster.add_partition("ssh")
     assert cluster.error("keys", "generate", "early", "--type", "ed25519", "--partition", "ssh") == "invalid-request"
-    cluster.json("partitions", "change", "ssh", "--single-replica", "true")
+    cluster.json("partitions", "change", "ssh", "--single-replica", "true", "--allow-export", "true")
+    exportable = ("keys", "generate", "exportable", "--type", "ed25519", "--partition", "ssh", "--exportable")
+    assert cluster.error(*exportable) == "invalid-request"
     with cluster.module() as module:
         session = Session(module, slot, "ssh")
         for name, curve in EDWARDS.items():

@@ -8,7 +8,7 @@ extension API {
         [
             listPartitions, createPartition, getPartition, changePartition, removePartition, listUsers,
             addUser, importUsers, setUserPassword, changeUser, disableUser, enableUser, removeUser, listKeys,
-            generateKey, moveKeys, getKey, destroyKey,
+            generateKey, moveKeys, findKey, getKey, destroyKey,
         ])
 
     package static let listPartitions = ManagementOperation<Void, NoBody, [PartitionInfo]>(
@@ -82,13 +82,18 @@ extension API {
 
     package static let generateKey = ManagementOperation<Void, GenerateApplicationKey, InventoryItem>(
         "generateKey", .post, "/v1/keys", .none, for: .custodian, "Generate a key for applications",
-        status: 201, errors: [.partitionUnknown, .quotaExceeded, .labelTaken],
+        status: 201, errors: [.partitionUnknown, .quotaExceeded, .labelTaken, .keyState],
         examples: [#"{"label": "tls", "type": "p256", "partition": "web", "uses": ["sign"]}"#])
 
     package static let moveKeys = ManagementOperation<Void, MoveKeys, [InventoryItem]>(
         "moveKeys", .post, "/v1/keys/move", .none, for: .administrator, "Move objects to another partition",
         errors: [.partitionUnknown, .keyUnknown, .quotaExceeded, .labelTaken],
         examples: [#"{"ids": [4294967298], "to": "web"}"#])
+
+    package static let findKey = ManagementOperation<KeySelector, NoBody, InventoryItem>(
+        "findKey", .get, "/v1/key-lookup", .keyName, for: .inventory,
+        "Find a key or other object by its label or number",
+        errors: [.keyUnknown, .keyAmbiguous, .partitionUnknown])
 
     package static let getKey = ManagementOperation<UInt64, NoBody, InventoryItem>(
         "getKey", .get, "/v1/keys/{id}", .keyID, for: .inventory, "Show a key or other object",

@@ -42,16 +42,16 @@ extension API {
 
     package static let changeKeyState = ManagementOperation<Void, ChangeKeyState, KeyLifecycleInfo>(
         "changeKeyState", .post, "/v1/key-states", .none, for: .custodian, "Change a key's state",
-        errors: [.keyState, .keyUnknown, .keyAmbiguous, .endpointReadOnly],
+        errors: [.keyState, .keyUnknown, .keyAmbiguous, .partitionUnknown, .endpointReadOnly],
         examples: [#"{"key": "web", "action": "suspend", "reason": "incident 4711"}"#])
 
     package static let setLifecyclePolicy = ManagementOperation<Void, ChangeLifecyclePolicy, RecoveryStatus>(
         "setLifecyclePolicy", .post, "/v1/key-states/policy", .none, for: .custodian,
         "Set the deletion delay and the rotation period", examples: [#"{"deletionDelaySeconds": 604800}"#])
 
-    package static let getKeyHistory = ManagementOperation<String, NoBody, SignedKeyHistory>(
+    package static let getKeyHistory = ManagementOperation<KeySelector, NoBody, SignedKeyHistory>(
         "getKeyHistory", .get, "/v1/key-states/history", .keyName, for: .inventory,
-        "Get the signed history of a key", errors: [.keyUnknown, .keyAmbiguous])
+        "Get the signed history of a key", errors: [.keyUnknown, .keyAmbiguous, .partitionUnknown])
 
     package static let recoverKeys = ManagementOperation<Void, RecoverKeys, KeyRecovery>(
         "recoverKeys", .post, "/v1/keys/recover", .none, for: .custodian,

@@ -21,23 +21,28 @@ extension OperationParameters where Value == String {
     static var cardType: Self { path(.cardType(example: "staff")) { $0 } }
     static var pivCardType: Self { path(.cardType(example: "token")) { $0 } }
 
+    /// The names of users from node.yaml can contain any character but a colon.
+    private static func name(example: String) -> Self {
+        path(.init("name", example: example)) { String($0.prefix(ApplicationObjectLimits.nameBytes)) }
+    }
+}
+
+extension OperationParameters where Value == KeySelector {
     static var keyName: Self {
         let key = ParameterDescription(
             "key", .text(), "A label, key number or key ID.", example: "CMS MK 4099", isRequired: true)
-        return Self([key]) { arguments in
+        let partition = ParameterDescription(
+            "partition", .text(),
+            "The key's partition. Required for a label that several partitions have used.")
+        return Self([key, partition]) { arguments in
             guard let name = arguments["key"] else {
                 throw ManagementError.invalid(
                     "the parameter 'key' is missing", "Give a label or a key number.")
             }
-            return name
+            return KeySelector(name, in: arguments["partition"])
         } write: {
-            RequestArguments(query: [("key", $0)])
+            RequestArguments(query: [("key", $0.key), ("partition", $0.partition)])
         }
-    }
-
-    /// The names of users from node.yaml can contain any character but a colon.
-    private static func name(example: String) -> Self {
-        path(.init("name", example: example)) { String($0.prefix(ApplicationObjectLimits.nameBytes)) }
     }
 }
 

@@ -140,27 +140,24 @@ extension ClusterKeys {
     package func commentMasterKey(
         _ request: CommentMasterKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
-        // The last one, since an import that failed left its name free.
-        let known = try await catalogView().keys.last { $0.application == nil && $0.label == request.label }
-        guard let known else {
-            throw ManagementError(
-                .masterKeyUnknown, detail: "No master key is labelled '\(request.label.quotable)'.",
-                requestID: requestID)
-        }
+        let known = try await masterKey(named: request.label)
         _ = try await ask(.change(.commentKey(known.operation, request.comment)), requestID: requestID)
-        guard let key = try await masterKeys().last(where: { $0.label == request.label }) else {
+        guard let key = try await masterKeys(where: { $0.operation == known.operation }).first else {
             throw unexpected(requestID)
         }
         return key
     }
 
+    private func masterKey(named name: String) async throws(ManagementError) -> ManagedKey {
+        try await currentNode().catalog.key(KeySelector(name), among: .masterKeys, unknown: .masterKeyUnknown)
+    }
+
     /// Says that the key is in use, or why it will not be.
     package func activateMasterKey(_ request: NamedMasterKey) async throws(ManagementError) -> MasterKeyStatus
     {
-        let keys = try await masterKeys()
-        guard let key = keys.first(where: { $0.label == request.label }) else {
-            throw ManagementError(
-                .masterKeyUnknown, detail: "No master key is labelled '\(request.label.quotable)'.")
+        let known = try await masterKey(named: request.label)
+        guard let key = try await masterKeys(where: { $0.operation == known.operation }).first else {
+            throw unexpected(nil)
         }
         if key.active { return key }
         guard key.state == .active else {
@@ -175,7 +172,7 @@ extension ClusterKeys {
                 whatToDo:
                     "Specify it in the card type: see 'hsmcluster credentials types define --help'.")
         }
-        let current = keys.first(where: \.active)?.label ?? "another key"
+        let current = try await masterKeys().first(where: \.active)?.label ?? "another key"
         throw ManagementError(
             .rollbackRefused,
             detail:

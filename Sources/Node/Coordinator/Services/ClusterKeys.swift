@@ -32,10 +32,12 @@ struct ClusterKeys: ServicePart {
         return KeyStoreStatus.list(view.keyStores, keys: view.keys, gaps: view.gaps ?? [], voters)
     }
 
-    package func masterKeys() async throws(ManagementError) -> [MasterKeyStatus] {
+    package func masterKeys(where isIncluded: (ManagedKey) -> Bool = { _ in true })
+        async throws(ManagementError) -> [MasterKeyStatus]
+    {
         let view = try await catalogView()
         let counts = view.credentialCounts ?? []
-        return view.keys.compactMap(\.master).map { key in
+        return view.keys.filter(isIncluded).compactMap(\.master).map { key in
             MasterKeyStatus(
                 key, in: view.keyStores,
                 credentials: counts.first { $0.masterKey == key.operation }?.credentials ?? 0

@@ -91,6 +91,12 @@ struct ClusterPartitions: ServicePart {
                 .keyUnknown, detail: "No key has the ID \(call.parameters).",
                 whatToDo: "See 'hsmcluster keys list --all'.")
         }
+        service.handle(API.findKey) { call in
+            let catalog = try await currentCatalog()
+            return try await Self.onOwnThread {
+                Result { try KeyInventory(catalog: catalog).item(named: call.parameters) }
+            }.get()
+        }
         service.handle(API.moveKeys) { call in
             guard call.body.ids.allSatisfy({ $0 >= ApplicationObjectLimits.firstNumber }) else {
                 throw ManagementError.invalid(
@@ -152,7 +158,7 @@ struct ClusterPartitions: ServicePart {
     func inventory(_ query: KeyListQuery) async throws(ManagementError) -> KeyListPage {
         let catalog = try await currentCatalog()
         var slot: SlotNumber?
-        if let name = query.partition { slot = try partition(name, catalog).slot }
+        if let name = query.partition { slot = try catalog.partition(named: name).slot }
         return await Self.onOwnThread { [slot] in KeyInventory(catalog: catalog).page(query, in: slot) }
     }
 
@@ -161,7 +167,7 @@ struct ClusterPartitions: ServicePart {
     {
         let catalog = try await currentCatalog()
         let (partition, key) = (
-            try partition(request.partition ?? Partition.defaultName, catalog), request.key(requestID)
+            try catalog.partition(named: request.partition ?? Partition.defaultName), request.key(requestID)
         )
         let earlier = catalog.key(ofRequest: requestID)?.application
         guard !requestID.isReserved,
@@ -175,6 +181,13 @@ struct ClusterPartitions: ServicePart {
                 "partition '\(partition.name)' does not allow export",
                 "Run 'hsmcluster partitions change \(partition.name) --allow-export true'.")
         }
+        if request.exportable == true, earlier == nil,
+            catalog.needsSingleReplica(key, in: partition.slot, minimum: configuration.replicas.minimum)
+        {
+            throw .invalid(
+                "too few HSMs can replicate \(request.type) keys, and a single-replica key cannot be exportable",
+                "Choose another type, or omit --exportable.")
+        }
         var origin = CallContext.origin
         origin?.partition = partition.slot
         let made = await CallContext.$origin.withValue(origin) {
@@ -183,7 +196,15 @@ struct ClusterPartitions: ServicePart {
                     .objects(.generate(key), requestID: requestID), requestID: requestID, for: \.key)
             }
         }
-        return KeyInventory(catalog: catalog).item(try made.get())
+        let generated = try made.get()
+        // The partition or the HSMs may have changed since the checks above.
+        guard request.exportable != true || generated.application?.isExportable == true else {
+            throw ManagementError(
+                .keyState, detail: "Key \(generated.number) was generated, but it is not exportable.",
+                whatToDo: "Destroy it, and check the settings of partition '\(partition.name)'.",
+                requestID: requestID)
+        }
+        return KeyInventory(catalog: catalog).item(generated)
     }
 
     private func apply(_ requestID: RequestID, _ command: () async throws -> PartitionCommand) async throws {
@@ -298,13 +319,6 @@ struct ClusterPartitions: ServicePart {
         (registry.users.values + configured.filter { registry.users[$0.name] == nil }).sorted {
             $0.name < $1.name
         }
-    }
-
-    private func partition(_ name: String, _ catalog: Catalog) throws(ManagementError) -> Partition {
-        guard let partition = catalog.partitions.named(name) else {
-            throw ManagementError(PartitionRefusal.unknown(name), requestID: nil)
-        }
-        return partition
     }
 
     /// This node's catalog, with every change that was acknowledged before the call.

@@ -13,15 +13,17 @@ extension ClusterRecovery {
         return catalog.keysInOrder.filter { key in
             key.state == .usable || key.isQuarantined
                 || key.isDestroyed && (key.application == nil || !catalog.unconfirmedHolders(of: key).isEmpty)
-        }.map { KeyLifecycleInfo($0, in: catalog) }
+        }.map { catalog.lifecycle(of: $0) }
     }
 
     func changeState(_ request: ChangeKeyState, requestID: RequestID) async throws(ManagementError)
         -> KeyLifecycleInfo
     {
-        let wantsDeleted = request.action == .undelete || request.action == .purge
-        let before = try await currentNode().catalog
-        let key = try Self.key(named: request.key, in: before, prefersDeleted: wantsDeleted)
+        let scope: KeyScope =
+            request.masterKeyOnly == true
+            ? .masterKeys : request.action == .undelete || request.action == .purge ? .deletedKeys : .keys
+        let key = try await currentNode().catalog.key(
+            KeySelector(request.key, in: request.partition), among: scope)
         try await submit(
             .transition(
                 key.operation, request.action, reason: request.reason ?? "", isForced: request.force == true),
@@ -29,43 +31,20 @@ extension ClusterRecovery {
         // Token hosts reread the key policy every 100 ms. A script's next call should find the new state in force.
         try? await Task.sleep(for: .milliseconds(300))
         let catalog = try await currentNode().catalog
-        var info = KeyLifecycleInfo(catalog.keys[key.operation] ?? key, in: catalog)
+        var info = catalog.lifecycle(of: catalog.keys[key.operation] ?? key)
         if key.application == nil, info.state != KeyState.active.rawValue {
             info.warning = ChangeKeyState.unknownCardsWarning
         }
         return info
     }
 
-    private static func key(named name: String, in catalog: Catalog, prefersDeleted: Bool = false)
-        throws(ManagementError) -> ManagedKey
-    {
-        let (number, operation) = (UInt64(name), OperationID(name))
-        let named = catalog.keysInOrder.filter { key in
-            (key.state == .usable || key.isDestroyed || key.isQuarantined)
-                && (key.number == number || key.operation == operation || key.displayName == name)
-        }
-        let preferred = named.filter { $0.state == .usable && $0.isDeleted == prefersDeleted }
-        let matches = preferred.isEmpty ? named : preferred
-        guard let key = matches.first else {
-            throw ManagementError(
-                .keyUnknown, detail: "No key has the label or number '\(name.quotable)'.",
-                whatToDo: "See 'hsmcluster keys states'.")
-        }
-        guard matches.count == 1 else {
-            throw ManagementError(
-                .keyAmbiguous, detail: "\(matches.count) keys are named '\(name.quotable)'.",
-                whatToDo: "Use a key number: \(Catalog.summary(matches.map { "\($0.number)" })).")
-        }
-        return key
-    }
-
-    func history(ofKey name: String) async throws(ManagementError) -> SignedKeyHistory {
+    func history(ofKey name: KeySelector) async throws(ManagementError) -> SignedKeyHistory {
         let node = try await currentNode()
-        let key = try Self.key(named: name, in: node.catalog)
+        let key = try node.catalog.key(name, among: .keys)
         var report = KeyHistoryReport(
             cluster: configuration.cluster,
             issuedAt: Timestamp.text(secondsSince1970: Clock.wallClockSeconds),
-            key: KeyLifecycleInfo(key, in: node.catalog),
+            key: node.catalog.lifecycle(of: key),
             events: node.catalog.history(of: key).map(KeyEventInfo.init))
         report.kcv = key.generated?.proof.keyCheckValue
         let encoder = JSONEncoder()
@@ -83,6 +62,14 @@ extension ClusterRecovery {
         }
         signed.signature = Hex.encode(signature)
         return signed
+    }
+}
+
+extension Catalog {
+    fileprivate func lifecycle(of key: ManagedKey) -> KeyLifecycleInfo {
+        var info = KeyLifecycleInfo(key, in: self)
+        info.partition = partitions.name(of: key.partition)
+        return info
     }
 }
 

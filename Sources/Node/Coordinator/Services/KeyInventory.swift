@@ -18,21 +18,25 @@ struct KeyInventory {
             else { return }
             found.append((id, item))
         }
-        var objects = Array(catalog.objects.values)
-        for key in catalog.keys.values {
-            if key.isShown || key.application == nil && key.state == .usable && !key.isDeleted {
-                offer(key.number, key.partition, Self.label(key)) { item(key) }
-            } else if key.isPublicHalfShown, let half = Self.publicHalf(key) {
-                objects.append(half)
-            }
+        for key in catalog.keys.values where key.isInInventory {
+            offer(key.number, key.partition, Self.label(key)) { item(key) }
         }
-        for object in objects where query.includesAll {
+        for object in query.includesAll ? catalog.otherObjects : [] {
             offer(object.number, object.partition, Self.label(object.attributes)) { item(object) }
         }
         found.sort { $0.id < $1.id }
         var page = KeyListPage(keys: found.prefix(query.limit).map { $0.item() })
         if found.count > query.limit { page.next = page.keys.last?.id }
         return page
+    }
+
+    func item(named name: KeySelector) throws(ManagementError) -> InventoryItem {
+        var query = KeyListQuery(includesAll: true)
+        query.ids = [try catalog.match(name, among: .inventory).number]
+        guard let item = page(query, in: nil).keys.first else {
+            throw ManagementError(.keyUnknown, detail: "'\(name.key.quotable)' is not in the inventory.")
+        }
+        return item
     }
 
     func item(_ key: ManagedKey) -> InventoryItem {
@@ -93,16 +97,6 @@ struct KeyInventory {
         }
         item.uses = ApplicationKeyUse.allCases.filter { attributes.flag($0.attribute) }.map(\.rawValue)
         return item
-    }
-
-    /// What remains of a pair whose private key was destroyed.
-    private static func publicHalf(_ key: ManagedKey) -> ApplicationObject? {
-        guard let application = key.application, let template = application.publicTemplate else { return nil }
-        var half = ApplicationObject(
-            number: key.publicNumber, requestID: key.requestID,
-            attributes: application.publicAttributes + template, createdAt: key.createdAt)
-        half.owner = key.owner
-        return half
     }
 
     private static func secretType(_ key: ApplicationKey) -> String {

@@ -18,19 +18,16 @@ struct KeyHistoryCommand: AsyncParsableCommand {
               hsmcluster keys history "CMS MK 4099" --output json > mk-4099.json
             """)
 
-    @Argument(help: ArgumentHelp("The label or number of the key.", valueName: "key"))
-    var name: String
-
+    @OptionGroup var name: KeyArgument
     @OptionGroup var options: GlobalOptions
 
     func run() async throws {
-        var signed: SignedKeyHistory?
-        try await options.perform { client throws(ManagementClientError) in
-            signed = try await client.call(API.getKeyHistory, name)
+        let signed = try await options.perform { client throws(ManagementClientError) in
+            try await client.call(API.getKeyHistory, name.selector)
         }
-        guard let signed else { return }
         let report = try options.reading { () throws(CommandFailure) in try signed.verified(by: signed.signer)
         }
+        try options.requirePartitions(of: [report.key], toSelect: name.partition)
         if options.output == .json { Output.json(signed) } else { print(report.text) }
     }
 }

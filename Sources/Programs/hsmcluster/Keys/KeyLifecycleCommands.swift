@@ -16,13 +16,20 @@ enum KeyLifecycleCommands {
             abstract: "List the state, sources and recovery keys of every key, including deleted keys.",
             discussion: "Example:\n  hsmcluster keys states")
 
+        @Option(help: "Look only in this partition.")
+        var partition: String?
+
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await options.perform { client throws(ManagementClientError) in
-                let keys = try await client.call(API.listKeyStates)
-                if options.output == .json { Output.json(keys) } else { print(Tables.keyStates(keys)) }
+            let keys = try await options.perform { client throws(ManagementClientError) in
+                // A misspelled partition is an error, not an empty list.
+                if let partition { _ = try await client.call(API.getPartition, partition) }
+                return try await client.call(API.listKeyStates)
             }
+            try options.requirePartitions(of: keys, toSelect: partition)
+            options.present(
+                keys.filter { partition == nil || $0.partition == partition }, as: Tables.keyStates)
         }
     }
 
@@ -110,7 +117,8 @@ enum KeyLifecycleCommands {
         var force = false
 
         func run() async throws {
-            try await change.run(.destroy, confirming: "will be destroyed", isForced: force)
+            try await change.run(
+                .destroy, confirming: "will be destroyed", isForced: force, masterKeyOnly: true)
         }
     }
 
@@ -151,8 +159,7 @@ enum KeyLifecycleCommands {
 }
 
 struct KeyStateOptions: ParsableArguments {
-    @Argument(help: ArgumentHelp("The label or number of the key.", valueName: "key"))
-    var name: String
+    @OptionGroup var name: KeyArgument
 
     @Option(help: "A reason, recorded in the audit log and the key's history.")
     var reason: String?
@@ -163,16 +170,20 @@ struct KeyStateOptions: ParsableArguments {
     @OptionGroup var request: RequestOptions
     @OptionGroup var options: GlobalOptions
 
-    fileprivate func run(_ action: KeyTransition, confirming effect: String? = nil, isForced: Bool = false)
-        async throws
-    {
+    fileprivate func run(
+        _ action: KeyTransition, confirming effect: String? = nil, isForced: Bool = false,
+        masterKeyOnly: Bool = false
+    ) async throws {
         let isMaster =
-            name.hasPrefix(KeyLabel.prefix) || UInt64(name) ?? .max < ApplicationObjectLimits.firstNumber
+            masterKeyOnly || name.key.hasPrefix(KeyLabel.prefix)
+            || UInt64(name.key) ?? .max < ApplicationObjectLimits.firstNumber
         if let effect {
+            let place = name.partition.map { " in partition \($0.printable)" } ?? ""
             let warning = isMaster ? " " + ChangeKeyState.unknownCardsWarning : ""
-            try options.confirm(yes, "'\(name.printable)' \(effect).\(warning)", "Continue?")
+            try options.confirm(yes, "'\(name.key.printable)'\(place) \(effect).\(warning)", "Continue?")
         }
-        let body = ChangeKeyState(key: name, action: action, reason: reason, force: isForced ? true : nil)
+        var body = ChangeKeyState(key: name.key, action: action, reason: reason, force: isForced ? true : nil)
+        (body.partition, body.masterKeyOnly) = (name.partition, masterKeyOnly ? true : nil)
         try await options.perform { client throws(ManagementClientError) in
             let key = try await client.call(API.changeKeyState, body: body, requestID: request.idOrNew)
             if options.output == .json { Output.json(key) } else { print(Tables.keyStates([key])) }
@@ -183,18 +194,29 @@ struct KeyStateOptions: ParsableArguments {
     }
 }
 
+extension GlobalOptions {
+    /// Nodes of earlier versions neither report a key's partition nor select by it.
+    func requirePartitions(of keys: [KeyLifecycleInfo], toSelect partition: String?) throws {
+        guard partition != nil, keys.contains(where: { $0.partition == nil }) else { return }
+        let problem = ManagementError(
+            .upgradePending, detail: "The node does not support --partition for this command.",
+            whatToDo: "Use --node to select an upgraded node.")
+        try fail(CommandFailure(local: problem))
+    }
+}
+
 extension Tables {
     static func keyStates(_ keys: [KeyLifecycleInfo]) -> String {
         func list(_ items: [String]) -> String { items.isEmpty ? "-" : items.joined(separator: ", ") }
         var table = Table(
-            "KEY", "NUMBER", "KIND", "STATE", "REPLICAS", "SOURCES", "RECOVERY KEYS", "DELETION")
+            "KEY", "NUMBER", "KIND", "STATE", "REPLICAS", "SOURCES", "RECOVERY KEYS", "DELETION", "PARTITION")
         for key in keys {
             var deletion = key.state == KeyState.destroyed.rawValue ? "purged" : "-"
             if key.undeletable { deletion = "can be undeleted until " + (key.purgeAt ?? "it is purged") }
             if !key.unconfirmed.isEmpty { deletion = "not yet confirmed by " + list(key.unconfirmed) }
             table.add(
                 key.label, "\(key.number)", key.kind, key.state, list(key.replicas.map(\.rawValue)),
-                list(key.sources.map(\.rawValue)), list(key.recoveryKeys), deletion)
+                list(key.sources.map(\.rawValue)), list(key.recoveryKeys), deletion, key.partition ?? "-")
         }
         return table.text(otherwise: "no keys")
     }

@@ -52,16 +52,14 @@ struct Keys: AsyncParsableCommand {
                   hsmcluster keys show tls --output json | jq -r .publicKey > tls.pub
                 """)
 
-        @Argument(help: "The key's ID or label.")
-        var key: String
-
-        @Option(help: "Look only in this partition.")
-        var partition: String?
+        @OptionGroup var name: KeyArgument
 
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            options.present(try await KeySelection(in: partition, options).one(key), as: Tables.inventoryItem)
+            try await options.perform { client throws(ManagementClientError) in
+                options.present(try await client.call(API.findKey, name.selector), as: Tables.inventoryItem)
+            }
         }
     }
 
@@ -145,17 +143,35 @@ struct Keys: AsyncParsableCommand {
             guard !keys.isEmpty || creator != nil else {
                 throw ValidationError("Name at least one key, or give --creator.")
             }
-            let selection = try await KeySelection(in: partition, options)
-            var items = try keys.map(selection.one)
-            items += items.flatMap(selection.companions)
+            var (named, inventory) = ([InventoryItem](), [InventoryItem]())
+            try await options.perform { client throws(ManagementClientError) in
+                for key in keys {
+                    named.append(try await client.call(API.findKey, KeySelector(key, in: partition)))
+                }
+                inventory = try await client.inventory(partition: partition, includesAll: true)
+            }
+            var items = named + inventory.filter { item in named.contains { Self.areCompanions($0, item) } }
             if let creator {
-                items += selection.items.filter {
+                let created = inventory.filter {
                     $0.creator == ApplicationCaller(user: creator).actor && $0.kind != "master-key"
                 }
+                guard !created.isEmpty else {
+                    let problem = ManagementError.invalid(
+                        "no object was created by '\(creator.quotable)'", "See 'hsmcluster keys list --all'.")
+                    return try options.fail(CommandFailure(local: problem))
+                }
+                items += created
             }
             try await options.apply(
                 API.moveKeys, (), MoveKeys(ids: Set(items.map(\.id)).sorted(), to: to), request,
                 as: Tables.inventory)
+        }
+
+        /// Keys and certificates that share a CKA_ID. Java labels only the certificate of a key store entry.
+        private static func areCompanions(_ one: InventoryItem, _ other: InventoryItem) -> Bool {
+            one.ckaID != nil && one.ckaID == other.ckaID && one.partition == other.partition
+                && one.kind != other.kind
+                && [one.kind, other.kind].allSatisfy(["private-key", "public-key", "certificate"].contains)
         }
     }
 
@@ -169,11 +185,7 @@ struct Keys: AsyncParsableCommand {
                   hsmcluster keys destroy tls --partition web --yes
                 """)
 
-        @Argument(help: "The key's ID or label.")
-        var key: String
-
-        @Option(help: "Look only in this partition.")
-        var partition: String?
+        @OptionGroup var name: KeyArgument
 
         @Flag(help: "Do not ask for confirmation.")
         var yes = false
@@ -182,7 +194,9 @@ struct Keys: AsyncParsableCommand {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            let item = try await KeySelection(in: partition, options).one(key)
+            let item = try await options.perform { client throws(ManagementClientError) in
+                try await client.call(API.findKey, self.name.selector)
+            }
             let name = "\(item.kind) '\(item.label.printable)' (\(item.id)) in partition \(item.partition)"
             try options.confirm(yes, "Last recorded use: \(item.lastUsedAt ?? "none").", "Destroy \(name)?")
             try await options.apply(API.destroyKey, item.id, NoBody(), request) { _ in

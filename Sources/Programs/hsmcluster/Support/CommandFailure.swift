@@ -142,21 +142,23 @@ struct CommandFailure: Error, Encodable {
 
 extension GlobalOptions {
     /// Runs `body` with a client; reports a failure and exits with its status.
-    func perform(
-        _ body: (ManagementClient) async throws(ManagementClientError) -> Void
-    ) async throws {
+    func perform<Value>(
+        _ body: (ManagementClient) async throws(ManagementClientError) -> Value
+    ) async throws -> Value {
         try await perform(access: try resolved(), body)
     }
 
     /// Like `perform(_:)`, for an access that has been resolved before.
-    func perform(
+    func perform<Value>(
         access: ManagementClientConfiguration,
-        _ body: (ManagementClient) async throws(ManagementClientError) -> Void
-    ) async throws {
+        _ body: (ManagementClient) async throws(ManagementClientError) -> Value
+    ) async throws -> Value {
         do throws(ManagementClientError) {
-            try await ManagementClient.with(access, body)
+            return try await ManagementClient.with(access, body)
         } catch {
-            try fail(CommandFailure(error))
+            let failure = CommandFailure(error)
+            failure.report(output)
+            throw ExitCode(failure.exitStatus)
         }
     }
 

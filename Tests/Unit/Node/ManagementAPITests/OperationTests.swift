@@ -51,7 +51,7 @@ import Testing
         func stub(_ service: inout ClusterService) {
             service.handle(API.removeUser) { RemovedName(removed: "\($0.parameters) \($0.id)") }
             service.handle(API.getKeyHistory) {
-                SignedKeyHistory(report: $0.parameters, signature: "", signer: "")
+                SignedKeyHistory(report: $0.parameters.key, signature: "", signer: "")
             }
         }
         try await RunningServer.with(ScriptedCluster(), stub: stub) { server, certificates in
@@ -64,7 +64,7 @@ import Testing
                 client throws(ManagementClientError) in
                 [
                     try await client.call(API.removeUser, name, requestID: id).removed,
-                    try await client.call(API.getKeyHistory, name).report,
+                    try await client.call(API.getKeyHistory, KeySelector(name)).report,
                     try await client.call(API.removeUser, "a\n", requestID: id).removed,
                 ]
             }

@@ -64,6 +64,7 @@ function keys({ keys: all, policy }) {
     })),
     table('All keys', [
       { title: 'Key', kind: 'wide', cell: (key) => explained(h('strong', {}, key.label), `${key.kind} key ${key.number}`) },
+      { title: 'Partition', cell: (key) => key.partition ?? '–' },
       { title: 'State', kind: 'wide', cell: (key) => explained(mark(key.state, kinds[key.state] ?? 'warn'), deletion(key)) },
       { title: 'Sources', cell: (key) => key.sources.join(', ') || '–' },
       { title: 'Recovery keys', cell: (key) => key.recoveryKeys.join(', ') || '–' },

@@ -2,17 +2,29 @@ import ClusterModel
 
 // A key in the making: its number, the attempts at it, its replicas, and how it becomes usable or fails.
 
+extension ManagedKey {
+    /// Whether a repeated request asks for this master key. A nil usage, key store or label matches any.
+    package func satisfies(
+        algorithm: KeyAlgorithm, usage: KeyUsage?, keyStore: String?, label: String?,
+        importedCheckValue: String?
+    ) -> Bool {
+        guard let master else { return false }
+        return algorithm == master.algorithm && importedCheckValue == self.importedCheckValue
+            && (usage == nil || usage == master.usage) && (keyStore == nil || keyStore == master.keyStore)
+            && (label == nil || label == self.label)
+    }
+}
+
 extension Catalog {
     mutating func beginKey(
         _ intent: KeyIntent, importedCheckValue: String?, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let existing = key(ofRequest: intent.requestID), !planted("request-repeated") {
-            let isSame =
-                existing.master?.algorithm == intent.algorithm && existing.master?.usage == intent.usage
-                && existing.importedCheckValue == importedCheckValue
-                && (intent.keyStore == nil || intent.keyStore == existing.master?.keyStore)
-                && (intent.label == nil || intent.label == existing.label)
-            guard isSame else { throw .requestConflict(intent.requestID) }
+            guard
+                existing.satisfies(
+                    algorithm: intent.algorithm, usage: intent.usage, keyStore: intent.keyStore,
+                    label: intent.label, importedCheckValue: importedCheckValue)
+            else { throw .requestConflict(intent.requestID) }
             return .key(existing)
         }
         try demandNew(intent)

@@ -11,8 +11,10 @@ extension KeyCustody {
     mutating func startGeneration(
         _ request: ClientRequest.GenerateKey, importedCheckValue: String? = nil, _ asking: Asking
     ) {
-        if let key = catalog.key(ofRequest: request.requestID), isSame(request, key),
-            key.importedCheckValue == importedCheckValue
+        if let key = catalog.key(ofRequest: request.requestID),
+            key.satisfies(
+                algorithm: request.algorithm, usage: request.parameters.usage, keyStore: request.keyStore,
+                label: request.label, importedCheckValue: importedCheckValue)
         {
             return awaitKey(key, for: asking.ticket)
         }
@@ -24,13 +26,6 @@ extension KeyCustody {
                 request: request, importedCheckValue: importedCheckValue, asking: asking,
                 arrivedAt: moment.now))
         isDirty = true
-    }
-
-    private func isSame(_ request: ClientRequest.GenerateKey, _ key: ManagedKey) -> Bool {
-        request.algorithm == key.master?.algorithm
-            && (request.parameters.usage == nil || request.parameters.usage == key.master?.usage)
-            && (request.keyStore == nil || request.keyStore == key.master?.keyStore)
-            && (request.label == nil || request.label == key.label)
     }
 
     mutating func advanceWaitingGenerations() {

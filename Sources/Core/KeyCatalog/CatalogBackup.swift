@@ -15,6 +15,8 @@ package struct CatalogBackup: Hashable, Sendable, Codable {
     package var index: LogIndex
     package var term: Term
     package var rows: [RowChange]
+    /// Whether a quorum confirmed that no acknowledged change is missing. Absent in backups from earlier versions.
+    package var isConfirmed: Bool?
 
     package init(
         cluster: String, node: NodeID, madeAt: Int64, index: LogIndex, term: Term, rows: [RowChange]

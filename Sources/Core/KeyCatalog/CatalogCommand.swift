@@ -156,7 +156,7 @@ extension CatalogCommand {
         case .profileEndpoint: 8
         case .topology: TopologyCommand.version
         case .migrate: 11
-        case .recovery: RecoveryCommand.version
+        case .recovery(let command, _): command.version
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,

@@ -4,7 +4,7 @@ import ClusterModel
 // like an application key. Its request IDs are in the reserved range, so older nodes also hide it from applications.
 
 extension RequestID {
-    private static let firstStorageKey: UInt64 = 1 << 63
+    static let firstStorageKey: UInt64 = 1 << 63
 
     /// Whether this request generates the storage key.
     package var generatesStorageKey: Bool { isReserved && self >= .storageKey(attempt: 0) }

@@ -53,6 +53,8 @@ extension Node {
         careForMembers { $0.advance($1, &$2) }
         let hasOlderNodes = !members(olderThan: HSMCommand.version).isEmpty
         leading?.custody.hasOlderNodes = hasOlderNodes
+        let supportsSafeguards = membersSupportSafeguards
+        leading?.custody.recovery.supportsSafeguards = supportsSafeguards
         establishIdentity()
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }

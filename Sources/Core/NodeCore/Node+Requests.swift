@@ -132,6 +132,10 @@ extension Node {
             if isStorageFull { return bounce(ticket) }
         }
         switch request {
+        // These are proposed at once, and the catalog may not show a recovery from quorum loss yet.
+        case .sealKey where leading?.isReady != true, .sealFactoryKey where leading?.isReady != true,
+            .adoptKey where leading?.isReady != true:
+            bounce(ticket)
         case .generateKey, .importKey, .importFactoryKey, .importObject, .objects, .sealKey, .sealFactoryKey,
             .adoptKey:
             stepCustody(

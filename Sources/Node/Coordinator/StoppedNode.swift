@@ -82,7 +82,7 @@ package struct StoppedNode {
 
     /// Makes the state of this node from a backup. The other nodes of the configuration follow it.
     /// - Throws: `CoordinatorError` for a file that is no whole backup; `StorageError`, among them `notEmpty`.
-    package func restore(_ file: String, skippedLabels: UInt16) throws -> Outcome {
+    package func restore(_ file: String, skippedLabels: UInt16?) throws -> Outcome {
         guard !configuration.isJoining else {
             throw CoordinatorError(
                 "a restored node starts a new cluster: remove 'join: true' from the configuration."
@@ -95,6 +95,12 @@ package struct StoppedNode {
         catalog.beginIncarnation(
             cluster: configuration.cluster, from: backup, on: configuration.node, at: Clock.wallClockSeconds,
             skippedLabels: skippedLabels)
+        if let skippedLabels, skippedLabels > 0, catalog.activeKeyStore?.isSoftware == true,
+            catalog.reservedLabels.nextCopied >= KeyLabel.firstBeyondCopied
+        {
+            throw CoordinatorError(
+                "skipping \(skippedLabels) labels would leave none for the software key store.")
+        }
         let term = backup.term.next(atSecond: Clock.wallClockSeconds)
         selectEngine(in: &catalog, index: index, term: term)
         let others = records.map(\.id).filter { $0 != configuration.node }

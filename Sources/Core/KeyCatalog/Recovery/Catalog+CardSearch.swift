@@ -137,7 +137,7 @@ extension Catalog {
         number.flatMap { credentials.binding($0) }.flatMap { keys[$0.masterKey] }
     }
 
-    private func forEachCard(_ filter: CredentialDirectory.Filter, _ body: (CredentialRecord) -> Void) {
+    func forEachCard(_ filter: CredentialDirectory.Filter, _ body: (CredentialRecord) -> Void) {
         var cursor: [UInt8]?
         repeat {
             let page = credentials.directory.page(after: cursor, limit: CredentialLimits.batch, filter)

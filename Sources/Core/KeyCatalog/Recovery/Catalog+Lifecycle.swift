@@ -137,9 +137,11 @@ extension Catalog {
         store(key, &changes)
         guard key.application != nil, retained.count >= policy.deletedKeyLimit else { return }
         recovery.cause?.reason = "the limit of deleted keys was reached"
-        let oldest = retained.sorted {
-            ($0.lifecycle?.destroyedAt ?? 0, $0.number) < ($1.lifecycle?.destroyedAt ?? 0, $1.number)
+        // Measured time comes first, because a clock that is behind makes a recent deletion look old.
+        func age(_ key: ManagedKey) -> (Int64, Int64, UInt64) {
+            (key.lifecycle?.delayStart ?? .max, key.lifecycle?.destroyedAt ?? 0, key.number)
         }
+        let oldest = retained.sorted { age($0) < age($1) }
         // The partition that retains the most keys gives way, so that one application cannot purge another's keys.
         let byAge = oldest + [key]
         var queues = Dictionary(grouping: byAge.indices) { byAge[$0].partition }.values.map { $0[...] }
@@ -161,7 +163,7 @@ extension Catalog {
         let since = recovery.settings?.rollback?.firstTerm
         purged.updateLifecycle {
             $0.destroyedAt = $0.destroyedAt ?? time
-            ($0.purgeAt, $0.publicTemplate, $0.purgedSince) = (nil, nil, since)
+            ($0.purgeAt, $0.delayStart, $0.publicTemplate, $0.purgedSince) = (nil, nil, nil, since)
         }
         store(purged, &changes)
         guard let identity = key.generated?.identity else { return }
@@ -174,6 +176,8 @@ extension Catalog {
 extension ManagedKey {
     mutating func undelete() {
         if let template = lifecycle?.publicTemplate { application?.publicTemplate = template }
-        updateLifecycle { ($0.destroyedAt, $0.purgeAt, $0.publicTemplate) = (nil, nil, nil) }
+        updateLifecycle {
+            ($0.destroyedAt, $0.purgeAt, $0.delayStart, $0.publicTemplate) = (nil, nil, nil, nil)
+        }
     }
 }

@@ -10,11 +10,27 @@ extension ManagedKey {
                 .master(keyStore: "", algorithm: $0, usage: description.masterUsage)
             }
             ?? .application(description)
+        self.init(found: identity, label: label, kind, at: time)
+    }
+
+    /// The record of a supplier's factory key that only the HSMs know.
+    package init(
+        foundFactoryKey identity: KeyIdentity, label: String, _ algorithm: KeyAlgorithm, _ usage: KeyUsage,
+        at time: Int64
+    ) {
+        self.init(
+            found: identity, label: label, .master(keyStore: "", algorithm: algorithm, usage: usage), at: time
+        )
+        isFactoryKey = true
+    }
+
+    private init(found identity: KeyIdentity, label: String, _ kind: Kind, at time: Int64) {
         self.init(
             operation: identity.operation, requestID: identity.operation, number: 0, kind: kind, comment: "",
             createdAt: time, minimumReplicas: 1, repairSources: 1, state: .usable, attempts: [], replicas: [:]
         )
         labelText = label
+        if isInternal { requestID = .replaced(operation, isStorageKey: application?.kind?.isPair == false) }
     }
 
     /// Adds a replica that was found on an HSM. Returns false if its proof differs from that of the others.
@@ -32,12 +48,37 @@ extension ManagedKey {
     }
 }
 
+extension RequestID {
+    /// A reserved request for a storage key or audit key that lies outside the sequence of those that are used.
+    fileprivate static func replaced(_ operation: OperationID, isStorageKey: Bool) -> RequestID {
+        let suffix = operation.bytes.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        return .reserved((isStorageKey ? firstStorageKey : 0) | 1 << 62 | suffix >> 2)
+    }
+}
+
 extension Catalog {
+    /// Whether the cluster has, or is creating, another storage key or audit key in place of this lost one.
+    package func isReplaced(_ key: ManagedKey) -> Bool {
+        key.isInternal && keyRequests[currentRequest(like: key)] != nil
+    }
+
+    private func currentRequest(like key: ManagedKey) -> RequestID {
+        key.requestID.generatesStorageKey ? storageKeyRequest : auditKeyRequest
+    }
+
     mutating func recover(_ found: ManagedKey, _ changes: inout [RowChange]) throws(CatalogRefusal) {
         let known = keys[found.operation]
         guard known?.state != .usable else { return }
         guard known == nil || known?.isQuarantined == true else { throw .keyNotPending(found.operation) }
         var key = found
+        if key.isInternal {
+            guard known == nil || !isReplaced(key) else {
+                throw .rule(
+                    .conflict, "The \(key.displayName) has been replaced.", "Purge the quarantined one.")
+            }
+            // Data may have been encrypted or signed with a successor, which therefore stays in use.
+            if known == nil, !isReplaced(key) { key.requestID = currentRequest(like: key) }
+        }
         key.replicas = key.replicas.filter { endpoints[$0.key]?.takesPart == true }
         recovery.cause?.reason = "found on the HSMs"
         try readmit(&key, known: known, wasFound: true)

@@ -9,12 +9,11 @@ extension Catalog {
     private static let skippedObjectNumbers: UInt64 = 1 << 24
 
     /// Starts a new incarnation from a backup's catalog. Call `beginLineage` first.
-    /// - Parameter skippedLabels: Label numbers to leave out, for newer master keys that no HSM holds any longer.
+    /// - Parameter skippedLabels: How many master keys may be newer than the backup; nil if the operator has not said.
     package mutating func beginIncarnation(
         cluster: String, from backup: CatalogBackup, on node: NodeID, at time: Int64,
-        skippedLabels: UInt16 = 0
+        skippedLabels: UInt16? = nil
     ) {
-        counters.lastLabelNumber = min(counters.lastLabelNumber &+ UInt64(skippedLabels), UInt64(Int64.max))
         let previous =
             recovery.settings?.owner ?? TokenOwner(cluster: backup.cluster, clusterID: 0, incarnation: 0)
         var settings = recovery.settings ?? RecoverySettings(owner: previous)
@@ -29,7 +28,12 @@ extension Catalog {
         }
         var changes: [RowChange] = []
         recovery.cause = KeyEvent.Cause(at: time, actor: "node \(node)")
-        rollBack(at: time, backupAt: backup.madeAt, firstTerm: backup.term.next, &changes)
+        rollBack(at: rollbackTime(now: time), backupAt: backup.madeAt, firstTerm: backup.term.next, &changes)
+        if let skippedLabels { skipLabels(skippedLabels, &changes) } else { beginLabelSearch(&changes) }
+        if backup.isConfirmed == false {
+            let finding = "The backup was taken without a quorum, so changes before its time may be lost too"
+            recovery.settings?.rollback?.findings.insert(finding, at: 0)
+        }
         recovery.cause = nil
         record(
             "node \(node)", time, "cluster.restore",
@@ -42,8 +46,20 @@ extension Catalog {
         recovery.settings.map { $0.lineage != membership?.lineage } ?? false
     }
 
-    mutating func noteRecovery(at time: Int64, term: Term, _ changes: inout [RowChange]) {
+    /// The time to record for a rollback. It decides which cards and keys count as older than the rollback, so a clock
+    /// that is behind must not move it before any of them.
+    package func rollbackTime(now: Int64) -> Int64 {
+        var time = masterKeysInOrder.reduce(now) { max($0, $1.createdAt) }
+        var filter = CredentialDirectory.Filter()
+        filter.includesRetired = true
+        forEachCard(filter) { time = max(time, $0.registeredAt) }
+        return time
+    }
+
+    mutating func noteRecovery(at time: Int64, term: Term, searchesLabels: Bool, _ changes: inout [RowChange])
+    {
         guard hasUnnotedRecovery else { return }
+        if searchesLabels { beginLabelSearch(&changes) }
         rollBack(at: time, backupAt: nil, firstTerm: term, &changes)
         record(
             "cluster", time, "cluster.recover", "incarnation \(membership?.lineage ?? 0)", "done", &changes)
@@ -68,7 +84,9 @@ extension Catalog {
         updateSettings(&changes) { ($0.rollback, $0.lineage) = (rollback, lineage) }
         for var key in keysInOrder where key.state == .pending || key.lifecycle != nil {
             if key.state == .pending { key.state = .failed(reason: ManagedKey.quarantined) }
-            key.updateLifecycle { ($0.purgeAt, $0.purgedSince, $0.standbySources) = (nil, nil, []) }
+            key.updateLifecycle {
+                ($0.purgeAt, $0.delayStart, $0.purgedSince, $0.standbySources) = (nil, nil, nil, [])
+            }
             store(key, &changes)
         }
         for rowKey in openOrphans {

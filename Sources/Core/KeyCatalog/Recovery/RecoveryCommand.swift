@@ -10,6 +10,14 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case establish(TokenOwner, isNew: Bool)
     /// Accounts for the history that a recovery from quorum loss may have lost.
     case noteRecovery
+    /// `noteRecovery`, which also blocks new master keys until the lost labels are known.
+    case noteRecoveryAndLostLabels
+    /// Every HSM has been searched for the labels that a rollback has lost.
+    case finishLabelSearch(ReservedLabels)
+    /// The master key labels under which an endpoint holds a key other than the cluster's.
+    case recordLabelConflicts(EndpointName, [String])
+    /// The new value of `RecoverySettings.elapsedSeconds`.
+    case recordElapsed(seconds: Int64)
     case recordOwnership(EndpointName, serialNumber: String, TokenOwnership)
     case recordEscrow(KeyIdentity, fingerprint: String, WrappedKey)
     case recordUnexportable(KeyIdentity, reason: String)
@@ -39,11 +47,30 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case recordRestored(KeyIdentity, EndpointName, KeyProof, isExtractable: Bool)
     /// Every HSM has been searched for keys that the rollback lost.
     case markReconciled
+    /// States the highest label that was ever given to a master key.
+    case reserveLabels(through: String)
 
     package static let version: UInt64 = 11
+    /// The version that added lost labels, label conflicts and measured deletion delays.
+    package static let safeguardsVersion: UInt64 = 13
+
+    var version: UInt64 {
+        switch self {
+        case .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed,
+            .reserveLabels:
+            Self.safeguardsVersion
+        case .recover(let key) where key.isInternal: Self.safeguardsVersion
+        default: Self.version
+        }
+    }
 
     /// Whether the audit log records it although no operator asked for it.
-    var isNotable: Bool { if case .expire = self { true } else { false } }
+    var isNotable: Bool {
+        switch self {
+        case .expire, .recordLabelConflicts: true
+        default: false
+        }
+    }
 }
 
 extension Catalog {
@@ -86,8 +113,12 @@ extension Catalog {
                 "quarantined keys" + (other.map { ", including those of cluster '\($0)'" } ?? "")
             )
         case .markReconciled: return ("cluster.reconciled", "")
+        case .reserveLabels(let label): return ("labels.reserve", "through \(label.quoted)")
+        case .recordLabelConflicts(let name, let labels):
+            return ("labels.conflict", "\(name): \(labels.isEmpty ? "none" : Self.summary(labels))")
         case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
-            .sourceRestricted, .confirmDestruction:
+            .sourceRestricted, .confirmDestruction, .noteRecoveryAndLostLabels, .finishLabelSearch,
+            .recordElapsed:
             return ("other", "")
         }
     }
@@ -96,8 +127,10 @@ extension Catalog {
         let subject = description(of: command).subject
         switch command {
         case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
-            .sourceRestricted, .expire, .confirmDestruction, .recover, .recordRestored, .markReconciled:
+            .sourceRestricted, .expire, .confirmDestruction, .recover, .recordRestored, .markReconciled,
+            .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed:
             return .automatic
+        case .reserveLabels: return .approval(.import, "Reserve all master key labels \(subject)")
         case .takeOver: return .approval(.endpointAddition, "Take over these HSMs: \(subject)")
         case .refill: return .approval(.endpointAddition, "Copy all keys to the new tokens of \(subject)")
         case .enrolRecoveryKey:
@@ -134,7 +167,12 @@ extension Catalog {
 
         switch command {
         case .establish, .beginRecovery: break
-        case .noteRecovery: noteRecovery(at: time, term: term, &changes)
+        case .noteRecovery: noteRecovery(at: time, term: term, searchesLabels: false, &changes)
+        case .noteRecoveryAndLostLabels: noteRecovery(at: time, term: term, searchesLabels: true, &changes)
+        case .finishLabelSearch(let found): finishLabelSearch(found, &changes)
+        case .reserveLabels(let label): try reserveLabels(through: label, &changes)
+        case .recordLabelConflicts(let name, let labels): recordLabelConflicts(labels, on: name, &changes)
+        case .recordElapsed(let seconds): recordElapsed(seconds, &changes)
         case .recordOwnership(let name, let serialNumber, let ownership):
             try record(ownership, of: name, serialNumber: serialNumber, &changes)
         case .takeOver(let names): try takeOver(names, &changes)
@@ -156,7 +194,7 @@ extension Catalog {
             try apply(transition, to: try knownKey(operation), isForced: isForced, at: time, &changes)
         case .expire(let operation):
             let key = try knownKey(operation)
-            if key.isDeleted, let end = key.lifecycle?.purgeAt, end <= time { purge(key, at: time, &changes) }
+            if hasExpired(key, at: time) { purge(key, at: time, &changes) }
         case .confirmDestruction(let identity, let name):
             _ = try moveOrphan(name, identity, to: .destroyed, &changes)
             note(.erased, on: name, of: try knownKey(identity.operation), &changes)

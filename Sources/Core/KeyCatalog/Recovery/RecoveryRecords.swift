@@ -30,6 +30,13 @@ package struct RecoverySettings: Hashable, Sendable, Codable {
     package var lineage: UInt64?
     package var policy = LifecyclePolicy()
     package var recoveryKeys: [RecoveryKey] = []
+    /// Seconds that leaders have measured on their monotonic clocks. It never advances faster than real time, and
+    /// deletion delays are measured against it. Nil until the first delay starts.
+    package var elapsedSeconds: Int64?
+    /// Nil until the first rollback or reservation.
+    package var lostLabels: LostLabels?
+    /// For each endpoint, the master key labels under which it holds a key other than the cluster's.
+    package var labelConflicts: [String: [String]]?
 }
 
 /// A restore from a backup, or a recovery from quorum loss.
@@ -79,8 +86,11 @@ package struct KeyLifecycle: Hashable, Sendable, Codable {
     /// Never `destroyed`, so that an undeleted or restored key returns to the state that it had.
     package var state = KeyState.active
     package var destroyedAt: Int64?
-    /// When a destroyed key is removed from the HSMs. Nil after a rollback, which may have lost its undeletion.
+    /// The earliest time at which a destroyed key is removed from the HSMs. Nil after a rollback, which may have lost
+    /// its undeletion.
     package var purgeAt: Int64?
+    /// `RecoverySettings.elapsedSeconds` at the first measurement after the key was destroyed.
+    var delayStart: Int64?
     /// The term from which this key's objects may be destroyed, although an earlier incarnation created them.
     var purgedSince: Term?
     /// The template of a destroyed public key, which is undeleted with its private key.

@@ -8,6 +8,7 @@ import KeyCatalog
 
 extension KeyCustody {
     mutating func startAdoption(_ request: ClientRequest.AdoptKey, _ asking: Asking) {
+        if rejectsForLostLabels(request.requestID, isSoftware: false, asking.ticket) { return }
         var intent = KeyIntent(
             operation: asking.freshIdentifier, requestID: request.requestID, keyStore: nil,
             algorithm: request.algorithm,

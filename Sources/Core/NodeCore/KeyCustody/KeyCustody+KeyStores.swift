@@ -21,6 +21,7 @@ extension KeyCustody {
 
     /// Takes up a key that a vault has sealed.
     mutating func startSealed(_ request: ClientRequest.SealKey, _ asking: Asking) {
+        if rejectsForLostLabels(request.requestID, isSoftware: true, asking.ticket) { return }
         let labels = labelsSeen()
         var intent = KeyIntent(
             operation: request.sealed.operation, requestID: request.requestID, keyStore: nil,

@@ -26,6 +26,7 @@ extension KeyCustody {
         guard claim == catalog.claim(to: name) else { return }
         recovery.ownershipDue[name] = moment.now + settings.retryPause * 8
         guard case .success(.ownership(let ownership)) = result else { return }
+        if ownership.isZeroized { recovery.intact.remove(name) } else { recovery.intact.insert(name) }
         let standing = catalog.endpoints[name]?.standing
         let isOwnerNoted =
             ownership.isOwned || ownership.marker.map { standing?.otherOwners.contains($0.owner) } != false
@@ -75,6 +76,19 @@ extension Knowledge {
 }
 
 extension Node {
+    /// Whether the leader may propose commands of `RecoveryCommand.safeguardsVersion` on its own. A member whose
+    /// version is unknown may be in the middle of an upgrade, and would stop at the first one. After a recovery from
+    /// quorum loss, such members are expected to be gone.
+    var membersSupportSafeguards: Bool {
+        let settings = catalog.recovery.settings
+        let isInUse =
+            settings?.elapsedSeconds != nil || settings?.lostLabels != nil || settings?.labelConflicts != nil
+        return log.configuration.members.allSatisfy { member in
+            gossip.commandVersion(of: member).map { $0 >= RecoveryCommand.safeguardsVersion }
+                ?? (isInUse || catalog.hasUnnotedRecovery)
+        }
+    }
+
     /// Gives the cluster its identity once every member is known to understand the command.
     mutating func establishIdentity() {
         guard catalog.recovery.settings == nil, let identity = settings.proposedIdentity else { return }

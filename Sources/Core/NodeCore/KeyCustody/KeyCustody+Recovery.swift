@@ -17,12 +17,21 @@ struct RecoveryWork: Sendable {
     var timersDue: Instant?
     /// Keys whose acknowledgement waits for their wrapped copies.
     var unacknowledged: Set<OperationID> = []
+    var supportsSafeguards = false
+    /// The catalog's measured time when this leader began to measure, and the instant at which it did.
+    var stopwatch: (seconds: Int64, since: Instant)?
+    /// The endpoints that have shown this leader that they are not zeroized.
+    var intact: Set<EndpointName> = []
+    /// The check values of objects that share a label with a master key; an empty one if it cannot be computed.
+    var checkValues: [EndpointName: [ForeignKey: String]] = [:]
+    var examining: Set<EndpointName> = []
 }
 
 /// What a call is for.
 enum RecoveryErrand: Sendable {
     case claim(EndpointName, serialNumber: String, TokenClaim)
     case key(KeyIdentity, KeyMaintenance)
+    case examine(EndpointName, ForeignKey)
 }
 
 enum KeyMaintenance: Sendable {
@@ -37,10 +46,13 @@ enum KeyMaintenance: Sendable {
 extension KeyCustody {
     private static let concurrentMaintenance = 4
     private static let longestMaintenancePause = Duration.seconds(3_600)
+    /// How often the measured time is logged, and so how much of it a leader change can lose.
+    private static let measurementSeconds: Int64 = 600
 
     mutating func advanceRecovery() {
         guard catalog.recovery.settings != nil else { return }
         advanceOwnership()
+        advanceLabelSearch()
         if recovery.timersDue.map({ moment.now >= $0 }) ?? true {
             recovery.timersDue = moment.now + settings.retryPause
             queueDueKeys()
@@ -88,6 +100,13 @@ extension KeyCustody {
         proposeUpkeep(name, .recovery(command, at: moment.wallClock))
     }
 
+    mutating func noteRecovery() {
+        guard !upkeep.contains("recovery") else { return }
+        let command: RecoveryCommand =
+            recovery.supportsSafeguards ? .noteRecoveryAndLostLabels : .noteRecovery
+        proposeUpkeep("recovery", .recovery(command, at: catalog.rollbackTime(now: moment.wallClock)))
+    }
+
     private mutating func queueDueKeys() {
         // The verification time changes every minute and must not reset the backoff.
         var records = catalog.endpoints
@@ -109,10 +128,18 @@ extension KeyCustody {
     }
 
     private mutating func expireDeletedKeys() {
-        let expired = catalog.recovery.deleted.filter {
-            catalog.keys[$0]?.lifecycle?.purgeAt.map { $0 <= moment.wallClock } ?? false
+        let waiting = catalog.recovery.deleted.compactMap { catalog.keys[$0] }.filter(\.awaitsPurge)
+        guard recovery.supportsSafeguards, !waiting.isEmpty else { return }
+        let logged = catalog.recovery.settings?.elapsedSeconds ?? 0
+        let stopwatch = recovery.stopwatch ?? (logged, moment.now)
+        recovery.stopwatch = stopwatch
+        let elapsed = stopwatch.seconds + (moment.now - stopwatch.since).components.seconds
+        let startsOrEnds = waiting.contains { $0.delayEnd.map { logged < $0 && $0 <= elapsed } ?? true }
+        if startsOrEnds || elapsed - logged >= Self.measurementSeconds {
+            proposeRecovery("elapsed", .recordElapsed(seconds: elapsed))
         }
-        for operation in expired.sorted().prefix(16) {
+        let expired = waiting.filter { $0.delayEnd != nil && catalog.hasExpired($0, at: moment.wallClock) }
+        for operation in expired.map(\.operation).sorted().prefix(16) {
             proposeRecovery("expire \(operation)", .expire(operation))
         }
     }
@@ -167,6 +194,7 @@ extension KeyCustody {
     {
         switch errand {
         case .claim(let name, let serialNumber, let claim): claimAnswered(name, serialNumber, claim, result)
+        case .examine(let name, let object): examinationAnswered(name, object, result)
         case .key(let identity, let purpose):
             let operation = identity.operation
             recovery.calling.remove(operation)

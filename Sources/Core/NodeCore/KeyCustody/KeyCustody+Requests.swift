@@ -50,6 +50,15 @@ extension KeyCustody {
             answer(ticket, .refused(.catalog(.keyStoreUnknown(request.keyStore))))
             return true
         }
+        if let refusal = catalog.lostLabelsRefusal(isSoftware: false), !keyStore.isSoftware {
+            if isEarly
+                || isLabelSearchProgressing && moment.now - item.arrivedAt <= settings.generationDeadline
+            {
+                return false
+            }
+            answer(ticket, .refused(.catalog(.recovery(refusal))))
+            return true
+        }
         let shape = KeyShape(
             request.algorithm.kind, isMasterKey: true, isImported: item.importedCheckValue != nil)
         if let refusal = policyRefusal(shape, minimum: keyStore.minimumReplicas) {
@@ -102,7 +111,10 @@ extension KeyCustody {
                         : .labelSearchIncomplete(unsearched)))
             return true
         }
-        if let label = request.label, isLabelSeen(label) {
+        if let label = request.label,
+            isLabelSeen(label)
+                || catalog.reservedLabels.contains(KeyLabel.read(label, catalog.counters.numbering))
+        {
             answer(ticket, .refused(.catalog(.labelTaken(label))))
             return true
         }
@@ -150,26 +162,19 @@ extension KeyCustody {
     }
 
     func labelsSeen() -> (highest: UInt64, copied: UInt64, ambiguous: String?) {
-        var (highest, copied): (UInt64, UInt64) = (0, 0)
+        var seen = catalog.reservedLabels
         for key in catalog.mislabelledKeys {
-            switch KeyLabel.read(key.applicationLabel, catalog.counters.numbering) {
-            case .generated(let number): highest = max(highest, number)
-            case .copied(let number): copied = max(copied, number + 1)
-            case .ambiguous, .other: break
-            }
+            seen.include(KeyLabel.read(key.applicationLabel, catalog.counters.numbering))
         }
         var ambiguous: String?
         for (name, endpoint) in endpoints.sorted(by: { $0.key < $1.key }) {
             for object in endpoint.scan?.labelled ?? [] {
-                switch KeyLabel.read(object.label, catalog.counters.numbering) {
-                case .generated(let number): highest = max(highest, number)
-                case .ambiguous: ambiguous = ambiguous ?? "\(object.label) on \(name)"
-                case .copied(let number): copied = max(copied, number + 1)
-                case .other: break
-                }
+                let reading = KeyLabel.read(object.label, catalog.counters.numbering)
+                seen.include(reading)
+                if reading == .ambiguous { ambiguous = ambiguous ?? "\(object.label) on \(name)" }
             }
         }
-        return (highest, copied, ambiguous)
+        return (seen.highestGenerated, seen.nextCopied, ambiguous)
     }
 
     // MARK: Answering

@@ -90,6 +90,7 @@ extension KeyCustody {
         guard isDue, catalog.undeclaredTwin(of: name) == nil else { return }
         let objects = scan.objects
         reconcile(name, askedAt, objects)
+        checkLabelConflicts(on: name)
         if catalog.endpoints[name]?.serialNumber == known.reachableToken(at: name)?.serialNumber {
             noticeDuplicates(name, askedAt, objects)
         }

@@ -87,7 +87,7 @@ struct KeyCustody: Sendable {
     private mutating func advance(_ view: ObservedView) {
         isDirty = false
         advanceView(view)
-        guard !catalog.hasUnnotedRecovery else { return proposeRecovery("recovery", .noteRecovery) }
+        guard !catalog.hasUnnotedRecovery else { return noteRecovery() }
         advanceEnrolment()
         advanceQualification()
         advanceScans()

@@ -39,13 +39,14 @@ import Testing
         return identity
     }
 
-    private func restored(_ old: Ledger) throws -> Ledger {
+    private func restored(_ old: Ledger, skipping: UInt16? = nil) throws -> Ledger {
         let backup = CatalogBackup(
             cluster: "test", node: NodeID(1), madeAt: 5, index: old.index, term: old.term,
             rows: old.catalog.allRows)
         var ledger = Ledger(catalog: try Catalog(rows: backup.rows), index: old.index, term: old.term.next)
         ledger.catalog.beginLineage(2, founder: NodeID(1), records: [], at: old.index)
-        ledger.catalog.beginIncarnation(cluster: "test", from: backup, on: NodeID(1), at: 10)
+        ledger.catalog.beginIncarnation(
+            cluster: "test", from: backup, on: NodeID(1), at: 10, skippedLabels: skipping)
         return ledger
     }
 
@@ -59,6 +60,116 @@ import Testing
         #expect(try Catalog(rows: ledger.rows.values) == ledger.catalog)
         ledger.accepts(.expire(identifier(1)), at: 7 * 86_400)
         #expect(ledger.catalog.openOrphans.count == 3)
+    }
+
+    @Test func aKeyIsPurgedOnlyAfterBothTheAnnouncedAndTheMeasuredTime() throws {
+        let week: Int64 = 7 * 86_400
+        var ledger = cluster()
+        addKey(1, to: &ledger)
+        func isPurged(at time: Int64) -> Bool {
+            ledger.accepts(.expire(identifier(1)), at: time)
+            return ledger.catalog.keys[identifier(1)]?.isDestroyed == true
+        }
+        ledger.change(1, .destroy)
+        ledger.accepts(.recordElapsed(seconds: 0))
+        ledger.accepts(.recordElapsed(seconds: week - 1))
+        #expect(!isPurged(at: .max))
+        // The delay starts again.
+        ledger.change(1, .undelete)
+        ledger.change(1, .destroy)
+        #expect(!isPurged(at: .max))
+        ledger.accepts(.recordElapsed(seconds: week))
+        #expect(!isPurged(at: .max))
+        ledger.accepts(.recordElapsed(seconds: 2 * week))
+        #expect(try Catalog(rows: ledger.rows.values) == ledger.catalog)
+        #expect(!isPurged(at: week - 1))
+        #expect(isPurged(at: week))
+    }
+
+    @Test func aClockThatIsBehindDoesNotMakeADeletionTheOldest() {
+        var ledger = cluster()
+        ledger.accepts(.setPolicy(deletionDelay: nil, deletedKeyLimit: 2, rotationPeriod: nil))
+        for (number, time): (UInt64, Int64) in [(1, 5_000), (2, 10), (3, 5_002)] {
+            addKey(number, to: &ledger)
+            ledger.accepts(.transition(identifier(number), .destroy, reason: "", isForced: false), at: time)
+            ledger.accepts(.recordElapsed(seconds: Int64(number)))
+        }
+        #expect(ledger.catalog.recovery.deleted.sorted() == [2, 3].map(identifier))
+    }
+
+    @Test func aRestoreWithAClockThatIsBehindStillDoubtsEveryCard() throws {
+        var cards = try CardLedger(keys: 2)
+        cards.register(["0A"], key: .factory)
+        let catalog = try restored(cards.ledger).catalog
+        #expect(catalog.recovery.settings?.rollback?.at == cards.time)
+        #expect(catalog.unconfirmedCards(thatMayHave: try catalog.knownKey(identifier(2))) == 1)
+    }
+
+    @Test func skippedLabelsAreReservedInBothRanges() throws {
+        var old = cluster()
+        addKey(1, isMaster: true, to: &old)
+        let catalog = try restored(old, skipping: 5).catalog
+        let labels: [KeyLabel.Reading] = [.generated(4_104), .generated(4_105), .copied(4), .copied(5)]
+        #expect(labels.map(catalog.reservedLabels.contains) == [true, false, true, false])
+        #expect([true, false].allSatisfy { catalog.lostLabelsRefusal(isSoftware: $0) == nil })
+    }
+
+    @Test func onlyAnOperatorAccountsForTheLabelsOfARefilledHSM() throws {
+        var old = cluster()
+        let transportKey = TransportPublicKey(modulus: [1], publicExponent: [3])
+        old.apply(.enrolEndpoint(a, serialNumber: "1", tokenLabel: "a", transportKey: transportKey))
+        for number: UInt64 in 1...2 { addKey(number, isMaster: true, to: &old) }
+        var ledger = try restored(old)
+        #expect(ledger.catalog.needsLabelSearch && ledger.catalog.unsearchableEndpoints.isEmpty)
+        ledger.accepts(.refill([a]))
+        let another = TransportPublicKey(modulus: [2], publicExponent: [3])
+        ledger.apply(.enrolEndpoint(a, serialNumber: "1", tokenLabel: "a", transportKey: another))
+        #expect(ledger.catalog.unsearchableEndpoints == [a])
+        // A backup of this state still lacks the labels.
+        #expect(try restored(ledger).catalog.unsearchableEndpoints == [a])
+
+        let labels = ["web", "CMS MK 4099", "CMS MK 07"]
+        #expect(labels.map { ledger.accepts(.reserveLabels(through: $0)) } == [false, false, true])
+        #expect(ledger.catalog.lostLabelsRefusal(isSoftware: false) != nil)
+        ledger.accepts(.reserveLabels(through: "CMS MK 4110"))
+        #expect(ledger.catalog.lostLabelsRefusal(isSoftware: false) == nil)
+        #expect(ledger.catalog.reservedLabels.highestGenerated == 4_110)
+    }
+
+    @Test func aSearchOfTheHSMsDoesNotAccountForSoftwareKeys() throws {
+        var ledger = try restored(Ledger())
+        ledger.accepts(.finishLabelSearch(ReservedLabels()))
+        #expect(
+            [true, false].map { ledger.catalog.lostLabelsRefusal(isSoftware: $0) != nil } == [true, false])
+        ledger.accepts(.reserveLabels(through: "CMS MK 03"))
+        #expect(ledger.catalog.lostLabelsRefusal(isSoftware: true) == nil)
+        #expect(ledger.catalog.reservedLabels.nextCopied == 4)
+    }
+
+    @Test func anOlderEntryForARecoveryBlocksNoLabels() {
+        for (command, blocks): (RecoveryCommand, Bool) in [
+            (.noteRecovery, false), (.noteRecoveryAndLostLabels, true),
+        ] {
+            var ledger = cluster()
+            ledger.catalog.beginLineage(2, founder: NodeID(1), records: [], at: ledger.index)
+            ledger.accepts(command)
+            #expect(ledger.catalog.needsLabelSearch == blocks && command.version == (blocks ? 13 : 11))
+        }
+    }
+
+    @Test func aRecoveredStorageKeyIsHiddenAndNeverDisplacesAnother() throws {
+        var ledger = try restored(cluster())
+        let found = [1, 2].map { (number: UInt64) in
+            let operation = ledger.catalog.storageKeyRequest.operation(from: identifier(number << 8))
+            let identity = KeyIdentity(operation: operation, term: Term(1), attempt: 1)
+            var key = ManagedKey(found: identity, label: "HSMCluster key \(number)", .storageKey, at: 10)
+            _ = key.addFound(identity, on: a, proof, isExtractable: true, at: 10)
+            return key
+        }
+        #expect(found.map { ledger.accepts(.recover($0)) } == [true, true])
+        let keys = try found.map { try ledger.catalog.knownKey($0.operation) }
+        #expect(ledger.catalog.storageKey?.operation == found[0].operation && ledger.catalog.auditKey == nil)
+        #expect(keys.allSatisfy { $0.state == .usable && !$0.isShown && $0.displayName == "storage key" })
     }
 
     @Test func theLimitPurgesTheOldestApplicationKeyAndNeverAMasterKey() {

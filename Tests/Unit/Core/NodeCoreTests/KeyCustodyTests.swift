@@ -42,6 +42,10 @@ private struct Leader {
     var custody: KeyCustody
     var log = MemoryLog()
     var now = Instant.origin
+    var wallClock: Int64 = 0
+    /// Objects that the catalog does not know, with their check values.
+    var unknown: [EndpointName: [KeyObject: String]] = [:]
+    var zeroized: Set<EndpointName> = []
     var replies: [Ticket: ClientReply] = [:]
     /// What stands where: a key's value by its identity.
     var tokens: [EndpointName: [[UInt8]: UInt64]] = [:]
@@ -97,9 +101,45 @@ private struct Leader {
         return ticket
     }
 
+    /// Starts another leader, which knows only the catalog.
+    mutating func restart() {
+        custody = KeyCustody(
+            term: log.term, settings: custody.settings, at: Moment(now: now, wallClock: wallClock))
+        custody.recovery.supportsSafeguards = true
+    }
+
+    mutating func change(_ command: RecoveryCommand) throws { try commit(.recovery(command, at: wallClock)) }
+
+    mutating func establish() throws {
+        try change(.establish(TokenOwner(cluster: "test", clusterID: 7, incarnation: 1), isNew: true))
+        restart()
+    }
+
+    mutating func recoverFromQuorumLoss() {
+        known.catalog.beginLineage(2, founder: NodeID(1), records: [], at: .zero)
+        restart()
+    }
+
+    /// Requests a master key, as an application does if there is a label, and waits for the response.
+    mutating func generate(_ number: UInt64, label: String? = nil) throws -> ClientReply? {
+        let template = label.map { [ObjectAttribute(CKA.LABEL, Array($0.utf8))] }
+        let request = ClientRequest.GenerateKey(
+            requestID: RequestID(high: 2, low: number), keyStore: nil, algorithm: .aes256,
+            parameters: MasterKeyParameters(), template: template)
+        let ticket = try ask(.generateKey(request), number)
+        for _ in 0..<30 where replies[ticket] == nil { try run(.seconds(1)) }
+        return replies[ticket]
+    }
+
+    mutating func plant(_ label: String, identity: [UInt8], checkValue: String, on name: EndpointName) {
+        let object = KeyObject(
+            label: label, identity: identity, algorithm: .aes256, isSensitive: true, isExtractable: false)
+        unknown[name, default: [:]][object] = checkValue
+    }
+
     private mutating func step(_ event: KeyCustody.Event) throws {
         var effects: [KeyCustody.Effect] = []
-        custody.step(event, at: Moment(now: now, wallClock: 0), knowing: &known, into: &effects)
+        custody.step(event, at: Moment(now: now, wallClock: wallClock), knowing: &known, into: &effects)
         for effect in effects {
             switch effect {
             case .propose(let command, let purpose):
@@ -142,7 +182,24 @@ private struct Leader {
         case .transportKey:
             return .success(.transportKey(TransportPublicKey(modulus: [1], publicExponent: [3])))
         case .scan:
-            return .success(.objects([]))
+            let own = known.catalog.keysInOrder.compactMap { key -> KeyObject? in
+                guard let identity = key.generated?.identity.bytes, tokens[name]?[identity] != nil else {
+                    return nil
+                }
+                return KeyObject(
+                    label: key.label, identity: identity, algorithm: .aes256, isSensitive: true,
+                    isExtractable: true)
+            }
+            return .success(.objects(own + unknown[name, default: [:]].keys))
+        case .claim:
+            let isZeroized = zeroized.contains(name)
+            return .success(
+                .ownership(TokenOwnership(marker: nil, isOwned: !isZeroized, isZeroized: isZeroized)))
+        case .examine(let object):
+            let checkValue = unknown[name]?.first { $0.key.identity == object.identity }?.value
+            return .success(
+                .examined(
+                    ForeignKeyReport(algorithm: .aes256, keyCheckValue: checkValue, isExtractable: false)))
         case .hsm(.qualify):
             var qualification = Qualification(profile: .full, usedTokenObjects: true)
             qualification.hashes = [.sha1]
@@ -234,6 +291,78 @@ private struct Leader {
         leader.searched = [:]
         try leader.run(.seconds(90))
         #expect(leader.tokens[Leader.copying]?[oldest] != nil)
+    }
+
+    private func isBlockedByLostLabels(_ reply: ClientReply?) -> Bool {
+        guard case .refused(.catalog(.recovery(let refusal))) = reply else { return false }
+        return refusal.advice.contains("reserve-labels")
+    }
+
+    @Test func noLabelIsAllocatedAfterARecoveryUntilEveryHSMHasBeenSearched() throws {
+        var leader = try Leader()
+        try leader.establish()
+        let lost = KeyIdentity(operation: OperationID(high: 9, low: 9), term: Term(1), attempt: 1)
+        leader.plant("CMS MK 4101", identity: lost.bytes, checkValue: "7", on: Leader.copying)
+        leader.failing[Leader.copying] = "scan"
+        leader.recoverFromQuorumLoss()
+        #expect(isBlockedByLostLabels(try leader.generate(1)))
+
+        leader.failing = [:]
+        try leader.run(.seconds(30))
+        // The result of the search outlasts both the leader and the object.
+        leader.unknown = [:]
+        leader.restart()
+        #expect(
+            try leader.generate(2, label: "CMS MK 4100") == .refused(.catalog(.labelTaken("CMS MK 4100"))))
+        #expect(key(try leader.generate(3))?.label == "CMS MK 4102")
+    }
+
+    @Test func aZeroizedHSMDoesNotCountAsSearched() throws {
+        var leader = try Leader()
+        try leader.establish()
+        leader.zeroized = [Leader.copying]
+        leader.recoverFromQuorumLoss()
+        #expect(isBlockedByLostLabels(try leader.generate(1, label: "CMS MK 4099")))
+        try leader.change(.reserveLabels(through: "CMS MK 4110"))
+        #expect(
+            try leader.generate(2, label: "CMS MK 4110") == .refused(.catalog(.labelTaken("CMS MK 4110"))))
+        #expect(key(try leader.generate(3, label: "CMS MK 4111"))?.state == .usable)
+    }
+
+    @Test func anotherKeyUnderALabelIsReportedUntilItIsGone() throws {
+        var leader = try Leader()
+        try leader.establish()
+        let made = try #require(key(try leader.generate(1)))
+        leader.plant(made.label, identity: [1], checkValue: "42", on: Leader.names[0])
+        leader.plant(made.label, identity: [2], checkValue: "43", on: Leader.names[1])
+        for _ in 1...2 {
+            try leader.run(.seconds(11))
+            #expect(Leader.names.map(leader.known.catalog.labelConflicts) == [[], [made.label], []])
+            leader.restart()
+        }
+        leader.unknown = [:]
+        try leader.run(.seconds(11))
+        #expect(Leader.names.flatMap(leader.known.catalog.labelConflicts).isEmpty)
+    }
+
+    /// The clock is behind when the key is destroyed, or ahead afterwards.
+    @Test(arguments: [(-864_000, 1_000), (0, 864_000)] as [(Int64, Int64)])
+    func aWrongClockDoesNotShortenTheDeletionDelay(atDeletion: Int64, afterwards: Int64) throws {
+        var leader = try Leader()
+        try leader.establish()
+        try leader.change(.setPolicy(deletionDelay: 700, deletedKeyLimit: nil, rotationPeriod: nil))
+        let operation = try #require(key(try leader.generate(1))).operation
+        _ = try leader.generate(2)
+        leader.wallClock = atDeletion
+        try leader.change(.transition(operation, .destroy, reason: "", isForced: false))
+        leader.wallClock = afterwards
+        try leader.run(.seconds(601))
+        // The next leader continues from the logged measurement.
+        leader.restart()
+        try leader.run(.seconds(98))
+        #expect(leader.known.catalog.keys[operation]?.isDeleted == true)
+        try leader.run(.seconds(4))
+        #expect(leader.known.catalog.keys[operation]?.isDestroyed == true)
     }
 
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {

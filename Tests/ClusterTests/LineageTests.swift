@@ -64,7 +64,8 @@ extension ClusterScenarios {
                 let file = cluster.directory.appending(path: "cluster.backup").path
                 // One node alone can still give it.
                 for node in ["2", "3"] { try await cluster.kill("node", node) }
-                let made = try await cluster.hsmcluster("backup", file, at: 1)
+                #expect(try await cluster.hsmcluster("backup", file, at: 1).exitCode == 3)
+                let made = try await cluster.hsmcluster("backup", file, "--allow-stale", at: 1)
                 #expect(made.exitCode == 0, "\(made.everything)")
                 let refused = try await hsmclusterd("restore", file, node: 2, of: cluster)
                 #expect(refused.exitCode == 74 && refused.errorOutput.contains("contains a node's state"))
@@ -81,6 +82,7 @@ extension ClusterScenarios {
                 for node in 1...3 { try empty(node, of: cluster) }
                 let restored = try await hsmclusterd("restore", file, node: 2, of: cluster)
                 #expect(restored.exitCode == 0, "\(restored.everything)")
+                #expect(restored.everything.contains("taken without a quorum"))
                 for node in ["1", "2", "3"] { try await cluster.start("node", node) }
                 try await votersAre([1, 2, 3], in: cluster, at: 2)
                 #expect(try await cluster.masterKeys(at: 3).map(\.label) == keys.map(\.label))

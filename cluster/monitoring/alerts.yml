@@ -118,6 +118,12 @@ groups:
         annotations:
           summary: "{{ $value }} keys cannot be copied, or could not be after one more HSM failure"
           description: "'hsmcluster status' names the keys and the remedy."
+      - alert: HSMClusterLabelConflict
+        expr: max(hsmcluster_label_conflicts) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} master key labels name two different keys"
+          description: "Cards may have been issued with either key. 'hsmcluster status' names the labels and the HSMs."
       - alert: HSMClusterKeysNotInBackups
         expr: max(hsmcluster_keys_not_in_backups and hsmcluster_recovery_keys > 0) > 0
         for: 30m

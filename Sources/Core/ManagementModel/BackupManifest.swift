@@ -10,6 +10,8 @@ package struct BackupManifest: Hashable, Sendable, Codable {
     package var recoveryKeys: [RecoveryKeyInfo]
     package var keys: [BackupKey]
     package var excluded: [ExcludedKey]
+    /// Whether a quorum confirmed that no acknowledged change is missing. Absent in backups from earlier versions.
+    package var confirmed: Bool?
 
     package init(
         cluster: String, createdAt: String, appliedIndex: UInt64, recoveryKeys: [RecoveryKeyInfo],

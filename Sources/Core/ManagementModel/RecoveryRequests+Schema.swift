@@ -13,6 +13,12 @@ extension RecoverKeys: DocumentedType {
     ]
 }
 
+extension ReserveLabels: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("highestLabel", "The highest label that was ever given to a master key.")
+    ]
+}
+
 extension RestoreKey: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("record", "The member `record` of the key in the backup."),

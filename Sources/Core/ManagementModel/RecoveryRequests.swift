@@ -70,6 +70,24 @@ package struct RecoverKeys: CheckedBody {
     }
 }
 
+package struct ReserveLabels: CheckedBody {
+    /// The highest label that was ever given to a master key.
+    package var highestLabel: String
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case highestLabel }
+
+    package init(highestLabel: String) {
+        self.highestLabel = highestLabel
+    }
+
+    package func validate() throws(ManagementError) {
+        guard KeyLabel.read(highestLabel) != .other, DecoratedLabel.plain(highestLabel) == highestLabel else {
+            throw .invalid(
+                "'\(highestLabel.quotable)' is not a master key label", "Give a label such as 'CMS MK 4110'.")
+        }
+    }
+}
+
 package struct RestoreKey: CheckedBody {
     /// `BackupKey.record`.
     package var record: String

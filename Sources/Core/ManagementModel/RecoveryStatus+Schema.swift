@@ -4,6 +4,8 @@ extension RecoverySummary: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("keysAtRisk", "Keys that could no longer be copied after one more HSM failure."),
         .member("keysStranded", "Keys that lack a replica and have no source."),
+        .member(
+            "labelConflicts", "Master key labels under which an HSM holds a key other than the cluster's."),
         .member("rotationDueAt", "When the current master key is due for rotation, in seconds since 1970."),
     ]
 }
@@ -11,16 +13,22 @@ extension RecoverySummary: DocumentedType {
 extension RecoveryStatus: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("keys", "The number of keys that a backup should contain."),
+        .member("keysBelowMinimum", "Keys with fewer replicas on reachable HSMs than their minimum."),
+        .member("labelProblem", "Why no master key can be created after a rollback."),
         .member("keysToRestore", "Keys that have no source, and so can be copied only from a backup."),
     ]
 }
 
 extension RecoveryKeyInfo: DocumentedType {
-    package static let schema: [SchemaNote] = [.member("keys", "The number of keys that are wrapped for it.")]
+    package static let schema: [SchemaNote] = [
+        .member("keys", "The number of keys that are wrapped for it."),
+        .member("pendingKeys", "The number of keys that can be wrapped for it and have not been yet."),
+    ]
 }
 
 extension TokenOwnerInfo: DocumentedType {
     package static let schema: [SchemaNote] = [
+        .member("reachable", "If false, the condition is the last one known."),
         .member("condition", "`owned`, `read-only`, `zeroized`, `swapped` or `unknown`."),
         .member("transportKey", "Present while keys can be restored to this HSM."),
     ]

@@ -14,6 +14,8 @@ package struct RecoverySummary: Hashable, Sendable, Codable {
     package var deletedKeys: Int = 0
     /// When the current master key is due for rotation, in seconds since 1970.
     package var rotationDueAt: Int64?
+    /// Master key labels under which an HSM holds a key other than the cluster's.
+    package var labelConflicts: Int?
 
     package init() {
     }
@@ -28,6 +30,10 @@ package struct RecoveryStatus: Hashable, Sendable, Codable {
     package var excluded: [ExcludedKey] = []
     /// Keys that have no source, and so can be copied only from a backup.
     package var keysToRestore: [OperationID] = []
+    /// Keys with fewer replicas on reachable HSMs than their minimum.
+    package var keysBelowMinimum: [OperationID]?
+    /// Why no master key can be created after a rollback.
+    package var labelProblem: String?
     package var tokens: [TokenOwnerInfo] = []
     package var rollback: RollbackInfo?
 
@@ -41,6 +47,8 @@ package struct RecoveryKeyInfo: Hashable, Sendable, Codable {
     package var enrolledAt: String
     /// The number of keys that are wrapped for it.
     package var keys: Int
+    /// The number of keys that can be wrapped for it and have not been yet.
+    package var pendingKeys: Int?
 
     package init(name: String, fingerprint: String, enrolledAt: String, keys: Int) {
         self.name = name
@@ -55,6 +63,8 @@ package struct TokenOwnerInfo: Hashable, Sendable, Codable {
     /// `owned`, `read-only`, `zeroized`, `swapped` or `unknown`.
     package var condition: String
     package var owner: String?
+    /// If false, the condition is the last one known.
+    package var reachable: Bool?
     /// Present while keys can be restored to this HSM.
     package var transportKey: TransportPublicKey?
 

@@ -74,9 +74,10 @@ struct Restore: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Skip this many master key labels (at most 65535). If the HSMs are lost too, use it so that no new key "
-                + "gets the label of a key that is newer than the backup.", valueName: "count"))
-    var skipLabels: UInt16 = 0
+            "Skip this many master key labels (at most 65535), at least one for each key that is newer than the "
+                + "backup. Without it, no master key can be created until every HSM has been searched.",
+            valueName: "count"))
+    var skipLabels: UInt16?
 
     @OptionGroup var node: StoppedNodeOptions
 

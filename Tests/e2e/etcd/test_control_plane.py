@@ -138,7 +138,7 @@ def test_outage(cluster, operator):
         for command in (GENERATE, ["doctor"]):
             error = operator.error(*command)
             assert "etcd is unavailable" in error and "connection refused" in error, f"the reason in: {error}"
-        cluster.cli("backup", cluster.folder / "without-etcd.backup")
+        cluster.cli("backup", cluster.folder / "without-etcd.backup", "--allow-stale")
     operator.check_recovery()
 
 

@@ -16,6 +16,7 @@ from e2e.recovery.installation import (
     card_key,
     connected,
     enrol_recovery_key,
+    error_of,
     key_states,
     rejected,
     restore,
@@ -46,10 +47,15 @@ def test_a_backup_restores_onto_new_tokens(cluster):
     shares, expected = back_up_and_destroy(cluster)
     for name in HSMS:
         cluster.create_token(name)
-    restore(cluster, "cluster.backup", "--skip-labels", 10)
+    restore(cluster, "cluster.backup")
     await_endpoints(cluster, "swapped", HSMS)
     refill(cluster, HSMS, shares)
     assert results(cluster) == expected
+    assert warns(cluster, "reserve-labels")
+    rejected(cluster, "recovery-conflict", "masterkey", "generate", "--algorithm", "aes256", "--yes")
+    cluster.json("masterkey", "reserve-labels", "CMS MK 4110", "--yes")
+    with connected(cluster) as application:
+        assert error_of(application.aes, "CMS MK 4101") == "CKR_ATTRIBUTE_VALUE_INVALID"
     assert cluster.generate()["label"] == "CMS MK 4111"
 
 

@@ -1,5 +1,6 @@
 """A restore onto HSMs that are ahead of the backup: ownership, quarantined keys, and cards with newer keys."""
 
+import json
 import shutil
 
 import pytest
@@ -17,10 +18,12 @@ from e2e.recovery.installation import (
     rejected,
     replicas,
     restore,
+    token_tool,
     warns,
 )
 from e2e.support.cluster import Cluster
 from e2e.support.commands import wait_for
+from e2e.support.cryptoki import Words
 from e2e.support.session import FIRST_KEY
 
 
@@ -39,7 +42,15 @@ def test_an_old_backup_loses_nothing_that_the_hsms_have(cluster):
         cluster.json("backup", "old.backup")
         application.generate_rsa("newer")
         signatures = application.sign("web"), application.sign("newer")
-    newer = f"HSMCluster key {key_states(cluster)['newer']['number']}"
+        application("C_CreateObject", {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"1"}, Words())
+    signer = cluster.json("keys", "history", "web")["signer"]
+    (cluster.folder / "supplier.txt").write_text("000102030405060708090a0b0c0d0e0f\nC6A13B\n")
+    cluster.json(
+        "masterkey", "import", "--algorithm", "aes128", "--component", "supplier.txt", "--supplier", "ACME", "--yes"
+    )
+    newer, storage, audit = (
+        f"HSMCluster key {key_states(cluster)[name]['number']}" for name in ("newer", "storage key", "audit key")
+    )
     for card in cards[1:]:
         cluster.generate()
         card.update()
@@ -50,18 +61,23 @@ def test_an_old_backup_loses_nothing_that_the_hsms_have(cluster):
     await_ownership(cluster, "read-only")
     rejected(cluster, "endpoint-read-only", "masterkey", "generate", "--algorithm", "aes256", "--yes")
     hide_the_owner_of_an_unreachable_hsm(cluster, HSMS[0])
-    lost = ["CMS MK 4100", "CMS MK 4101", newer]
+    lost = ["ACME", "CMS MK 4100", "CMS MK 4101", newer]
     wait_for(
         "the quarantine",
-        lambda: [key["label"] for key in cluster.json("masterkey", "recover", "--check")["left"]] == lost,
+        lambda: (
+            [key["label"] for key in (cluster.try_json("masterkey", "recover", "--check") or {}).get("left", [])]
+            == [*lost, storage, audit]
+        ),
     )
     assert warns(cluster, "quarantined")
-    assert cluster.json("masterkey", "recover", "--yes")["recovered"] == lost
+    assert cluster.json("masterkey", "recover", "--yes")["recovered"] == [*lost, "storage key", "audit key"]
+    assert cluster.json("keys", "history", "web")["signer"] == signer
+    assert {key["label"]: key["kcv"] for key in cluster.json("masterkey", "list")}["ACME"] == "C6A13B"
     assert not warns(cluster, "quarantined")
     with connected(cluster) as application:
         assert error_of(application.destroy, newer) == "CKR_TOKEN_WRITE_PROTECTED"
         assert (application.sign("web"), application.sign(newer)) == signatures
-    assert "not been confirmed" in rejected(cluster, "key-state", "masterkey", "destroy", lost[0], "--yes")["detail"]
+    assert "not been confirmed" in rejected(cluster, "key-state", "masterkey", "destroy", lost[1], "--yes")["detail"]
     find_card_keys(cluster, *cards)
     assert [replicas(cluster, name) for name in HSMS] == before
 
@@ -70,7 +86,17 @@ def test_an_old_backup_loses_nothing_that_the_hsms_have(cluster):
     with connected(cluster) as application:
         application.destroy(newer)
     wait_for("the destruction", lambda: all(newer not in dict(replicas(cluster, name)) for name in HSMS))
+    report_a_second_key_under_a_label(cluster, HSMS[1])
     share_hsms_with_another_cluster(cluster, shares)
+
+
+def report_a_second_key_under_a_label(cluster, name):
+    key = ("--login", "--pin", "env:PIN", "--label", FIRST_KEY, "--id", "01")
+    token_tool(cluster, name, *key, "--keygen", "--key-type", "AES:32")
+    wait_for("the alarm", lambda: warns(cluster, f"two keys have one label: {name}"))
+    assert cluster.json("status")["recovery"]["labelConflicts"] == 1
+    token_tool(cluster, name, *key, "--delete-object", "--type", "secrkey")
+    wait_for("the end of the alarm", lambda: not warns(cluster, "two keys have one label"))
 
 
 def hide_the_owner_of_an_unreachable_hsm(cluster, name):
@@ -105,7 +131,7 @@ def share_hsms_with_another_cluster(cluster, shares):
         rejected(other, "recovery-failed", "backup", "restore", cluster.folder / "old.backup", *shares)
         other.json("keystore", "add", "HSM Keystore")
         other.json("endpoints", "take-over", "--all", "--yes")
-        result = other.json("masterkey", "recover", "--yes")
+        result = json.loads(other.cli("masterkey", "recover", "--yes", "--output", "json", ok=False).stdout)
         assert result["recovered"] == [] and FIRST_KEY in [key["label"] for key in result["left"]]
 
         # The first cluster has not necessarily noticed yet, so its token hosts must refuse.

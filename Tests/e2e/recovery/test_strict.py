@@ -39,6 +39,6 @@ def test_keys_that_no_backup_contains_are_recovered_from_the_hsms(cluster):
     await_endpoints(cluster, "in service", NAMES)
     await_ownership(cluster, "read-only")
     result = cluster.json("masterkey", "recover", "--yes")
-    assert (result["recovered"], result["left"]) == ([FIRST_KEY], []), result
+    assert (result["recovered"], result["left"]) == ([FIRST_KEY, "storage key"], []), result
     with connected(cluster) as application:
         assert encrypt(application) == ciphertext

@@ -36,7 +36,7 @@ extension API {
         "Download a catalog backup; no leader required",
         description: """
             The headers HSMCluster-As-Of and HSMCluster-Age-Milliseconds give the log index and age of the \
-            backup. Restore it with 'hsmclusterd restore'.
+            backup. Without a quorum, its manifest has `"confirmed": false`. Restore it with 'hsmclusterd restore'.
             """, result: "The file.", options: .local, mediaTypes: ["application/octet-stream"],
         errors: [.notReady])
 

@@ -7,7 +7,7 @@ extension API {
         "Keys",
         [
             getRecovery, addRecoveryKey, removeRecoveryKey, takeOverEndpoints, refillEndpoints, restoreKey,
-            listKeyStates, changeKeyState, setLifecyclePolicy, getKeyHistory, recoverKeys,
+            listKeyStates, changeKeyState, setLifecyclePolicy, getKeyHistory, recoverKeys, reserveLabels,
         ])
 
     package static let getRecovery = ManagementOperation<Void, NoBody, RecoveryStatus>(
@@ -57,6 +57,12 @@ extension API {
         "recoverKeys", .post, "/v1/keys/recover", .none, for: .custodian,
         "Recover keys that are newer than the restored backup",
         options: [.longRunning, .importsKeys, .optionalBody], examples: [#"{"check": true}"#])
+
+    package static let reserveLabels = ManagementOperation<Void, ReserveLabels, RecoveryStatus>(
+        "reserveLabels", .post, "/v1/recovery/reserve-labels", .none, for: .custodian,
+        "Reserve the master key labels that a rollback may have lost",
+        errors: [.recoveryConflict, .labelAmbiguous],
+        examples: [#"{"highestLabel": "CMS MK 4110"}"#])
 }
 
 extension RestoreKey {

@@ -6,31 +6,47 @@ import ManagementModel
 // The catalog to be kept elsewhere. Every node has all of it, so any one can give it, also without a leader.
 
 extension ClusterNodes {
-    /// This node's catalog as a backup file.
-    package func backup() async throws(ManagementError) -> Backup {
-        var latest = await onLoop { $0.snapshot }
-        // A follower may not have applied a key that has just been acknowledged.
-        if !latest.isLeader, latest.log.leader != nil, let current = try? await currentNode() {
-            latest = current
+    /// How long a backup waits for a quorum. It must end before the client tries the next node.
+    private static let quorumPatience = Duration.seconds(4)
+
+    /// The last committed entry, as confirmed by a quorum; nil if this node cannot reach one.
+    private func confirmedIndex() async -> LogIndex? {
+        await withTaskGroup(of: LogIndex?.self) { group in
+            group.addTask { try? await readBarrier() }
+            group.addTask {
+                try? await Task.sleep(for: Self.quorumPatience)
+                return nil
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
         }
-        let node = latest
+    }
+
+    /// This node's catalog as a backup file. A node that knows that it is behind fails, so that another is asked.
+    package func backup() async throws(ManagementError) -> Backup {
+        let committed = await confirmedIndex()
+        let node =
+            if let committed { try await self.node(reaching: committed) } else {
+                await onLoop { $0.snapshot }
+            }
         guard node.appliedIndex > .zero else {
             throw ManagementError(
                 .notReady, detail: "This node has no catalog yet.", whatToDo: "Try another node, or wait.")
         }
         let file = await Self.onOwnThread { () -> [UInt8]? in
-            let backup = CatalogBackup(
+            var backup = CatalogBackup(
                 cluster: configuration.cluster, node: node.settings.id, madeAt: Clock.wallClockSeconds,
                 index: node.appliedIndex, term: node.log.term(at: node.appliedIndex) ?? node.log.term,
                 rows: node.catalog.allRows)
+            backup.isConfirmed = committed != nil
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
             guard
                 let manifest = try? encoder.encode(
-                    RecoveryReport(node).manifest(cluster: backup.cluster, at: backup.madeAt)),
+                    RecoveryReport(node).manifest(of: backup)),
                 let file = try? backup.encoded(manifest: Array(manifest))
             else { return nil }
-            StateDirectory.noteBackup(configuration.stateDirectory)
+            if committed != nil { StateDirectory.noteBackup(configuration.stateDirectory) }
             return file
         }
         guard let file else {

@@ -11,6 +11,23 @@ private struct QuarantinedKey {
     var identity: KeyIdentity
     var label: String
     var replicas: [(endpoint: EndpointName, isExtractable: Bool)] = []
+
+    var object: ForeignKey { ForeignKey(label: label, identity: identity.bytes) }
+}
+
+extension KeyObject {
+    /// False for a supplier's factory key, which can have any label, and for the keys of other programs.
+    fileprivate var hasClusterLabel: Bool { Self.isClusterLabel(label) }
+
+    fileprivate static func isClusterLabel(_ label: String) -> Bool {
+        label.hasPrefix(ObjectLabel.prefix) || KeyLabel.read(label) != .other
+    }
+
+    /// The identity of an object that a cluster created. Without one of the cluster's labels, only a plausible term
+    /// tells it from another program's CKA_ID of the same length.
+    fileprivate var clusterIdentity: KeyIdentity? {
+        KeyIdentity(bytes: identity).flatMap { hasClusterLabel || $0.term.rawValue < 1 << 40 ? $0 : nil }
+    }
 }
 
 extension ClusterRecovery {
@@ -21,7 +38,10 @@ extension ClusterRecovery {
         -> KeyRecovery
     {
         let node = try await currentNode()
-        let (tokens, unseen) = await scanTokens(of: node)
+        var (tokens, unseen) = await scanTokens(of: node, labelPrefix: "")
+        unseen += node.catalog.presentEndpoints.filter { !node.allEndpointNames.contains($0) }.map {
+            .init(endpoint: $0, reason: "no node can reach it")
+        }
         var result = KeyRecovery(unseen: unseen)
         var end: ContinuousClock.Instant?
         // Whether a later request could recover a key that this one leaves.
@@ -33,7 +53,12 @@ extension ClusterRecovery {
             }
             if let objection = objection(to: key, request, isComplete: unseen.isEmpty, node.catalog) {
                 leave(objection)
-                if !node.catalog.presentEndpoints.allSatisfy(node.catalog.isWritable) { isIncomplete = true }
+                let isOwnerKnown = key.replicas.allSatisfy {
+                    node.catalog.endpoints[$0.endpoint]?.standing != nil
+                }
+                if !isOwnerKnown || !node.catalog.presentEndpoints.allSatisfy(node.catalog.isWritable) {
+                    isIncomplete = true
+                }
                 continue
             }
             if end == nil {
@@ -45,8 +70,9 @@ extension ClusterRecovery {
                 continue
             }
             do {
-                try await submit(.recover(try await record(of: key, node)), id)
-                result.recovered.append(key.label)
+                let record = try await record(of: key, node)
+                try await submit(.recover(record), id)
+                result.recovered.append(record.isInternal ? record.displayName : key.label)
             } catch {
                 if (error as? ManagementError)?.code != .labelTaken { isIncomplete = true }
                 leave(
@@ -90,10 +116,10 @@ extension ClusterRecovery {
     ) -> [QuarantinedKey] {
         var found: [KeyIdentity: QuarantinedKey] = [:]
         for (name, objects) in tokens {
-            for object in objects {
-                // The storage key and the audit key must not come back as keys that applications can use.
-                guard let identity = KeyIdentity(bytes: object.identity), !identity.operation.isReserved,
-                    catalog.keys[identity.operation].map({ $0.isQuarantined && !$0.isInternal })
+            // An operator's copy of a key can have the same CKA_ID and another label.
+            for object in objects.filter(\.hasClusterLabel) + objects.filter({ !$0.hasClusterLabel }) {
+                guard let identity = object.clusterIdentity,
+                    catalog.keys[identity.operation].map({ $0.isQuarantined && !catalog.isReplaced($0) })
                         ?? !wasRecoveredAsCopy(identity.operation, catalog),
                     found[identity]?.replicas.last?.endpoint != name
                 else { continue }
@@ -129,9 +155,7 @@ extension ClusterRecovery {
                 key.application?.publicAttributes = try await describe(found, node).publicAttributes
             }
         } else {
-            key = ManagedKey(
-                found: identity, label: DecoratedLabel.plain(found.label), try await describe(found, node),
-                at: now)
+            key = try await newRecord(of: found, node, at: now)
             (key.minimumReplicas, key.repairSources) = (
                 configuration.replicas.minimum, configuration.replicas.sources
             )
@@ -146,6 +170,41 @@ extension ClusterRecovery {
         return key
     }
 
+    /// The record of a key of which the catalog knows nothing, without its replicas.
+    private func newRecord(of found: QuarantinedKey, _ node: Node, at now: Int64) async throws -> ManagedKey {
+        let (identity, label) = (found.identity, DecoratedLabel.plain(found.label))
+        if identity.operation.isReserved {
+            // Some HSMs cannot describe an AES key. If this is not the storage key, its verification fails.
+            var description = ApplicationKey.storageKey
+            if let pair = try? await describe(found, node), pair.kind?.isPair == true {
+                description = AuditSigner.pair
+                description.publicAttributes = pair.publicAttributes
+            }
+            return ManagedKey(found: identity, label: label, description, at: now)
+        }
+        if KeyObject.isClusterLabel(label) {
+            return ManagedKey(found: identity, label: label, try await describe(found, node), at: now)
+        }
+        let reply = try await call(
+            found.replicas[0].endpoint, .examine(found.object), within: Self.callDeadline
+        ).get()
+        guard case .examined(let report) = reply else {
+            throw EndpointFailure(.invalidRequest, detail: "unexpected response")
+        }
+        var algorithm = report.algorithm
+        if algorithm == nil {
+            let description = try await describe(found, node)
+            algorithm = KeyAlgorithm.allCases.first {
+                $0.kind == description.kind && $0.keyBytes == description.secretBytes
+            }
+        }
+        guard let algorithm else {
+            throw EndpointFailure(.keyMismatch, detail: "it is neither an AES nor a triple DES key")
+        }
+        return ManagedKey(
+            foundFactoryKey: identity, label: label, algorithm, report.usage ?? .derive, at: now)
+    }
+
     /// The key's type, uses and public half, from the first HSM that can tell.
     private func describe(_ found: QuarantinedKey, _ node: Node) async throws -> ApplicationKey {
         var failure = EndpointFailure(.keyMismatch, detail: "no HSM can describe the key")
@@ -155,7 +214,7 @@ extension ClusterRecovery {
                 isExtractable ? $0 : nil
             }
             let request = EndpointRequest.packageForgotten(
-                ForeignKey(label: found.label, identity: found.identity.bytes),
+                found.object,
                 challenge: found.identity.operation.challenge, destinations: destinations)
             switch await call(name, request, within: Self.callDeadline) {
             case .success(.packaged(let packaged)):
@@ -173,12 +232,13 @@ extension ClusterRecovery {
 extension ServicePart {
     /// What every token holds of master keys and of keys of the cluster, and the endpoints that could not be looked at.
     func scanTokens(
-        of node: Node, within patience: Duration = DiscoveryLimits.whole
+        of node: Node, labelPrefix: String = KeyLabel.prefix,
+        within patience: Duration = DiscoveryLimits.whole
     ) async -> (tokens: [(name: EndpointName, objects: [KeyObject])], unseen: [Discovery.UnseenEndpoint]) {
         var tokens: [(name: EndpointName, objects: [KeyObject])] = []
         var unseen: [Discovery.UnseenEndpoint] = []
         let scans = node.allEndpointNames.map { name in
-            (name, Task { await list(name, .scan(labelPrefix: KeyLabel.prefix), within: patience) })
+            (name, Task { await list(name, .scan(labelPrefix: labelPrefix), within: patience) })
         }
         for (name, scan) in scans {
             switch await scan.value {

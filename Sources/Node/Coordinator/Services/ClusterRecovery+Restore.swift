@@ -58,8 +58,14 @@ extension ClusterRecovery {
                 .recoveryConflict, detail: "No HSM accepted the key: \(problems.joined(separator: "; ")).",
                 whatToDo: "Correct the cause and repeat the command.")
         }
-        let catalog = try await currentNode().catalog
-        var info = KeyLifecycleInfo(catalog.keys[key.operation] ?? key, in: catalog)
+        node = try await currentNode()
+        let restored = node.catalog.keys[key.operation] ?? key
+        let available = node.availableReplicas(of: restored)
+        if available < restored.minimumReplicas {
+            problems.append(
+                "only \(available) of the required \(restored.minimumReplicas) replicas are available")
+        }
+        var info = KeyLifecycleInfo(restored, in: node.catalog)
         info.warning = problems.isEmpty ? nil : problems.joined(separator: "; ")
         return info
     }

@@ -35,6 +35,7 @@ struct ClusterRecovery: ServicePart {
         }
         change(API.takeOverEndpoints) { try await takeOver(names($0), $1) }
         change(API.refillEndpoints) { try await refill(names($0), $1) }
+        change(API.reserveLabels) { try await submit(.reserveLabels(through: $0.highestLabel), $1) }
         change(API.setLifecyclePolicy) {
             try await submit(
                 .setPolicy(

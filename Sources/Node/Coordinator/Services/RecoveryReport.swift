@@ -40,6 +40,7 @@ struct RecoveryReport {
         summary.readOnlyEndpoints = catalog.presentEndpoints.count { !catalog.isWritable($0) }
         summary.deletedKeys = catalog.recovery.deleted.count
         summary.rotationDueAt = catalog.rotationDue
+        summary.labelConflicts = Set(catalog.presentEndpoints.flatMap(catalog.labelConflicts)).count
         return summary
     }
 
@@ -48,10 +49,11 @@ struct RecoveryReport {
         status.incarnation = catalog.recovery.settings?.owner.description
         status.policy = catalog.recovery.policy
         (status.recoveryKeys, status.keys, status.excluded) = (recoveryKeys, keys.count, excluded)
-        let lost = keys.filter { key in
-            key.sealed == nil
-                && key.verifiedEndpoints.allSatisfy { !node.isReachable($0) || node.damage(of: $0) != nil }
-        }
+        let lost = keys.filter { $0.sealed == nil && node.availableReplicas(of: $0) == 0 }
+        status.keysBelowMinimum = keys.filter {
+            $0.sealed == nil && node.availableReplicas(of: $0) < $0.minimumReplicas
+        }.map(\.operation)
+        status.labelProblem = labelProblem
         let copyable = sourceless.filter { key in
             catalog.presentEndpoints.contains { catalog.canBeSource(key, on: $0) }
         }
@@ -62,6 +64,7 @@ struct RecoveryReport {
                 node.damage(of: name)?.rawValue ?? ownership.map { $0.isOwned ? "owned" : "read-only" }
             var token = TokenOwnerInfo(endpoint: name, condition: condition ?? "unknown")
             token.owner = ownership?.marker?.owner.description
+            token.reachable = node.isReachable(name)
             if node.acceptsRestoredKeys(name) { token.transportKey = catalog.endpoints[name]?.transportKey }
             return token
         }
@@ -76,10 +79,20 @@ struct RecoveryReport {
 
     private var recoveryKeys: [RecoveryKeyInfo] {
         catalog.recovery.recoveryKeys.map { recoveryKey in
-            RecoveryKeyInfo(
+            let unwrapped = keys.filter { copies(of: $0)[recoveryKey.fingerprint] == nil }
+            var info = RecoveryKeyInfo(
                 name: recoveryKey.name, fingerprint: recoveryKey.fingerprint,
                 enrolledAt: Timestamp.text(secondsSince1970: recoveryKey.enrolledAt),
-                keys: keys.count { copies(of: $0)[recoveryKey.fingerprint] != nil })
+                keys: keys.count - unwrapped.count)
+            info.pendingKeys = unwrapped.count { catalog.escrowProblem(of: $0) == nil }
+            return info
+        }
+    }
+
+    /// Why the active key store cannot create master keys after a rollback.
+    private var labelProblem: String? {
+        catalog.lostLabelsRefusal(isSoftware: catalog.activeKeyStore?.isSoftware == true).map {
+            "\($0.detail) \($0.advice)"
         }
     }
 
@@ -96,7 +109,7 @@ struct RecoveryReport {
         }
     }
 
-    func manifest(cluster: String, at time: Int64) throws -> BackupManifest {
+    func manifest(of backup: CatalogBackup) throws -> BackupManifest {
         let entries = try keys.filter { !copies(of: $0).isEmpty }.map { key in
             var entry = BackupKey(
                 id: key.operation, number: key.number, label: key.displayName,
@@ -111,10 +124,12 @@ struct RecoveryReport {
             }
             return entry
         }
-        return BackupManifest(
-            cluster: cluster, createdAt: Timestamp.text(secondsSince1970: time),
+        var manifest = BackupManifest(
+            cluster: backup.cluster, createdAt: Timestamp.text(secondsSince1970: backup.madeAt),
             appliedIndex: node.appliedIndex.rawValue, recoveryKeys: recoveryKeys, keys: entries,
             excluded: excluded)
+        manifest.confirmed = backup.isConfirmed
+        return manifest
     }
 
     func warnings(at time: Int64) -> [String] {
@@ -128,6 +143,14 @@ struct RecoveryReport {
         var warnings = catalog.presentEndpoints.map { name in
             node.ownershipProblem(of: name).map { "\(name): \($0)" }
         }
+        for name in catalog.presentEndpoints where !catalog.labelConflicts(on: name).isEmpty {
+            warnings.append(
+                "two keys have one label: \(name) holds a key other than the cluster's under "
+                    + "\(Catalog.summary(catalog.labelConflicts(on: name))), and cards may depend on either; "
+                    + "compare them with 'hsmcluster masterkey discover', then rename the other key with the "
+                    + "vendor's tools")
+        }
+        warnings.append(labelProblem)
         warnings.append(
             about(keys.filter(catalog.isOneFailureFromStranded)) {
                 "one more HSM failure would prevent replication of \($0), "
@@ -177,6 +200,11 @@ extension Node {
             $0.endpoint == name && $0.lastError?.hasPrefix(EndpointFailure.anotherToken) == true
         }
         return isAnotherToken(name) || isReported ? .swapped : nil
+    }
+
+    /// The verified replicas on HSMs that are reachable and intact.
+    func availableReplicas(of key: ManagedKey) -> Int {
+        key.verifiedEndpoints.count { isReachable($0) && damage(of: $0) == nil }
     }
 
     func ownershipProblem(of name: EndpointName) -> String? {

@@ -53,7 +53,11 @@ extension ServicePart {
 
     /// This node once it has applied everything that was committed before the call.
     func currentNode() async throws(ManagementError) -> Node {
-        let index = try await readBarrier()
+        try await node(reaching: try await readBarrier())
+    }
+
+    /// This node once it has applied the entry at `index`.
+    func node(reaching index: LogIndex) async throws(ManagementError) -> Node {
         // Repeats only while the catalog is stalled.
         for _ in 0..<250 {
             let node = await onLoop { $0.snapshot }

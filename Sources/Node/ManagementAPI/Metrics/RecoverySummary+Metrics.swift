@@ -15,6 +15,10 @@ extension RecoverySummary {
                 keysAtRisk
             ),
             ("hsmcluster_keys_stranded", "Keys that lack a replica and have no source.", keysStranded),
+            (
+                "hsmcluster_label_conflicts", "Master key labels under which an HSM holds a second key.",
+                labelConflicts ?? 0
+            ),
             ("hsmcluster_keys_deleted", "Destroyed keys that can still be undeleted.", deletedKeys),
             (
                 "hsmcluster_endpoints_read_only", "HSMs that are zeroized or managed by another cluster.",

@@ -20,9 +20,7 @@ struct TakeOverEndpoints: AsyncParsableCommand {
     @OptionGroup var selection: OwnershipOptions
 
     func run() async throws {
-        try await selection.run(
-            API.takeOverEndpoints, conditions: ["read-only", "unknown"],
-            "These HSMs will become read-only for the cluster that manages them now", "Take them over?")
+        try await selection.run(.takeOver)
     }
 }
 
@@ -40,9 +38,7 @@ struct RefillEndpoints: AsyncParsableCommand {
     @OptionGroup var selection: OwnershipOptions
 
     func run() async throws {
-        try await selection.run(
-            API.refillEndpoints, conditions: ["zeroized", "swapped"],
-            "All keys will be copied to the tokens now found at these endpoints", "Refill them?")
+        try await selection.run(.refill)
     }
 }
 
@@ -63,41 +59,85 @@ struct OwnershipOptions: ParsableArguments {
         guard all == names.isEmpty else { throw ValidationError("Give either endpoint names or --all.") }
     }
 
-    fileprivate func run(
-        _ operation: ManagementOperation<Void, EndpointSelection, RecoveryStatus>, conditions: [String],
-        _ effect: String,
-        _ question: String
-    ) async throws {
+    fileprivate func run(_ change: OwnershipChange) async throws {
         var tokens: [TokenOwnerInfo] = []
         try await options.perform { client throws(ManagementClientError) in
             tokens = try await client.call(API.getRecovery).tokens
         }
-        let chosen =
-            all
-            ? tokens.filter { conditions.contains($0.condition) }.map(\.endpoint)
-            : names.map { EndpointName($0) }
-        if all {
-            let skipped = tokens.filter { $0.condition != "owned" && !chosen.contains($0.endpoint) }
-            for token in skipped {
-                Terminal.note(
-                    "Skipping \(token.endpoint); see 'hsmcluster endpoints check \(token.endpoint)'.")
-            }
+        let chosen = all ? tokens.filter(change.isNeeded).map(\.endpoint) : names.map { EndpointName($0) }
+        let skipped = all ? tokens.filter(change.cannotSettle).map(\.endpoint) : []
+        for name in skipped { Terminal.note("Skipping \(name); see 'hsmcluster endpoints check \(name)'.") }
+        guard !chosen.isEmpty || change != .refill else {
+            return try options.fail(
+                .recovery(
+                    "No HSM is known to be zeroized or swapped, so none was refilled.",
+                    whatToDo: "See 'hsmcluster status'. Detecting a zeroized HSM can take 30 seconds."))
         }
+        var unfinished: Set<EndpointName> = []
         if !chosen.isEmpty {
             try options.confirm(
-                yes, "\(effect): \(chosen.map(\.rawValue).joined(separator: ", ").printable).", question)
+                yes, "\(change.effect): \(chosen.map(\.rawValue).joined(separator: ", ").printable).",
+                change.question)
             try await options.perform { client throws(ManagementClientError) in
                 tokens = try await client.call(
-                    operation, body: EndpointSelection(endpoints: chosen), requestID: request.idOrNew
+                    change.operation, body: EndpointSelection(endpoints: chosen), requestID: request.idOrNew
                 ).tokens
+                guard change == .refill else { return }
+                unfinished = try await Self.notInService(chosen, client)
+                tokens = try await client.call(API.getRecovery).tokens
             }
         }
         if options.output == .json { Output.json(tokens) } else { print(Tables.owners(tokens)) }
-        let open = tokens.filter { chosen.contains($0.endpoint) && $0.condition != "owned" }.map(
-            \.endpoint.rawValue)
-        guard !open.isEmpty else { return }
-        Terminal.note("Not finished: \(open.joined(separator: ", ")). See 'hsmcluster status'.")
-        throw ExitCode(ExitStatus.pending)
+        unfinished.formUnion(
+            tokens.filter { $0.condition != "owned" }.map(\.endpoint).filter(chosen.contains))
+        if !unfinished.isEmpty {
+            let list = unfinished.sorted().map(\.rawValue).joined(separator: ", ")
+            Terminal.note("Not finished: \(list). See 'hsmcluster status'.")
+        }
+        guard skipped.isEmpty else { throw ExitCode(ExitStatus.failed) }
+        guard unfinished.isEmpty else { throw ExitCode(ExitStatus.pending) }
+    }
+
+    /// Waits up to two minutes. A refilled endpoint enters service when it has received the keys.
+    private static func notInService(_ names: [EndpointName], _ client: ManagementClient)
+        async throws(ManagementClientError) -> Set<EndpointName>
+    {
+        let end = ContinuousClock.now + .seconds(120)
+        while true {
+            let serving = try await client.call(API.getStatus).endpoints.filter { $0.state == .inService }
+            let waiting = Set(names).subtracting(serving.map(\.name))
+            guard !waiting.isEmpty, ContinuousClock.now < end,
+                (try? await Task.sleep(for: .seconds(1))) != nil
+            else { return waiting }
+        }
+    }
+}
+
+enum OwnershipChange {
+    case takeOver, refill
+
+    fileprivate var operation: ManagementOperation<Void, EndpointSelection, RecoveryStatus> {
+        self == .takeOver ? API.takeOverEndpoints : API.refillEndpoints
+    }
+
+    fileprivate var effect: String {
+        self == .takeOver
+            ? "These HSMs will become read-only for the cluster that manages them now"
+            : "All keys will be copied to the tokens now found at these endpoints"
+    }
+
+    fileprivate var question: String { self == .takeOver ? "Take them over?" : "Refill them?" }
+
+    /// Whether `--all` selects the token.
+    func isNeeded(by token: TokenOwnerInfo) -> Bool {
+        (self == .takeOver ? ["read-only", "unknown"] : ["zeroized", "swapped"]).contains(token.condition)
+    }
+
+    /// Whether `--all` leaves its job undone by not selecting the token. An unreachable one may need a refill.
+    func cannotSettle(_ token: TokenOwnerInfo) -> Bool {
+        guard !isNeeded(by: token) else { return false }
+        return self == .takeOver
+            ? token.condition != "owned" : token.condition == "unknown" || token.reachable == false
     }
 }
 

@@ -171,10 +171,10 @@ extension MasterKey {
         static let configuration = CommandConfiguration(
             abstract: "Recover HSM keys that are newer than a restored backup.",
             discussion: """
-                Run this after 'hsmclusterd restore'. It adds master keys and application keys created after \
-                the backup to the catalog. Master keys keep their labels. Application keys are labelled \
+                Run this after 'hsmclusterd restore'. It adds all keys created after the backup to the \
+                catalog. Master keys and factory keys keep their labels. Application keys are labelled \
                 'HSMCluster key N', because their original labels, public keys and certificates existed only \
-                in the lost catalog. The command is safe to repeat.
+                in the lost catalog. The command fails if it skips a key or an HSM, and is safe to repeat.
 
                 Example:
                   hsmcluster masterkey recover --yes
@@ -202,8 +202,8 @@ extension MasterKey {
                 "All quarantined keys will be added to the catalog. The newest master key becomes the current one.",
                 "Recover them?")
             let (body, id) = (RecoverKeys(fromCluster: fromCluster, check: check), request.idOrNew)
+            var all = KeyRecovery()
             try await options.perform(access: access) { client throws(ManagementClientError) in
-                var all = KeyRecovery()
                 repeat {
                     let next = try await Terminal.showingProgress(
                         "Recovering keys, \(all.recovered.count) done"
@@ -220,6 +220,9 @@ extension MasterKey {
                 case .json: Output.json(all)
                 case .text: print(all.text)
                 }
+            }
+            guard all.unseen.isEmpty, check || all.left.isEmpty && all.remaining == 0 else {
+                throw ExitCode(ExitStatus.failed)
             }
         }
     }

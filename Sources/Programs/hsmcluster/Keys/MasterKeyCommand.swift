@@ -14,7 +14,7 @@ struct MasterKey: AsyncParsableCommand {
         subcommands: [
             Generate.self, Import.self, List.self, Comment.self, Activate.self, Discover.self, Adopt.self,
             Recover.self, KeyLifecycleCommands.DestroyMasterKey.self,
-            Numbering.self,
+            Numbering.self, ReserveLabelsCommand.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {

@@ -16,6 +16,9 @@ struct BackupCommand: AsyncParsableCommand {
             accounts and the audit log. If a recovery key is enrolled, it also contains every exportable \
             key, wrapped. Restore the catalog with 'hsmclusterd restore' and keys with 'backup restore'.
 
+            If no node can reach a quorum, the newest available state is written, marked as unconfirmed, and \
+            the exit status is 3 unless you give --allow-stale.
+
             If the target is a directory, each backup gets a unique name, and --keep deletes the oldest \
             ones.
 
@@ -30,6 +33,9 @@ struct BackupCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The number of backups to retain in the directory.", valueName: "number"))
     var keep: Int?
 
+    @Flag(help: "Succeed even if no quorum confirms that the backup is up to date.")
+    var allowStale = false
+
     @OptionGroup var options: GlobalOptions
 
     func validate() throws {
@@ -41,12 +47,44 @@ struct BackupCommand: AsyncParsableCommand {
         var bytes: Int
         var appliedIndex: UInt64
         var ageMilliseconds: UInt64?
+        var confirmed: Bool
         var keys: Int
         var excluded: [ExcludedKey]?
     }
 
-    /// Above this age, the leader's heartbeats do not reach the node.
-    private static let longestAge: UInt64 = 5_000
+    /// One node's response.
+    private struct Download {
+        var backup: Backup
+        var manifest: BackupManifest?
+
+        init(_ backup: Backup) throws(CommandFailure) {
+            self.backup = backup
+            manifest = try BackupFile.manifest(of: backup.file, named: "The node's response")
+        }
+
+        /// Nodes of earlier versions report only when they last heard from a leader.
+        var isConfirmed: Bool { manifest?.confirmed ?? (backup.ageMilliseconds ?? .max <= 5_000) }
+    }
+
+    /// The first confirmed backup, or else the newest. One node may be cut off from a quorum that the others have.
+    private func download() async throws -> Download? {
+        var access = try options.resolved()
+        var first: Backup?
+        try await options.perform(access: access) { client throws(ManagementClientError) in
+            first = try await client.backup()
+        }
+        guard let first else { return nil }
+        var best = try options.reading { () throws(CommandFailure) in try Download(first) }
+        for node in access.nodes.count > 1 ? access.nodes : [] where !best.isConfirmed {
+            access.nodes = [node]
+            let backup = try? await ManagementClient.with(access) { client throws(ManagementClientError) in
+                try await client.backup()
+            }
+            guard let backup, let other = try? Download(backup) else { continue }
+            if other.isConfirmed || backup.index > best.backup.index { best = other }
+        }
+        return best
+    }
 
     func run() async throws {
         var isFolder: ObjCBool = false
@@ -57,29 +95,30 @@ struct BackupCommand: AsyncParsableCommand {
         }
         let file = isFolder.boolValue ? "\(target)/\(Self.prefix)\(Self.now)\(Self.suffix)" : target
         try options.reading { () throws(CommandFailure) in try WholeFile.check(file, besides: "") }
-        var backup: Backup?
-        try await options.perform { client throws(ManagementClientError) in backup = try await client.backup()
-        }
-        guard let backup else { return }
-        let manifest = try options.reading { () throws(CommandFailure) in
-            let manifest = try BackupFile.manifest(of: backup.file, named: "The node's response")
+        guard let download = try await download() else { return }
+        let (backup, manifest) = (download.backup, download.manifest)
+        try options.reading { () throws(CommandFailure) in
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)
-            return manifest
         }
-        if let keep { try removeOldest(but: keep) }
+        let succeeds = download.isConfirmed || allowStale
+        if let keep, succeeds { try removeOldest(but: keep, including: file) }
         if options.output == .json {
-            return Output.json(
+            Output.json(
                 Result(
                     file: file, bytes: backup.file.count, appliedIndex: backup.index.rawValue,
-                    ageMilliseconds: backup.ageMilliseconds, keys: manifest?.keys.count ?? 0,
-                    excluded: manifest?.excluded))
+                    ageMilliseconds: backup.ageMilliseconds, confirmed: download.isConfirmed,
+                    keys: manifest?.keys.count ?? 0, excluded: manifest?.excluded))
+        } else {
+            print("\(file.printable): the catalog up to entry \(backup.index), \(backup.file.count) bytes")
+            if let manifest { print(manifest.coverage) }
         }
-        print("\(file.printable): the catalog up to entry \(backup.index), \(backup.file.count) bytes")
-        if let manifest { print(manifest.coverage) }
-        if backup.ageMilliseconds ?? .max > Self.longestAge {
-            let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
-            Terminal.note("The node has had no contact with a leader \(age): later changes are missing.")
-        }
+        guard !download.isConfirmed else { return }
+        let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
+        Terminal.note(
+            "The backup was written, but no quorum confirmed it. The node has had no contact with a leader \(age), "
+                + "so later changes may be missing." + (succeeds ? "" : " To accept this, use --allow-stale.")
+        )
+        guard succeeds else { throw ExitCode(ExitStatus.unavailable) }
     }
 
     private static let prefix = "hsmcluster-"
@@ -90,10 +129,11 @@ struct BackupCommand: AsyncParsableCommand {
         Date().ISO8601Format().replacingOccurrences(of: ":", with: "")
     }
 
-    private func removeOldest(but keep: Int) throws {
+    /// The new file is kept whatever its name, because a clock that is behind makes it sort first.
+    private func removeOldest(but keep: Int, including file: String) throws {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: target)) ?? []
         let backups = names.filter { $0.hasPrefix(Self.prefix) && $0.hasSuffix(Self.suffix) }.sorted()
-        for name in backups.dropLast(keep) {
+        for name in backups.filter({ "\(target)/\($0)" != file }).dropLast(keep - 1) {
             try FileManager.default.removeItem(atPath: "\(target)/\(name)")
         }
     }

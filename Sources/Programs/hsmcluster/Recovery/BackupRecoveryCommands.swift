@@ -65,6 +65,7 @@ struct BackupCommands: AsyncParsableCommand {
         private struct Result: Encodable {
             var cluster: String?
             var createdAt: String?
+            var confirmed: Bool?
             var recoveryKeys: [RecoveryKeyInfo]
             var keys: [Outcome]
             var excluded: [ExcludedKey]
@@ -90,12 +91,16 @@ struct BackupCommands: AsyncParsableCommand {
                 Output.json(
                     Result(
                         cluster: manifest?.cluster, createdAt: manifest?.createdAt,
+                        confirmed: manifest?.confirmed,
                         recoveryKeys: manifest?.recoveryKeys ?? [], keys: outcomes,
                         excluded: manifest?.excluded ?? []))
             } else if let manifest {
                 print(
                     "\(file): checksum correct; cluster '\(manifest.cluster)' at \(manifest.createdAt)"
                         .printable)
+                if manifest.confirmed == false {
+                    print("It was taken without a quorum, and may be older than that.")
+                }
                 print(manifest.coverage)
                 if !outcomes.isEmpty { print(Outcome.table(outcomes, otherwise: "")) }
             } else {
@@ -171,6 +176,9 @@ struct BackupCommands: AsyncParsableCommand {
                     } else if key.kcv != nil, !states.contains(where: { $0.id == key.id }) {
                         // A master key stays in the catalog when it is purged.
                         let advice = "newer than the catalog; use --only before its label is allocated again"
+                        result.keys.append(Outcome(key, advice, failed: true))
+                    } else if status.keysBelowMinimum?.contains(key.id) == true {
+                        let advice = "below the minimum number of replicas; add or refill an HSM"
                         result.keys.append(Outcome(key, advice, failed: true))
                     } else {
                         let isPresent = present.contains(key.id)
@@ -278,6 +286,7 @@ struct BackupCommands: AsyncParsableCommand {
                     print("Not included: \(key.label): \(key.reason)".printable)
                 }
                 print("\n" + Tables.owners(status.tokens))
+                if let problem = status.labelProblem { print("\n\(problem.printable)") }
                 guard let rollback = status.rollback else { return }
                 let origin =
                     rollback.backupAt.map { "Restored from the backup of \($0)" }

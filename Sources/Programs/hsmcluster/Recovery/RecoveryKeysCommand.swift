@@ -148,11 +148,21 @@ struct RecoveryKeys: AsyncParsableCommand {
                 "Every exportable key will be wrapped for the recovery key with fingerprint \(key.fingerprint).",
                 "Enrol it?")
             let change = AddRecoveryKey(name: name, modulus: Hex.encode(key.modulus))
+            var status = RecoveryStatus()
+            var pending: Int { status.recoveryKeys.first { $0.name == name }?.pendingKeys ?? 0 }
             try await options.perform { client throws(ManagementClientError) in
-                RecoveryKeys.show(
-                    try await client.call(API.addRecoveryKey, body: change, requestID: request.idOrNew),
-                    options)
+                status = try await client.call(API.addRecoveryKey, body: change, requestID: request.idOrNew)
+                var previous = Int.max
+                while (1..<previous).contains(pending) {
+                    previous = pending
+                    try? await Task.sleep(for: .seconds(5))
+                    status = try await client.call(API.getRecovery)
+                }
             }
+            RecoveryKeys.show(status, options)
+            guard pending > 0 else { return }
+            Terminal.note("Not finished: \(pending) keys have not been wrapped yet. See 'hsmcluster status'.")
+            throw ExitCode(ExitStatus.pending)
         }
 
         private func publicKey() throws(CommandFailure) -> TransportPublicKey {

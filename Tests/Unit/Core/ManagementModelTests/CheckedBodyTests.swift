@@ -51,6 +51,7 @@ private func encoded(_ body: some Encodable) throws -> String {
         ),
         Sample(EnterComponent.self, #"{"checkValue":"c6a13b","value":"0001"}"#),
         Sample(DecideNumbering.self, #"{"numbering":"hexadecimal"}"#),
+        Sample(ReserveLabels.self, #"{"highestLabel":"CMS MK 4110"}"#),
         Sample(CommentMasterKey.self, #"{"comment":"","label":"l"}"#),
         Sample(NamedKeyStore.self, #"{"name":"a"}"#),
         Sample(NamedMasterKey.self, #"{"label":"l"}"#),

@@ -1,0 +1,49 @@
+// `hsmcluster masterkey reserve-labels`.
+
+import ArgumentParser
+import ClusterModel
+import ManagementClient
+import ManagementModel
+
+struct ReserveLabelsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reserve-labels",
+        abstract: "Give the highest master key label that was ever used. Cannot be undone.",
+        discussion: """
+            After a restore or a recovery from quorum loss, no master key can be created until every HSM has been \
+            searched for newer labels. Use this command if an HSM is lost, or with a software key store. No new key \
+            gets this label or a lower one. If in doubt, give a higher label.
+
+            Example:
+              hsmcluster masterkey reserve-labels "CMS MK 4110"
+            """)
+
+    @Argument(help: "The highest label that was ever used.")
+    var label: String
+
+    @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
+    var yes = false
+
+    @OptionGroup var request: RequestOptions
+    @OptionGroup var options: GlobalOptions
+
+    func run() async throws {
+        try options.confirm(
+            yes, "Higher labels than \(label.printable) will be given to new master keys.",
+            "Has no key ever had a higher label?")
+        var status = RecoveryStatus()
+        try await options.perform { client throws(ManagementClientError) in
+            status = try await client.call(
+                API.reserveLabels, body: ReserveLabels(highestLabel: label), requestID: request.idOrNew)
+        }
+        if let problem = status.labelProblem {
+            return try options.fail(
+                .recovery("The labels are reserved, but others may be lost too.", whatToDo: problem))
+        }
+        if options.output == .json {
+            Output.json(status)
+        } else {
+            print("reserved through \(label.printable)")
+        }
+    }
+}

@@ -379,6 +379,8 @@ let package = Package(
             dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"],
             path: "Tests/Unit/Clients/CertificateAuthorityTests"),
         .testTarget(
+            name: "CardListsTests", dependencies: ["CardLists"], path: "Tests/Unit/Node/CardListsTests"),
+        .testTarget(
             name: "CoordinatorTests",
             dependencies: ["ClusterModel", "Coordinator", "ManagementModel", "TransportSecurity", logging],
             path: "Tests/Unit/Node/CoordinatorTests"),

@@ -4,6 +4,7 @@ final class CSVRows: RowSource {
     static let separators = Array(",;\t|".utf8)
     private static let quote = UInt8(ascii: "\"")
 
+    let mergedCells: [MergedCells] = []
     private let name: String
     private let encoding: String
     private let separator: UInt8

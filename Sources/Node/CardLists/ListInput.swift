@@ -70,10 +70,18 @@ package final class ListInput {
 struct RawRow {
     var line: Int
     var cells: [String]
-    /// Columns whose cell holds a spreadsheet error, or a formula without a result.
+    /// Columns whose cell has no definite text, such as a spreadsheet error.
     var brokenCells: [Int] = []
+}
+
+/// Cells that are merged over several rows. Only the first row has the value.
+struct MergedCells {
+    var firstLine: Int
+    var columns: ClosedRange<Int>
 }
 
 protocol RowSource: AnyObject {
     func next() throws(ListError) -> RawRow?
+    /// Complete after the last row has been read.
+    var mergedCells: [MergedCells] { get }
 }

@@ -68,12 +68,22 @@ package struct ListReader {
             }
         }
         guard count > 0 else { throw ListError("\(name) has no cards.") }
+        // The rows after the first would silently get a default instead of the value that is shown beside them.
+        let headerLine = header.rowCount > 0 ? firstRows[header.rowCount - 1].line : 0
+        for merged in source.mergedCells where merged.firstLine > headerLine {
+            guard let column = header.positions.values.filter(merged.columns.contains).min() else { continue }
+            problems.add(
+                merged.firstLine,
+                "column \(column + 1) is merged with the next row; give each row its own cell")
+        }
         return problems
     }
 
     private func check(_ row: RawRow) throws(ListError) {
         for column in row.brokenCells where header.positions.values.contains(column) {
-            throw ListError("column \(column + 1) contains an error value or a formula without a result")
+            throw ListError(
+                "column \(column + 1) contains an error value, a formula without a result, conflicting values, "
+                    + "or a number in an unsupported format")
         }
         // In CSV, a missing or unquoted separator shifts the following cells.
         guard separator != nil else { return }

@@ -16,6 +16,8 @@ final class Workbook {
     private(set) var sheets: [Sheet] = []
     /// The format of each cell style.
     private(set) var formats: [NumberFormat] = []
+    /// Whether dates count from 1904 instead of 1900, as in workbooks from early versions of Excel for the Mac.
+    private(set) var usesDate1904 = false
     private var strings: [UInt8] = []
     private var stringOffsets: [UInt32] = [0]
 
@@ -30,6 +32,9 @@ final class Workbook {
             first, _ in first
         }
         try elements(of: main.path) { name, attributes in
+            if name == "workbookPr", let flag = attributes["date1904"] {
+                usesDate1904 = ["1", "true"].contains(flag.lowercased())
+            }
             guard name == "sheet", let path = paths[attributes["id"] ?? ""] else { return }
             sheets.append(
                 Sheet(
@@ -91,7 +96,7 @@ final class Workbook {
         let xml = try XMLStream(archive.open(path, limit: ListLimits.sharedStringBytes))
         while let event = try xml.next() {
             guard case .start("si", _) = event else { continue }
-            strings += try xml.content(of: "si").text
+            strings += try xml.content().text ?? []
             stringOffsets.append(UInt32(strings.count))
         }
     }

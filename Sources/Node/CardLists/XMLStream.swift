@@ -62,29 +62,45 @@ final class XMLStream {
         return events.popFirst()
     }
 
-    /// Reads to the end of `element` and returns the text of its `t` and `v` descendants, without phonetic guides.
-    func content(of element: String) throws(ListError) -> (text: [UInt8], hasFormula: Bool) {
-        var text: [UInt8] = []
-        var (isValue, isPhonetic, hasFormula) = (false, false, false)
+    /// The children of a cell or a shared string.
+    struct Content {
+        /// One entry for each `v` element.
+        var values: [[UInt8]] = []
+        /// The joined `t` elements, without phonetic guides; nil if they contain no text.
+        var text: [UInt8]?
+        var hasFormula = false
+    }
+
+    /// Reads to the end of the element that has just started.
+    func content() throws(ListError) -> Content {
+        var content = Content()
+        var (path, bytes) = ([String](), 0)
         while let event = try next() {
             switch event {
             case .start(let name, _):
-                isValue = name == "t" || name == "v"
-                if name == "rPh" { isPhonetic = true }
-                if name == "f" { hasFormula = true }
-            case .text(let bytes):
-                if isValue, !isPhonetic { text += bytes }
-                guard text.count <= ListLimits.rowBytes else {
-                    throw ListError(
-                        "\(part.archive.name) has a cell longer than \(ListLimits.rowBytes >> 10) KiB.")
+                path.append(name)
+                if path.count == 1, name == "v" { content.values.append([]) }
+                if name == "f" { content.hasFormula = true }
+                if name == "t" || name == "v" { bytes += 1 }
+            case .text(let text):
+                if path.count == 1, path[0] == "v" {
+                    content.values[content.values.count - 1] += text
+                } else if path.last == "t", path.dropLast().allSatisfy({ $0 == "is" || $0 == "r" }) {
+                    if content.text == nil { content.text = [] }
+                    content.text? += text
+                } else {
+                    continue
                 }
-            case .end(let name):
-                if name == element { return (text, hasFormula) }
-                if name == "rPh" { isPhonetic = false }
-                isValue = false
+                bytes += text.count
+            case .end:
+                if path.popLast() == nil { return content }
+            }
+            guard bytes <= ListLimits.rowBytes else {
+                throw ListError(
+                    "\(part.archive.name) has a cell longer than \(ListLimits.rowBytes >> 10) KiB.")
             }
         }
-        return (text, hasFormula)
+        return content
     }
 
     private static func from(_ context: UnsafeMutableRawPointer?) -> XMLStream? {

@@ -41,14 +41,14 @@ extension JSONResponse {
     static func make(_ page: some Encodable, next: String?, of request: Request) throws -> Response {
         var response = try make(page)
         guard let next else { return response }
-        var parameters = request.uri.queryParameters.filter { $0.key != "after" }.map { ($0.key, $0.value) }
-        parameters.append(("after", next[...]))
+        var parameters = try RequestArguments(queryOf: request).query.filter { $0.name != "after" }
+        parameters.append(("after", next))
         let query = parameters.map { name, value in "\(encoded(name))=\(encoded(value))" }
         response.headers[.link] = "<\(request.uri.path)?\(query.joined(separator: "&"))>; rel=\"next\""
         return response
     }
 
-    private static func encoded(_ text: Substring) -> String {
+    private static func encoded(_ text: String) -> String {
         text.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? ""
     }
 }

@@ -180,8 +180,13 @@ extension Routes {
 }
 
 extension RequestArguments {
-    init(_ request: Request, _ context: ManagementContext) {
-        self.init(query: request.uri.queryParameters.map { (String($0.key), String($0.value)) })
+    /// Hummingbird's `queryParameters` does not decode `+`, so all routes read the query through this.
+    init(queryOf request: Request) throws(ManagementError) {
+        try self.init(encodedQuery: request.uri.query ?? "")
+    }
+
+    init(_ request: Request, _ context: ManagementContext) throws(ManagementError) {
+        try self.init(queryOf: request)
         for (name, value) in context.parameters {
             // Names reach the audit log, so control characters stay encoded.
             let decoded = value.removingPercentEncoding ?? String(value)

@@ -48,8 +48,9 @@ extension Routes {
     }
 
     func exportList(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let query = try OperationParameters.cardQuery.read(RequestArguments(request, context))
-        guard let format = ListFormat(rawValue: String(request.uri.queryParameters["format"] ?? "csv")) else {
+        let arguments = try RequestArguments(request, context)
+        let query = try OperationParameters.cardQuery.read(arguments)
+        guard let format = ListFormat(rawValue: arguments["format"] ?? "csv") else {
             throw ManagementError.invalid("the format is unknown", "Use csv or xlsx.")
         }
         let file = try await processList {

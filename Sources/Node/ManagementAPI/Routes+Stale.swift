@@ -70,10 +70,10 @@ extension Routes {
     }
 
     private static func consistency(of request: Request) throws(ManagementError) -> ReadConsistency {
-        guard let text = request.uri.queryParameters["consistency"] else { return .linearizable }
-        guard let consistency = ReadConsistency(rawValue: String(text)) else {
+        guard let text = try RequestArguments(queryOf: request)["consistency"] else { return .linearizable }
+        guard let consistency = ReadConsistency(rawValue: text) else {
             let known = ReadConsistency.allCases.map(\.rawValue).joined(separator: " or ")
-            throw .invalid("unknown consistency '\(String(text).quotable)'", "Use \(known).")
+            throw .invalid("unknown consistency '\(text.quotable)'", "Use \(known).")
         }
         return consistency
     }

@@ -1,6 +1,8 @@
 // The parameters in the path and query of a request: how the client writes them, how the server reads them, and their
 // documentation.
 
+import ClusterModel
+
 /// The decoded text of a request's parameters.
 package struct RequestArguments: Sendable {
     package var path: [String: String]
@@ -9,6 +11,15 @@ package struct RequestArguments: Sendable {
     package init(path: [String: String] = [:], query: [(String, String?)] = []) {
         self.path = path
         self.query = query.compactMap { name, value in value.map { (name, $0) } }
+    }
+
+    /// Decodes a query as application/x-www-form-urlencoded, in which `+` is a space.
+    package init(encodedQuery: String) throws(ManagementError) {
+        self.init()
+        for item in encodedQuery.utf8.split(separator: UInt8(ascii: "&")) {
+            let name = item.prefix { $0 != UInt8(ascii: "=") }
+            query.append((try Self.formDecoded(name), try Self.formDecoded(item.dropFirst(name.count + 1))))
+        }
     }
 
     /// The first query parameter with this name.
@@ -25,6 +36,25 @@ package struct RequestArguments: Sendable {
         let items = query.map { "\($0.name)=\(Self.percentEncoded($0.value))" }
         return "/" + segments.joined(separator: "/")
             + (items.isEmpty ? "" : "?" + items.joined(separator: "&"))
+    }
+
+    private static func formDecoded(_ encoded: Substring.UTF8View) throws(ManagementError) -> String {
+        var (bytes, rest) = ([UInt8](), encoded)
+        while let byte = rest.popFirst() {
+            // As in browsers, a percent sign without two hexadecimal digits is literal.
+            if byte == UInt8(ascii: "%"),
+                let escaped = Hex.decode(String(decoding: rest.prefix(2), as: UTF8.self))?.first
+            {
+                bytes.append(escaped)
+                rest = rest.dropFirst(2)
+            } else {
+                bytes.append(byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
+            }
+        }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw .invalid("the query is not UTF-8", "Encode the text as UTF-8 before percent-encoding it.")
+        }
+        return text
     }
 
     private static func percentEncoded(_ text: String) -> String {

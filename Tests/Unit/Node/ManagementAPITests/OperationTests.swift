@@ -72,6 +72,26 @@ import Testing
         }
     }
 
+    @Test func queryIsDecodedAsAForm() async throws {
+        func stub(_ service: inout ClusterService) {
+            service.handle(API.getKeyHistory) {
+                SignedKeyHistory(report: $0.parameters.key, signature: "", signer: "")
+            }
+        }
+        try await RunningServer.with(ScriptedCluster(), stub: stub) { server, certificates in
+            let url = server.url + "/v1/key-states/history?"
+            for (query, key) in [
+                ("key=CMS+MK%204099", "CMS MK 4099"), ("key=a%2Bb%252B", "a+b%2B"), ("&k%65y=a=b&", "a=b"),
+                ("key=Zo%c3%AB", "Zoë"), ("key=100%+1%", "100% 1%"), ("key", ""),
+            ] {
+                let response = try await Curl.call(url + query, certificates.client)
+                #expect(try response.decoded(SignedKeyHistory.self).report == key)
+            }
+            #expect(
+                try await Curl.call(url + "key=Zo%EB", certificates.client).problem?.code == .invalidRequest)
+        }
+    }
+
     @Test func anUnexpectedErrorDoesNotShowItsText() async {
         struct Failure: Error { let pin = "123456" }
         var service = ScriptedCluster().service

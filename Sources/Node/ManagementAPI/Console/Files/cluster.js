@@ -123,7 +123,7 @@ async function ask(kind, path, options, told = () => {}) {
 
 /** A path with these parameters; those without a value are left out. */
 export function withParameters(path, parameters) {
-  // Not URLSearchParams, which writes spaces as forms do.
+  // Not URLSearchParams: it writes a space as '+', which nodes of earlier versions do not decode.
   const pairs = Object.entries(parameters).filter(([, value]) => value !== undefined && value !== '')
   return path + (pairs.length ? `?${pairs.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}` : '')
 }

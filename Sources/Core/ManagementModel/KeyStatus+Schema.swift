@@ -18,6 +18,8 @@ extension KeyStoreStatus: DocumentedType {
         .member(
             "passphraseChange",
             "A pending passphrase change. The keys are re-encrypted when all nodes have the new passphrase."),
+        .member(
+            "passphraseChangedBy", "The Idempotency-Key of the request that last changed the passphrase."),
     ]
 }
 

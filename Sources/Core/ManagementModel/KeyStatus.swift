@@ -29,6 +29,8 @@ package struct KeyStoreStatus: Hashable, Sendable, Codable {
     package var use: [String]?
     /// A change of its passphrase that is under way.
     package var passphraseChange: PassphraseChange?
+    /// The request that last changed its passphrase.
+    package var passphraseChangedBy: RequestID?
 
     /// Puts a key store's status together.
     package init(name: String, active: Bool, minimumReplicas: Int, masterKeys: Int) {

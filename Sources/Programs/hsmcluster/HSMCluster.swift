@@ -69,9 +69,9 @@ struct HSMCluster: AsyncParsableCommand {
         StandardStream.fill()
         // Commands hold tokens, PINs, key components and recovery keys.
         _ = CProcess_forbid_dumps()
+        let arguments = Array(CommandLine.arguments.dropFirst())
         do {
-            var command = try parseAsRoot(
-                GlobalOptions.behindTheCommand(Array(CommandLine.arguments.dropFirst())))
+            var command = try parseAsRoot(GlobalOptions.behindTheCommand(arguments))
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
@@ -79,10 +79,22 @@ struct HSMCluster: AsyncParsableCommand {
             }
         } catch {
             // Help that was asked for is an answer like any other.
-            guard exitCode(for: error).isSuccess else { exit(withError: error) }
+            guard exitCode(for: error).isSuccess else { fail(error, OutputFormat(requestedIn: arguments)) }
             let text = fullMessage(for: error)
             if !text.isEmpty { print(text) }
         }
+    }
+
+    /// A command that throws `ExitCode` has already reported its failure.
+    private static func fail(_ error: any Error, _ format: OutputFormat) -> Never {
+        guard format == .json, !(error is ExitCode) else { exit(withError: error) }
+        let status = exitCode(for: error)
+        let failure: CommandFailure =
+            status == .validationFailure
+            ? .usage(message(for: error)) : .incomplete(message(for: error), exitStatus: status.rawValue)
+        Terminal.note(fullMessage(for: error))
+        failure.reportAsJSON()
+        exit(withError: status)
     }
 }
 

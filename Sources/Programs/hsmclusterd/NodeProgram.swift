@@ -52,6 +52,12 @@ struct NodeProgram: AsyncParsableCommand {
 
     @OptionGroup(title: "Initial configuration") var first: InitialOptions
 
+    func validate() throws {
+        guard !first.initialize || !check && tokenHostProgram == nil && tokenHostSocket == nil else {
+            throw ValidationError("--init cannot be combined with --check or the token host options.")
+        }
+    }
+
     func run() async throws {
         // A node holds key components, card keys and passwords.
         if CProcess_forbid_dumps() != 0 { throw Self.fail("cannot disable core dumps", code: EX_OSERR) }

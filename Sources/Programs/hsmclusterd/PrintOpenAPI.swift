@@ -1,6 +1,7 @@
 // `hsmclusterd openapi`, for the package and for generating clients without a running node.
 
 import ArgumentParser
+import Foundation
 import ManagementAPI
 
 struct PrintOpenAPI: ParsableCommand {
@@ -8,6 +9,10 @@ struct PrintOpenAPI: ParsableCommand {
         commandName: "openapi", abstract: "Print the OpenAPI document of the management API.")
 
     func run() throws {
-        print(try OpenAPIDocument.current.get().text, terminator: "")
+        let document = Data(try OpenAPIDocument.current.get().text.utf8)
+        // `print` would ignore a full disk.
+        do { try FileHandle.standardOutput.write(contentsOf: document) } catch {
+            throw NodeProgram.fail("standard output cannot be written", code: EX_IOERR)
+        }
     }
 }

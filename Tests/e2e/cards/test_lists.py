@@ -27,6 +27,8 @@ def test_take_back_removes_only_what_the_import_added(registry, kind):
     assert len(registry.cards(kind)) == 3
     registry.load(file, kind, "--take-back")
     assert list(registry.cards(kind)) == ["AA01", "AA03"]
+    assert "1 card kept" in registry.load(registry.file("serial\nAA03\n"), kind, "--take-back", status=2)
+    assert "different values" in registry.load(registry.file("serial,holder\nAA01,Other\n"), kind, status=2)
     history = registry.json("credentials", "show", kind, "AA03", "--history")
     assert [event["action"] for event in history] == ["credential.change", "credential.register"]
     assert "holder set, state Issued added" in history[0]["subject"]

@@ -68,7 +68,7 @@ def test_an_ambiguous_serial_is_rejected_until_the_format_is_declared(registry):
     with yubikey(registry, 0x01234568).inserted() as card:
         assert "ambiguous" in update(registry, status=1)
         registry.run("credentials", "types", "set-serials", kind, "--serials", "decimal")
-        assert "not registered" in update(registry)
+        assert "not registered" in update(registry, status=1)
     assert card["changes"] == 0
     with yubikey(registry, 1234568).inserted() as card:
         update(registry)

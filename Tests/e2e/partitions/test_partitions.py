@@ -37,6 +37,7 @@ def test_partitions_hide_their_objects_and_can_exchange_them(cluster):
         pin.write_text(f"shop:{PASSWORD}")
         sign = "sign", "--key", "shop-pair", "--mechanism", "ECDSA", "--pin-file", pin, "--token-label"
         assert [cluster.error(*sign, label) for label in ("Web shop", "unknown")] == [None, "refused"]
+        assert cluster.error(*sign, "Web shop", "--input", "missing-file") == "usage"
         assert outcome(second.encrypt, first.aes(TOKEN=False)) == "KEY_HANDLE_INVALID"
         assert re.findall(b"CMS MK|moving-|-pair", readable_files(cluster)) == []
 

@@ -319,7 +319,7 @@ def test_adoption_does_not_wait_for_large_token(cluster):
                 token.generate(f"other {number}")
             token.import_key(label, value, EXTRACTABLE=True)
     cluster.order("hsm-b", "distance 100")
-    found = cluster.json("masterkey", "discover")
+    found = cluster.json("masterkey", "discover", ok=False)
     assert [key["label"] for key in found["keys"]] == ["CMS MK 4150"], "keys on the small token"
     assert [one["endpoint"] for one in found["unseen"]] == ["hsm-b"], "tokens that are still being read"
     label, value = values["hsm-b"]

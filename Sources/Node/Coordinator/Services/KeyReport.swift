@@ -15,6 +15,7 @@ extension KeyStoreStatus {
             let held = usable.filter { store.isSoftware ? $0.sealed != nil : !$0.verifiedEndpoints.isEmpty }
             var status = KeyStoreStatus(
                 store, keyCount: held.count, gap: gaps.first { $0.name == store.name })
+            status.passphraseChangedBy = store.resealedBy
             status.passphraseChange = store.resealing.map { resealing in
                 .init(
                     confirmedBy: resealing.confirmedBy,

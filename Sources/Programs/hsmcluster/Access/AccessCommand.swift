@@ -58,6 +58,11 @@ struct Access: ParsableCommand {
                 return try options.fail(
                     .usage("'\(file.printable)' cannot be written. The token is lost: create another one."))
             }
+            if options.output == .json {
+                Output.json([
+                    "name": issued.name, "id": issued.id, "expiresAt": issued.expiresAt, "file": file,
+                ])
+            }
         }
         if file == nil {
             let text =

@@ -99,9 +99,15 @@ struct Audit: ParsableCommand {
             help: ArgumentHelp(
                 "With --signer, fail if the records after the last signature span this many minutes; 0 allows none.",
                 valueName: "minutes"))
-        var maxUnsigned: UInt32 = 15
+        var maxUnsigned = Defaulted<UInt32>(15)
 
         @OptionGroup var options: GlobalOptions
+
+        func validate() throws {
+            if maxUnsigned.isGiven, signers.isEmpty {
+                throw ValidationError("--max-unsigned requires --signer.")
+            }
+        }
 
         func run() async throws {
             var keys: [SignatureKey] = []
@@ -111,7 +117,13 @@ struct Audit: ParsableCommand {
                 }
                 keys.append(key)
             }
-            if let file { return try report(try Audit.checked(file, keys, options)) }
+            if let file {
+                let chain = try Audit.checked(file, keys, options)
+                guard chain.count > 0 else {
+                    return try options.fail(.usage("'\(file.printable)' contains no audit records."))
+                }
+                return try report(chain)
+            }
             var chain: SignedChain?
             var fault: AuditChain.Fault?
             try await options.perform { client throws(ManagementClientError) in
@@ -144,7 +156,7 @@ struct Audit: ParsableCommand {
             }
             if !signers.isEmpty,
                 signed.signedUpTo == nil
-                    || signed.unsignedCount > 0 && signed.unsignedSpan >= Int64(maxUnsigned) * 60
+                    || signed.unsignedCount > 0 && signed.unsignedSpan >= Int64(maxUnsigned.value) * 60
             {
                 let detail =
                     signed.signedUpTo == nil
@@ -271,6 +283,7 @@ struct Audit: ParsableCommand {
                 )
             }
             Terminal.note("\(fresh.count) records were added to \(to.printable)")
+            if options.output == .json { Output.json(["added": fresh.count]) }
             guard let last = archive.chain.last else { return }
             // Only silences the alert about unexported records; older nodes do not have the route.
             _ = try? await ManagementClient.with(access) { client throws(ManagementClientError) in

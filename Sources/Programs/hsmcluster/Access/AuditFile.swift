@@ -33,7 +33,13 @@ enum AuditFile {
         var chain = SignedChain(keys: keys)
         var rest = Data()
         var number = 0
-        while let data = try? handle.read(upToCount: piece), !data.isEmpty {
+        // A read error must not pass for the end of the file.
+        func read() throws(CommandFailure) -> Data? {
+            do { return try handle.read(upToCount: piece) } catch {
+                throw .usage("'\(path.printable)' cannot be read: \(error.localizedDescription)")
+            }
+        }
+        while let data = try read(), !data.isEmpty {
             rest += data
             var begin = rest.startIndex
             while let end = rest[begin...].firstIndex(of: 0x0A) {

@@ -138,13 +138,9 @@ struct KeyOptions: ParsableArguments {
     }
 
     static func read(_ path: String) throws(CommandFailure) -> [UInt8] {
-        let data: Data?
-        if path == "-" {
-            data = try? FileHandle.standardInput.read(upToCount: inputBytes + 1) ?? Data()
-        } else {
-            data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: inputBytes + 1) ?? Data()
-        }
-        guard let data else { throw .usage("\(path.printable) cannot be read.") }
+        guard let file = path == "-" ? .standardInput : FileHandle(forReadingAtPath: path),
+            let data = try? file.read(upToCount: inputBytes + 1) ?? Data()
+        else { throw .usage("\(path.printable) cannot be read.") }
         guard data.count <= inputBytes else {
             throw .usage("The data exceeds \(inputBytes) bytes.")
         }

@@ -55,7 +55,7 @@ extension Credentials {
             func run() async throws {
                 if check { return try await count() }
                 let id = request.idOrNew
-                try await options.perform { client throws(ManagementClientError) in
+                let campaign = try await options.perform { client throws(ManagementClientError) in
                     var campaign = try await client.call(
                         API.startCampaign, body: StartCampaign(type: type), requestID: id)
                     var progress = Progress(total: campaign.total)
@@ -65,8 +65,14 @@ extension Credentials {
                         campaign = try await client.call(API.listCampaigns).first { $0.id == id } ?? campaign
                     }
                     progress.end()
-                    options.show([campaign])
+                    return campaign
                 }
+                options.show([campaign])
+                guard campaign.failed > 0 || campaign.state == "cancelled" else { return }
+                try options.fail(
+                    .incomplete(
+                        "The campaign is \(campaign.state), with \(campaign.done) of \(campaign.total) updates prepared.",
+                        whatToDo: "Start another campaign for the remaining cards."))
             }
         }
 

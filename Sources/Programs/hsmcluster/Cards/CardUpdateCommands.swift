@@ -50,6 +50,15 @@ extension Credentials {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
+        func validate() throws {
+            if triesLeft != nil, challenge == nil {
+                throw ValidationError("--tries-left requires --challenge.")
+            }
+            if abandon, ticket.ticketFile != nil {
+                throw ValidationError("A ticket cannot abandon an update.")
+            }
+        }
+
         func run() async throws {
             guard [challenge != nil, newKey != nil, abandon].count(where: { $0 }) <= 1 else {
                 return try options.fail(

@@ -19,7 +19,7 @@ extension Cards {
                 from 'credentials ticket' and pass it as --ticket-file.
 
                 With --once or a ticket, the exit status is non-zero if an update failed or was interrupted, \
-                or if the ticket's card was not found.
+                if a card is not registered, or if no card was found.
 
                 Examples:
                   hsmcluster cards update
@@ -72,6 +72,7 @@ struct CardUpdates {
     let output: OutputFormat
     var failed = 0
     var updated = 0
+    var handled = 0
     /// Cards whose update was interrupted, by serial number or, if that could not be read, by reader.
     var unfinished: Set<String> = []
 
@@ -138,7 +139,7 @@ struct CardUpdates {
                     Terminal.note(
                         "error: The update is unfinished. Insert the card and run the command again.")
                 }
-                return ticket == nil ? failed == 0 && unfinished.isEmpty : updated > 0
+                return ticket == nil ? failed == 0 && unfinished.isEmpty && handled > 0 : updated > 0
             }
             if !isBusy, !isTold {
                 Terminal.note("Insert the next card, or press Ctrl-C to exit.")
@@ -201,7 +202,8 @@ struct CardUpdates {
     }
 
     private mutating func show(_ line: Line) {
-        if line.outcome == "failed" { failed += 1 }
+        handled += 1
+        if ["failed", "unknown"].contains(line.outcome) { failed += 1 }
         if line.outcome == "updated" { updated += 1 }
         guard output == .text else {
             let encoder = JSONEncoder()

@@ -63,11 +63,13 @@ extension Credentials {
             try body.validate()
             return body
         }
-        var result: RegistrationResult?
-        try await options.perform { client throws(ManagementClientError) in
-            result = try await client.call(API.registerCredentials, body: body, requestID: request.idOrNew)
+        let result = try await options.perform { client throws(ManagementClientError) in
+            // The cluster skips a card that is not registered, so that a removal can be retried.
+            if revision == .key || request.requestID == nil {
+                _ = try await client.call(API.getCredential, card.name)
+            }
+            return try await client.call(API.registerCredentials, body: body, requestID: request.idOrNew)
         }
-        guard let result else { return }
         guard result.proven ?? 0 == 0 else {
             return try options.fail(
                 CommandFailure(

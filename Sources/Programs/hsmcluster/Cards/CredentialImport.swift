@@ -69,6 +69,10 @@ extension Credentials {
         func validate() throws {
             if correct, takeBack { throw ValidationError("--correct and --take-back cannot be combined.") }
             if importID != nil, !takeBack { throw ValidationError("--import-id requires --take-back.") }
+            if correct, !given.state.isEmpty {
+                throw ValidationError(
+                    "--correct changes only the key. To change states, use 'credentials changes'.")
+            }
         }
 
         private var revision: RegisterCredentials.Revision? {
@@ -147,6 +151,15 @@ extension Credentials {
             switch options.output {
             case .json: Output.json(result)
             case .text: print(CredentialTables.text(result, revision))
+            }
+            if result.differing > 0 { throw CommandFailure.skipped(result.differing, .differs) }
+            if let kept = result.proven, kept > 0 { throw CommandFailure.skipped(kept, .confirmed) }
+            if correct, let missing = effects[.unregistered] {
+                throw CommandFailure.skipped(missing.count, .unregistered)
+            }
+            // Keeping the cards of other imports is intended, unless the list matches no import at all.
+            if effects.count == 1, let kept = effects[.notImported] {
+                throw CommandFailure.skipped(kept.count, .notImported)
             }
         }
 
@@ -229,6 +242,12 @@ struct BulkRegistration {
             throw failure
         }
         return sum
+    }
+}
+
+extension CommandFailure {
+    static func skipped(_ count: Int, _ reason: ImportEffect) -> CommandFailure {
+        .incomplete("\(cardCount(count)) \(reason.summary).", exitStatus: ExitStatus.refused)
     }
 }
 

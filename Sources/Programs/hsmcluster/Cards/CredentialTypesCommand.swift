@@ -76,7 +76,7 @@ struct CredentialTypes: AsyncParsableCommand {
         var serials = Defaulted(SerialForm.hex)
 
         @Option(help: "The diversification method.")
-        var method = DiversificationMethod.sp800108CMAC
+        var method = Defaulted(DiversificationMethod.sp800108CMAC)
 
         @Flag(help: "Replace an existing type that has no cards.")
         var replace = false
@@ -94,11 +94,19 @@ struct CredentialTypes: AsyncParsableCommand {
             let body = DefineCredentialType(
                 name: name, family: family ?? .piv, key: cardKey.value(or: isYubiKey ? .aes192 : nil),
                 factoryKey: factory.published, serials: serials.value(or: isYubiKey ? .decimal : nil),
-                method: method, replaces: replace, supplierKey: factory.label)
-            try await options.perform { client throws(ManagementClientError) in
-                options.show(
-                    try await client.call(API.defineCredentialType, body: body, requestID: request.idOrNew))
+                method: method.value, replaces: replace, supplierKey: factory.label)
+            let type = try await options.perform { client throws(ManagementClientError) in
+                try await client.call(API.defineCredentialType, body: body, requestID: request.idOrNew)
             }
+            // The method can change later, so the cluster does not compare it with that of an existing type.
+            guard !method.isGiven || type.method == method.value.rawValue else {
+                let problem = ManagementError(
+                    .credentialConflict,
+                    detail: "The type \(name) already exists with the method \(type.method).",
+                    whatToDo: "Use 'credentials types set-method', or --replace.")
+                return try options.fail(CommandFailure(local: problem))
+            }
+            options.show(type)
         }
     }
 
@@ -118,6 +126,15 @@ struct CredentialTypes: AsyncParsableCommand {
 
         func run() async throws {
             try await options.perform { client throws(ManagementClientError) in
+                // The cluster accepts an unknown name, so that a request can be retried.
+                if request.requestID == nil,
+                    try await !client.call(API.listCredentialTypes).contains(where: { $0.name == name })
+                {
+                    let problem = ManagementError(
+                        .credentialUnknown, detail: "No card type is named '\(name.quotable)'.",
+                        whatToDo: "See 'hsmcluster credentials types list'.")
+                    throw ManagementClientError(problem, requestID: nil)
+                }
                 let types = try await client.call(API.removeCredentialType, name, requestID: request.idOrNew)
                 switch options.output {
                 case .json: Output.json(types)
@@ -162,25 +179,6 @@ struct CredentialTypes: AsyncParsableCommand {
             }
         }
     }
-}
-
-/// An option whose default a preset can replace.
-struct Defaulted<Value: ExpressibleByArgument>: ExpressibleByArgument {
-    private let value: Value
-    private let isGiven: Bool
-
-    init(_ value: Value) { (self.value, isGiven) = (value, false) }
-
-    init?(argument: String) {
-        guard let value = Value(argument: argument) else { return nil }
-        (self.value, isGiven) = (value, true)
-    }
-
-    func value(or preset: Value?) -> Value { isGiven ? value : preset ?? value }
-
-    var defaultValueDescription: String { value.defaultValueDescription }
-    static var allValueStrings: [String] { Value.allValueStrings }
-    static var defaultCompletionKind: CompletionKind { Value.defaultCompletionKind }
 }
 
 extension CredentialTypes {

@@ -1,6 +1,7 @@
 // `hsmcluster credentials`: cards, their types, and what has been done to them.
 
 import ArgumentParser
+import CardLists
 import ClusterModel
 import ManagementClient
 import ManagementModel
@@ -47,7 +48,7 @@ struct Credentials: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Register a card.",
             discussion: """
-                Registering the same card again has no effect.
+                Registering the same card again has no effect. If its values differ, the exit status is 2.
 
                 Examples:
                   hsmcluster credentials register staff 0A1B2C3D --holder "A. Example" --card-key factory
@@ -75,13 +76,11 @@ struct Credentials: AsyncParsableCommand {
             }
             if given.key == nil { CredentialStates.warn(of: 1) }
             let id = request.idOrNew
-            try await options.perform { client throws(ManagementClientError) in
-                let result = try await client.call(API.registerCredentials, body: body, requestID: id)
-                switch options.output {
-                case .json: Output.json(result)
-                case .text: print(CredentialTables.text(result))
-                }
+            let result = try await options.perform { client throws(ManagementClientError) in
+                try await client.call(API.registerCredentials, body: body, requestID: id)
             }
+            options.present(result) { CredentialTables.text($0) }
+            if result.differing > 0 { try options.fail(.skipped(result.differing, .differs)) }
         }
     }
 

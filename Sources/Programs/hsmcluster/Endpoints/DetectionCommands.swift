@@ -67,7 +67,7 @@ extension Endpoints {
         func run() throws {
             let preset = try template.map { try ScanOptions.preset($0, output) }
             var paths = module.map {
-                FoundModule(path: $0, template: VendorTemplate.ofModule($0), source: "given")
+                FoundModule(path: $0, template: preset ?? VendorTemplate.ofModule($0), source: "given")
             }
             if module.isEmpty {
                 paths = ModuleFinder().modules().filter { preset == nil || $0.template == preset }
@@ -77,7 +77,9 @@ extension Endpoints {
             case .json: Output.json(answers)
             case .text: print(ScanTable.text(answers))
             }
-            guard answers.contains(where: { $0.error == nil }) else { throw ExitCode(ExitStatus.failed) }
+            // A module that was only detected may be installed without being configured.
+            let scanned = answers.count { $0.error == nil }
+            guard scanned >= max(1, module.count) else { throw ExitCode(ExitStatus.failed) }
         }
     }
 }

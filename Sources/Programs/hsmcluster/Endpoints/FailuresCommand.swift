@@ -36,6 +36,10 @@ struct FailureOptions: ParsableArguments {
     @Option(help: "The output format.")
     var output: OutputFormat = .text
 
+    func validate() throws {
+        if endpoint != nil, nodeConfig == nil { throw ValidationError("--endpoint requires --node-config.") }
+    }
+
     /// Runs `body`; reports a failure and exits with its status.
     func perform(_ body: () throws -> Void) throws {
         do {

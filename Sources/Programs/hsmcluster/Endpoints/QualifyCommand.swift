@@ -38,10 +38,13 @@ extension Endpoints {
             let pin = definition.pin
             let given = [
                 definition.token, definition.label, definition.serialNumber, pin.pinFile, pin.pinEnvironment,
-                pin.pinCredential,
+                pin.pinCredential, definition.placement.site,
             ]
-            guard isNew || given.allSatisfy({ $0 == nil }) && !pinCorrected else {
-                throw ValidationError("The token and PIN options need --template or --module.")
+            let hasSettings =
+                pinCorrected || definition.placement.nodes != nil || !definition.scanning.environment.isEmpty
+            guard isNew || given.allSatisfy({ $0 == nil }) && !hasSettings else {
+                throw ValidationError(
+                    "The token, PIN, placement and environment options need --template or --module.")
             }
         }
 

@@ -69,6 +69,10 @@ struct Derive: ParsableCommand {
             let block = try session.encrypt([UInt8](repeating: 0, count: 16), with: derived, using: .aesECB)
             let check = Hex.encode(Array(block.prefix(3))).uppercased()
             let value = showValue ? try session.attribute(.value, of: derived).map { Hex.encode($0) } : nil
+            guard value != nil || !showValue else {
+                throw CommandFailure.refusedHere(
+                    "The value of the derived key cannot be read.", "Omit --show-value.")
+            }
             switch options.output {
             case .json: Output.json(Answer(key: label, kcv: check, value: value))
             case .text: print(value.map { "\($0)  KCV \(check)" } ?? "KCV \(check)")

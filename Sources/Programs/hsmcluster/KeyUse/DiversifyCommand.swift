@@ -95,6 +95,7 @@ struct Diversify: AsyncParsableCommand {
             }
             return
         }
+        guard !table.isGiven else { throw ValidationError("The options for lists require --from.") }
         for (name, isThere) in [
             ("master", master != nil), ("method", method != nil), ("input", input != nil),
         ] where !isThere { throw ValidationError("Missing expected argument '--\(name) <\(name)>'") }

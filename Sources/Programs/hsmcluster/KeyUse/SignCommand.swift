@@ -74,6 +74,12 @@ struct Verify: ParsableCommand {
 
     private struct Answer: Encodable { var valid: Bool }
 
+    func validate() throws {
+        if key.input == "-", signature == "-" {
+            throw ValidationError("The data and the signature cannot both come from standard input.")
+        }
+    }
+
     func run() throws {
         var isValid = false
         try options.perform { session in

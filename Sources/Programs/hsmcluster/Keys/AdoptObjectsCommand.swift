@@ -46,6 +46,9 @@ struct AdoptObjects: AsyncParsableCommand {
         guard !all || label == nil && id == nil else {
             throw ValidationError("--all excludes a label and --id.")
         }
+        guard !allowSingleReplica || all || label != nil || id != nil else {
+            throw ValidationError("--allow-single-replica requires a label, --id or --all.")
+        }
     }
 
     func run() async throws {

@@ -19,7 +19,7 @@ struct WrappedKeyOptions: ParsableArguments {
     @Option(
         help: "The wrapping algorithm: aes-kw, aes-kwp, rsa-oaep or rsa-oaep-sha256.",
         completion: .list(ForeignWrapping.allCases.map(\.rawValue)))
-    var wrapping = ForeignWrapping.aesKeyWrap.rawValue
+    var wrapping = Defaulted(ForeignWrapping.aesKeyWrap.rawValue)
 
     @Option(
         help: ArgumentHelp(
@@ -32,7 +32,7 @@ struct WrappedKeyOptions: ParsableArguments {
     var endpoint: String?
 
     var isGiven: Bool {
-        [wrapped, wrappingKey, endpoint].contains { $0 != nil }
+        wrapping.isGiven || [wrapped, wrappingKey, endpoint].contains { $0 != nil }
     }
 
     func wholeCheckValue() throws(CommandFailure) -> [UInt8]? {
@@ -54,7 +54,7 @@ struct WrappedKeyOptions: ParsableArguments {
         do throws(ManagementError) {
             let body = ImportWrappedKey(
                 algorithm: algorithm, parameters: try key.parameters(), wrapped: try read(wrapped),
-                wrapping: try ForeignWrapping.parse(wrapping), wrappingKey: wrappingKey,
+                wrapping: try ForeignWrapping.parse(wrapping.value), wrappingKey: wrappingKey,
                 checkValue: check, endpoint: endpoint.map { EndpointName($0) },
                 supplier: supplier)
             try body.validate()
@@ -92,13 +92,16 @@ extension MasterKey {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            try await options.perform { client throws(ManagementClientError) in
-                let discovery = try await client.call(API.discoverMasterKeys)
-                switch options.output {
-                case .json: Output.json(discovery)
-                case .text: print(discovery.text)
-                }
+            let discovery = try await options.perform { client throws(ManagementClientError) in
+                try await client.call(API.discoverMasterKeys)
             }
+            options.present(discovery, as: \.text)
+            guard !discovery.unseen.isEmpty else { return }
+            let names = Set(discovery.unseen.map(\.endpoint.rawValue)).sorted().joined(separator: ", ")
+            try options.fail(
+                .incomplete(
+                    "Keys on \(names) may be missing from the list.", whatToDo: "Run the command again later."
+                ))
         }
     }
 

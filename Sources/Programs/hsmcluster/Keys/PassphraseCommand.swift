@@ -52,10 +52,10 @@ extension KeyStore {
             }
             let body = ManagementModel.ChangePassphrase(name: name, isForced: force, isAbandoned: abandon)
             let id = request.idOrNew
-            var store: KeyStoreStatus?
-            try await options.perform { client throws(ManagementClientError) in
-                store = try await Terminal.showingProgress("Waiting until every node has the new passphrase")
-                {
+            var before: KeyStoreStatus?
+            let store = try await options.perform { client throws(ManagementClientError) in
+                if abandon { before = try await client.call(API.listKeyStores).first { $0.name == name } }
+                return try await Terminal.showingProgress("Waiting until every node has the new passphrase") {
                     () async throws(ManagementClientError) in
                     var now = try await client.call(API.changePassphrase, body: body, requestID: id)
                     let end = ContinuousClock.now + .seconds(patience)
@@ -67,7 +67,22 @@ extension KeyStore {
                     return now
                 }
             }
-            guard let store else { return }
+            // Both outcomes end the pending change. After a wrong report, the passphrase in use could be deleted.
+            if abandon {
+                guard before?.passphraseChange != nil || request.requestID != nil,
+                    before?.passphraseChangedBy == store.passphraseChangedBy
+                else {
+                    return try options.fail(
+                        .incomplete(
+                            "No passphrase change was pending; an earlier one may have completed.",
+                            whatToDo: "Keep both passphrases until the audit log shows which is in use."))
+                }
+            } else if store.passphraseChange == nil, store.passphraseChangedBy != id {
+                return try options.fail(
+                    .incomplete(
+                        "The node does not confirm the change. It may have been abandoned or replaced.",
+                        whatToDo: "Keep both passphrases, and run the command again."))
+            }
             switch options.output {
             case .json: Output.json(store)
             case .text: print(text(store).printable)

@@ -45,6 +45,15 @@ struct CommandFailure: Error, Encodable {
             "Create ~/.config/hsmcluster/client.yaml, or use --node and --ca with --token-file or --cert and --key.",
         retryable: false, exitStatus: ExitStatus.usage)
 
+    /// The command ran, but did not do all of its job.
+    static func incomplete(_ detail: String, whatToDo: String = "", exitStatus: Int32 = ExitStatus.failed)
+        -> CommandFailure
+    {
+        CommandFailure(
+            code: "incomplete", title: "The command is incomplete", detail: detail, whatToDo: whatToDo,
+            retryable: false, exitStatus: exitStatus)
+    }
+
     /// Answered 'no' at the question.
     static let declined = CommandFailure(
         code: "declined", title: "Nothing was done", detail: "The operation was not confirmed.",
@@ -133,7 +142,10 @@ struct CommandFailure: Error, Encodable {
         }
         let text = sentences.filter { !$0.isEmpty }.joined(separator: " ")
         Terminal.note("error: \(text.printable)")
-        guard format == .json else { return }
+        if format == .json { reportAsJSON() }
+    }
+
+    func reportAsJSON() {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         if let data = try? encoder.encode(self) { Terminal.note(String(decoding: data, as: UTF8.self)) }

@@ -11,6 +11,15 @@ import TransportSecurity
 /// How answers are shown.
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     case text, json
+
+    /// For a command line that could not be parsed.
+    init(requestedIn arguments: [String]) {
+        let options = arguments.prefix { $0 != "--" }
+        let isJSON =
+            options.contains("--output=json")
+            || zip(options, options.dropFirst()).contains { $0 == ("--output", "json") }
+        self = isJSON ? .json : .text
+    }
 }
 
 /// A time such as `90`, `90s`, `500ms` or `2m`.

@@ -27,6 +27,10 @@ struct TableOptions: ParsableArguments {
     @Option(help: "The encoding of a CSV file, if it is not UTF-8 or UTF-16.")
     var encoding: TextEncoding?
 
+    var isGiven: Bool {
+        !column.isEmpty || !ignoreColumn.isEmpty || noHeader || sheet != nil || encoding != nil
+    }
+
     func open(_ path: String, fields: [String], required: String = "serial") throws(ListError) -> ListReader {
         var options = ListOptions()
         (options.ignoredColumns, options.hasNoHeader) = (ignoreColumn, noHeader)

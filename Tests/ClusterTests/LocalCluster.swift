@@ -247,12 +247,13 @@ struct LocalCluster: Sendable {
 }
 
 /// Polls until the body returns something, at most `limit`. Errors count as "not yet" and are told at the end.
+/// The pauses grow with the wait, because most bodies start a process and so slow down what they wait for.
 @discardableResult
 func eventually<Result>(
-    _ what: String, within limit: Duration = .seconds(60), every pause: Duration = .milliseconds(200),
-    _ body: () async throws -> Result?
+    _ what: String, within limit: Duration = .seconds(60), _ body: () async throws -> Result?
 ) async throws -> Result {
-    let deadline = ContinuousClock.now + limit
+    let start = ContinuousClock.now
+    let deadline = start + limit
     var last = "nothing"
     while true {
         do {
@@ -264,7 +265,8 @@ func eventually<Result>(
         guard ContinuousClock.now < deadline else {
             throw CommandError(description: "waited \(limit) in vain for: \(what); last: \(last)")
         }
-        try await Task.sleep(for: pause)
+        let waited = ContinuousClock.now - start
+        try await Task.sleep(for: min(.milliseconds(200) + waited / 4, .seconds(1)))
     }
 }
 

@@ -51,7 +51,11 @@ make_certificates() {
     local files=("$DIR/ca/ca" "$DIR/client/admin" "$DIR/client/application")
     for ((number = 1; number <= NODES; number++)); do files+=("$DIR/node-$number/node"); done
     for path in "${files[@]}"; do
-        if ! openssl x509 -checkend 86400 -noout -in "$path.pem" >/dev/null 2>&1; then fresh=no; fi
+        # Loading the system's certificates would take most of the time.
+        if ! SSL_CERT_FILE=/dev/null openssl x509 -checkend 86400 -noout -in "$path.pem" >/dev/null 2>&1; then
+            fresh=no
+            break
+        fi
     done
     if [[ $fresh == yes ]]; then return; fi
     if [[ -n $(node_pids) ]]; then

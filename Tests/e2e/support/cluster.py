@@ -11,20 +11,23 @@ from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
-from http.client import HTTPSConnection
+from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import NamedTuple
 
 import yaml
 
+from e2e.support import cache
 from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, run, wait_for
-from e2e.support.cryptoki import HEADER, OS_LOCKING, SOFTHSM, Module
+from e2e.support.cryptoki import OS_LOCKING, SOFTHSM, Module
 from e2e.support.proxy import HOST, Proxy
 from e2e.support.session import PASSWORD, Session
 
 TOPOLOGIES = ["shared", "attached", "two-sites"]
 # A proxy listens this far above the port that it forwards to.
 PROXY_OFFSET = 50
+# A node that takes longer to report its status counts as unreachable.
+STATUS_SECONDS = 5
 
 
 @dataclass
@@ -98,9 +101,11 @@ class Cluster(ExitStack):
             options += ["--endpoints", ",".join(names)]
         self.script("up", "--yes", "--no-start", *options)
         self.environment["PIN"] = self.pin().decode()
+        # Vendor rules affect the enrolment, and a test that starts the cluster itself may need unused tokens.
+        if settings.start and not self.rules:
+            cache.place_enrolled_tokens(self, [path.parent.name for path in self.folder.glob("*/softhsm2.conf")])
         if settings.faults or self.rules:
-            source = REPOSITORY / "Tests/Support/FaultyModule/FaultyModule.c"
-            self.run("cc", "-O1", "-shared", "-fPIC", f"-I{HEADER.parents[1]}", source, "-o", self.fault_module)
+            shutil.copy(cache.fault_module(), self.fault_module)
         for name in self.rules:
             self.order(name)
         for node in self.nodes:
@@ -305,8 +310,19 @@ class Cluster(ExitStack):
     def has_etcd(self):
         return (self.folder / "etcd").exists()
 
+    def status(self, node=None):
+        """The status of this node or the first one that has a quorum, or None. Cheaper to poll than hsmcluster."""
+        for one in [node] if node else self.nodes:
+            with suppress(OSError, HTTPException), closing(self.connect(node=one)) as connection:
+                connection.timeout = STATUS_SECONDS
+                connection.request("GET", "/v1/status")
+                response = connection.getresponse()
+                if response.status == 200 and (status := json.load(response))["quorum"]:
+                    return status
+        return None
+
     def leader(self):
-        return wait_for("a leader", lambda: (self.try_json("status") or {}).get("leader"))
+        return wait_for("a leader", lambda: (self.status() or {}).get("leader"))
 
     def endpoint(self, name):
         return next(endpoint for endpoint in self.json("endpoints", "list") if endpoint["name"] == name)
@@ -337,13 +353,13 @@ class Cluster(ExitStack):
 
     def settle(self):
         """Waits until the last fault has left no trace, so that the next one is the only one."""
-        committed = wait_for("a status", lambda: self.try_json("status"))["commitIndex"]
+        committed = wait_for("a status", self.status)["commitIndex"]
         for node in self.nodes:
             wait_for(f"node {node} to recover", lambda node=node: self._is_healthy(node, committed))
 
     def _is_healthy(self, node, committed):
-        status = self.try_json("status", node=node)
-        if not status or not status["quorum"] or status["appliedIndex"] < committed:
+        status = self.status(node)
+        if not status or status["appliedIndex"] < committed:
             return False
         usable = {
             (seen["node"], endpoint["name"])

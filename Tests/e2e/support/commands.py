@@ -16,23 +16,29 @@ class Failure(AssertionError):
     """A program failed, or a condition did not become true in time."""
 
 
+def rounds(seconds):
+    """Yields until the time is over. The pauses grow, because polling slows down what it waits for."""
+    start = time.monotonic()
+    yield
+    while (waited := time.monotonic() - start) <= seconds:
+        time.sleep(min(0.2 + waited / 4, 1))
+        yield
+
+
 def wait_for(what, condition):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise Failure(f"timed out waiting for {what}")
-        time.sleep(0.5)
-    return result
+    for _ in rounds(PATIENCE_SECONDS):
+        if result := condition():
+            return result
+    raise Failure(f"timed out waiting for {what}")
 
 
 def eventually(read, wanted):
     """Waits until `read` returns `wanted`. A failure shows the last value."""
-    deadline = time.monotonic() + PATIENCE_SECONDS / 4
-    while (actual := read()) != wanted:
-        if time.monotonic() > deadline:
-            raise Failure(f"expected {wanted!r}, got {actual!r}")
-        time.sleep(0.2)
+    for _ in rounds(PATIENCE_SECONDS / 4):
+        if (actual := read()) == wanted:
+            return
+    raise Failure(f"expected {wanted!r}, got {actual!r}")
 
 
 def run(*command, ok=True, stdin="", cwd=None, timeout=3 * PATIENCE_SECONDS, **variables):

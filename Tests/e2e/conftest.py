@@ -19,6 +19,7 @@ import pytest
 # Assertions in helper modules then show their operands, as those in test modules do.
 pytest.register_assert_rewrite(*(f"e2e.{path.parent.name}" for path in Path(__file__).parent.glob("*/__init__.py")))
 
+from e2e.support.actions import KEY_ACTIONS  # noqa: E402
 from e2e.support.cluster import Cluster  # noqa: E402
 from e2e.support.commands import REPOSITORY  # noqa: E402
 from e2e.support.faults import FAULTS  # noqa: E402
@@ -38,8 +39,9 @@ def pytest_addoption(parser):
     add("--upgrade-from", type=Path, metavar="DIR", help="the previous release's programs; default: build them")
     add("--seed", type=int, metavar="N", default=1, help="the first seed of call sequences and of fault locations")
     add("--seeds", type=int, metavar="N", default=4, help="the least number of call sequences")
-    add("--fault", action="append", dest="faults", choices=FAULTS, help="replaces all faults in long tests; repeatable")
-    add("--job-seconds", type=int, metavar="N", default=600, help="the least duration of the long main job")
+    faults = [*FAULTS, *KEY_ACTIONS]
+    add("--fault", action="append", dest="faults", choices=faults, help="replaces all single faults; repeatable")
+    add("--job-seconds", type=int, metavar="N", default=600, help="how long the main job overlaps faults")
     add("--keep", action="store_true", help="keep each cluster's folder with all logs")
 
 

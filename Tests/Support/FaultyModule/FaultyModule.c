@@ -8,7 +8,9 @@
 //                          same modelled HSM and share its capacity
 //   FAULTY_MODULE_COMBINES when set, there are the XOR and concatenation derivations, which SoftHSM 2.6 lacks
 //   FAULTY_MODULE_GMAC     when set, C_Sign has CKM_AES_GMAC
-//   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number
+//   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number; `shared` also gives
+//                          free numbers to the objects of other processes
+//   FAULTY_MODULE_SHUFFLES_SEARCHES  when set, search results come in random order and in short pages
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -48,9 +50,15 @@ static unsigned long random_number(void) {
     return number ^ number >> 31;
 }
 
+// SoftHSM's lists of objects do not bear that one thread searches while another makes or destroys an object
+// (Sources/Token/PKCS11/ObjectStoreTurn.swift). The turn is taken here, after the misbehaviour, and not by the caller,
+// which takes this module for another one: else a search would wait for as long as a call hangs.
+static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+
 #include "VendorRules.h"
 #include "MemoryToken.h"
 #include "GMAC.h"
+#include "ShuffledSearches.h"
 #include "ReusedHandles.h"
 #include "Corruption.h"
 
@@ -190,11 +198,6 @@ static void look(void) {
     atomic_fetch_add(&generation, 1);
     pthread_rwlock_unlock(&lock);
 }
-
-// SoftHSM's lists of objects do not bear that one thread searches while another makes or destroys an object
-// (Sources/Token/PKCS11/ObjectStoreTurn.swift). The turn is taken here, after the misbehaviour, and not by the caller,
-// which takes this module for another one: else a search would wait for as long as a call hangs.
-static pthread_mutex_t listing = PTHREAD_MUTEX_INITIALIZER;
 
 // Waits as long as the orders stay the same.
 static void freeze(void) {
@@ -560,7 +563,9 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
     add_vendor_rules(&real);
     if (getenv("FAULTY_MODULE_GMAC") != NULL) add_gmac(&real);
-    if (getenv("FAULTY_MODULE_REUSES_HANDLES") != NULL) reuse_handles(&real);
+    if (getenv("FAULTY_MODULE_SHUFFLES_SEARCHES") != NULL) shuffle_searches(&real);
+    const char *reuse = getenv("FAULTY_MODULE_REUSES_HANDLES");
+    if (reuse != NULL) reuse_handles(&real, strcmp(reuse, "shared") == 0);
     add_corruption(&real);
     faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;

@@ -12,7 +12,8 @@ typedef struct {
 } numbered_t;
 
 static CK_FUNCTION_LIST unnumbered;
-static int reuses_handles;
+static int reuses_handles, shares_handles;
+static _Atomic CK_SLOT_ID opened_slot;
 // Indexed by number. Number 0 stays free, so that an unknown number reaches the real module as CK_INVALID_HANDLE.
 static CK_SESSION_HANDLE numbered_sessions[SESSION_NUMBERS];
 static numbered_t numbered_objects[OBJECT_NUMBERS];
@@ -30,23 +31,6 @@ static CK_SESSION_HANDLE real_session(S) {
     return handle;
 }
 
-// The caller holds `connection`.
-static CK_OBJECT_HANDLE real_object(KEY) {
-    pthread_mutex_lock(&numbering);
-    CK_OBJECT_HANDLE handle = key < OBJECT_NUMBERS ? numbered_objects[key].handle : CK_INVALID_HANDLE;
-    pthread_mutex_unlock(&numbering);
-    return handle;
-}
-
-// For the layers above: a value that names no other object later.
-static CK_OBJECT_HANDLE object_identity(KEY) {
-    if (!reuses_handles) return key;
-    pthread_rwlock_rdlock(&connection);
-    CK_OBJECT_HANDLE handle = real_object(key);
-    pthread_rwlock_unlock(&connection);
-    return handle;
-}
-
 // Whether the number names an object. Frees it if the object is gone. `session` is a real handle.
 static int is_taken(S, CK_ULONG number) {
     numbered_t *entry = &numbered_objects[number];
@@ -58,14 +42,62 @@ static int is_taken(S, CK_ULONG number) {
     return entry->handle != CK_INVALID_HANDLE;
 }
 
+// The number of a real handle, or 0.
+static CK_ULONG number_of(CK_OBJECT_HANDLE handle) {
+    CK_ULONG number = highest_object;
+    while (number > 0 && numbered_objects[number].handle != handle) number--;
+    return number;
+}
+
+// Where processes share handles, another process's new object takes a free number without any call by this process.
+// No handle passes between processes, so it is enough to model that when the free number is used: it then goes to the
+// newest token object that has no number here. The caller holds `connection` and `numbering`.
+static void give_to_another_process(CK_ULONG number) {
+    // Waiting would invert the order of the locks.
+    if (pthread_mutex_trylock(&listing) != 0) return;
+    CK_SESSION_HANDLE session;
+    if (unnumbered.C_OpenSession(opened_slot, CKF_SERIAL_SESSION, NULL, NULL, &session) == CKR_OK) {
+        CK_BBOOL yes = CK_TRUE;
+        CK_ATTRIBUTE template = {CKA_TOKEN, &yes, sizeof yes};
+        CK_OBJECT_HANDLE object, newest = CK_INVALID_HANDLE;
+        CK_ULONG found = unnumbered.C_FindObjectsInit(session, &template, 1) == CKR_OK;
+        while (found > 0 && unnumbered.C_FindObjects(session, &object, 1, &found) == CKR_OK) {
+            if (found > 0 && object > newest && number_of(object) == 0) newest = object;
+        }
+        numbered_objects[number] = (numbered_t){newest, CK_INVALID_HANDLE};
+        unnumbered.C_FindObjectsFinal(session);
+        unnumbered.C_CloseSession(session);
+    }
+    pthread_mutex_unlock(&listing);
+}
+
+// The caller holds `connection`. `session` is a real handle.
+static CK_OBJECT_HANDLE real_object(S, KEY) {
+    pthread_mutex_lock(&numbering);
+    if (shares_handles && session != CK_INVALID_HANDLE && key > 0 && key <= highest_object && !is_taken(session, key)) {
+        give_to_another_process(key);
+    }
+    CK_OBJECT_HANDLE handle = key < OBJECT_NUMBERS ? numbered_objects[key].handle : CK_INVALID_HANDLE;
+    pthread_mutex_unlock(&numbering);
+    return handle;
+}
+
+// For the layers above: a value that names no other object later.
+static CK_OBJECT_HANDLE object_identity(KEY) {
+    if (!reuses_handles) return key;
+    pthread_rwlock_rdlock(&connection);
+    CK_OBJECT_HANDLE handle = real_object(CK_INVALID_HANDLE, key);
+    pthread_rwlock_unlock(&connection);
+    return handle;
+}
+
 // Replaces real handles with their numbers, if the call that returned them succeeded. `session` is a real handle.
 static CK_RV number_objects(CK_RV result, S, CK_OBJECT_HANDLE *objects, CK_ULONG count) {
     if (result != CKR_OK) return result;
     pthread_mutex_lock(&numbering);
     CK_ULONG lowest = 1;
     for (CK_ULONG index = 0; index < count; index++) {
-        CK_ULONG number = highest_object;
-        while (number > 0 && numbered_objects[number].handle != objects[index]) number--;
+        CK_ULONG number = number_of(objects[index]);
         if (number == 0) {
             while (lowest < OBJECT_NUMBERS && is_taken(session, lowest)) lowest++;
             if (lowest == OBJECT_NUMBERS) {
@@ -103,11 +135,11 @@ static CK_RV number_objects(CK_RV result, S, CK_OBJECT_HANDLE *objects, CK_ULONG
     TRANSLATING(NAME, pthread_rwlock_rdlock, PARAMETERS, number_objects(unnumbered.NAME ARGUMENTS, session, created, 1))
 
 #define WITH_SESSION(NAME) NUMBERED(NAME, (S), (session))
-#define WITH_KEY(NAME) NUMBERED(NAME, (S, MECHANISM, KEY), (session, mechanism, real_object(key)))
+#define WITH_KEY(NAME) NUMBERED(NAME, (S, MECHANISM, KEY), (session, mechanism, real_object(session, key)))
 #define WITH_INPUT(NAME) NUMBERED(NAME, (S, IN(data)), (session, data, data_length))
 #define WITH_OUTPUT(NAME) NUMBERED(NAME, (S, OUT(output)), (session, output, output_length))
 #define WITH_BOTH(NAME) NUMBERED(NAME, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length))
-#define WITH_TEMPLATE(NAME) NUMBERED(NAME, (S, KEY, TEMPLATE), (session, real_object(key), template, count))
+#define WITH_TEMPLATE(NAME) NUMBERED(NAME, (S, KEY, TEMPLATE), (session, real_object(session, key), template, count))
 
 #define REGULAR_FUNCTIONS(SESSION_ONLY, KEYED, INPUT, OUTPUT, BOTH, ATTRIBUTES) \
     SESSION_ONLY(C_FindObjectsFinal) SESSION_ONLY(C_GetFunctionStatus) SESSION_ONLY(C_CancelFunction) \
@@ -127,22 +159,22 @@ NUMBERED(C_GetSessionInfo, (S, CK_SESSION_INFO *info), (session, info))
 NUMBERED(C_Login, (S, CK_USER_TYPE user, IN(pin)), (session, user, pin, pin_length))
 NUMBERED(C_SetPIN, (S, IN(old), IN(pin)), (session, old, old_length, pin, pin_length))
 NUMBERED(C_SetOperationState, (S, IN(state), KEY, CK_OBJECT_HANDLE other),
-         (session, state, state_length, real_object(key), real_object(other)))
-NUMBERED(C_GetObjectSize, (S, KEY, CK_ULONG *size), (session, real_object(key), size))
-NUMBERED(C_DestroyObject, (S, KEY), (session, real_object(key)))
+         (session, state, state_length, real_object(session, key), real_object(session, other)))
+NUMBERED(C_GetObjectSize, (S, KEY, CK_ULONG *size), (session, real_object(session, key), size))
+NUMBERED(C_DestroyObject, (S, KEY), (session, real_object(session, key)))
 NUMBERED(C_FindObjectsInit, (S, TEMPLATE), (session, template, count))
 NUMBERED(C_DigestInit, (S, MECHANISM), (session, mechanism))
-NUMBERED(C_DigestKey, (S, KEY), (session, real_object(key)))
+NUMBERED(C_DigestKey, (S, KEY), (session, real_object(session, key)))
 NUMBERED(C_Verify, (S, IN(data), IN(signature)), (session, data, data_length, signature, signature_length))
 NUMBERED(C_WrapKey, (S, MECHANISM, CK_OBJECT_HANDLE wrapping, KEY, OUT(output)),
-         (session, mechanism, real_object(wrapping), real_object(key), output, output_length))
+         (session, mechanism, real_object(session, wrapping), real_object(session, key), output, output_length))
 CREATING(C_CreateObject, (S, TEMPLATE, CK_OBJECT_HANDLE *created), (session, template, count, created))
 CREATING(C_CopyObject, (S, KEY, TEMPLATE, CK_OBJECT_HANDLE *created),
-         (session, real_object(key), template, count, created))
+         (session, real_object(session, key), template, count, created))
 CREATING(C_GenerateKey, (S, MECHANISM, TEMPLATE, CK_OBJECT_HANDLE *created),
          (session, mechanism, template, count, created))
 CREATING(C_UnwrapKey, (S, MECHANISM, KEY, IN(data), TEMPLATE, CK_OBJECT_HANDLE *created),
-         (session, mechanism, real_object(key), data, data_length, template, count, created))
+         (session, mechanism, real_object(session, key), data, data_length, template, count, created))
 TRANSLATING(C_Logout, pthread_rwlock_wrlock, (S), unnumbered.C_Logout(session))
 TRANSLATING(C_FindObjects, pthread_rwlock_rdlock, (S, CK_OBJECT_HANDLE *objects, CK_ULONG most, CK_ULONG *found),
             unnumbered.C_FindObjects(session, objects, most, found) ?: number_objects(CKR_OK, session, objects, *found))
@@ -160,10 +192,10 @@ static CK_RV numbered_C_DeriveKey(S, MECHANISM, KEY, TEMPLATE, CK_OBJECT_HANDLE 
     if (mechanism != NULL && mechanism->mechanism == translated.mechanism && mechanism->pParameter != NULL
         && mechanism->ulParameterLen == sizeof second) {
         memcpy(&second, mechanism->pParameter, sizeof second);
-        second = real_object(second);
+        second = real_object(session, second);
         mechanism = &translated;
     }
-    CK_RV result = unnumbered.C_DeriveKey(session, mechanism, real_object(key), template, count, created);
+    CK_RV result = unnumbered.C_DeriveKey(session, mechanism, real_object(session, key), template, count, created);
     result = number_objects(result, session, created, 1);
     pthread_rwlock_unlock(&connection);
     return result;
@@ -178,6 +210,7 @@ static CK_RV numbered_C_OpenSession(
     CK_RV result = number == SESSION_NUMBERS
         ? CKR_SESSION_COUNT : unnumbered.C_OpenSession(slot, flags, application, notify, session);
     if (result == CKR_OK) {
+        opened_slot = slot;
         numbered_sessions[number] = *session;
         *session = number;
     }
@@ -262,9 +295,10 @@ static void expire(S) {
     pthread_rwlock_unlock(&connection);
 }
 
-static void reuse_handles(CK_FUNCTION_LIST *list) {
+static void reuse_handles(CK_FUNCTION_LIST *list, int is_shared) {
     unnumbered = *list;
     reuses_handles = 1;
+    shares_handles = is_shared;
 #define NUMBER(NAME) list->NAME = numbered_##NAME;
     REGULAR_FUNCTIONS(NUMBER, NUMBER, NUMBER, NUMBER, NUMBER, NUMBER)
     NUMBER(C_Finalize) NUMBER(C_OpenSession) NUMBER(C_CloseSession) NUMBER(C_CloseAllSessions) NUMBER(C_GetSessionInfo)

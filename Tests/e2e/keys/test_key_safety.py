@@ -44,7 +44,7 @@ def prepare(cluster):
     return cluster.add_partition(SECOND)
 
 
-MODULE_VARIABLES = {"FAULTY_MODULE_REUSES_HANDLES": "1", "FAULTY_MODULE_GMAC": "1"}
+MODULE_VARIABLES = {"FAULTY_MODULE_GMAC": "1"}
 pytestmark = [
     pytest.mark.short,
     pytest.mark.cluster(shared=True, faults=True, module_variables=MODULE_VARIABLES, prepare=prepare),

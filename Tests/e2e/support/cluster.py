@@ -6,6 +6,7 @@ import shutil
 import ssl
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable
@@ -24,6 +25,15 @@ from e2e.support.proxy import HOST, Proxy
 from e2e.support.session import PASSWORD, Session
 
 TOPOLOGIES = ["shared", "attached", "two-sites"]
+STACKS = REPOSITORY / "Tests/Support/stacks"
+# The PIN of every token that a script in STACKS creates.
+STACK_PIN = "12345678"
+LIBRARIES = Path("/usr/lib", sysconfig.get_config_var("MULTIARCH"))
+MODULES = {
+    "softhsm": SOFTHSM,
+    "opencryptoki": str(LIBRARIES / "pkcs11/libopencryptoki.so"),
+    "nss": str(LIBRARIES / "libsoftokn3.so"),
+}
 # A proxy listens this far above the port that it forwards to.
 PROXY_OFFSET = 50
 # A node that takes longer to report its status counts as unreachable.
@@ -37,8 +47,12 @@ class Settings:
     control_plane: str = "builtin"
     # The names of the HSMs, if not those that cluster/local/up chooses.
     endpoints: list | None = None
+    # The implementation of all HSMs, from MODULES.
+    hsm: str = "softhsm"
     # Lets every link fail (faults.py): proxies carry TCP, and the fault module wraps each node's HSMs.
     faults: bool = False
+    # Whether the fault module makes SoftHSM reuse handles and shuffle search results. Too slow for thousands of keys.
+    awkward: bool = True
     # Added to the environment of the fault module.
     module_variables: dict = field(default_factory=dict)
     # The HSMs and the vendor rules that the fault module enforces for each. Such a cluster has no first master key.
@@ -74,12 +88,16 @@ class Cluster(ExitStack):
         self.fault_module = self.folder / "faulty.so"
         self.nodes = list(range(1, self.settings.nodes + 1))
         self.rules = dict(self.settings.vendors or {})
+        # The names of the tokens that the cluster was created with.
+        self.tokens = []
         # Pairs of a node and an endpoint that it opens.
         self.routes = []
         # For each route, the rule sets of the faults that are in effect.
         self.injected = defaultdict(list)
         self.sites, self.peer_proxies, self.client_proxies = {}, {}, {}
         self.children, self.prepared = [], None
+        # The command that scripts are run with, so that the nodes can reach the HSMs.
+        self.launcher = ()
         self.environment = {
             "HSMCLUSTER_CONFIG": str(self.folder / "client/client.yaml"),
             "HSMCLUSTER_PROVIDER_CONF": str(self.folder / "client/provider-remote.conf"),
@@ -101,9 +119,12 @@ class Cluster(ExitStack):
             options += ["--endpoints", ",".join(names)]
         self.script("up", "--yes", "--no-start", *options)
         self.environment["PIN"] = self.pin().decode()
+        self.tokens = sorted(path.parent.name for path in self.folder.glob("*/softhsm2.conf"))
+        if settings.hsm == "opencryptoki":
+            self._start_opencryptoki()
         # Vendor rules affect the enrolment, and a test that starts the cluster itself may need unused tokens.
-        if settings.start and not self.rules:
-            cache.place_enrolled_tokens(self, [path.parent.name for path in self.folder.glob("*/softhsm2.conf")])
+        if settings.start and settings.hsm == "softhsm" and not self.rules:
+            cache.place_enrolled_tokens(self, self.tokens)
         if settings.faults or self.rules:
             shutil.copy(cache.fault_module(), self.fault_module)
         for name in self.rules:
@@ -116,7 +137,31 @@ class Cluster(ExitStack):
         if settings.prepare:
             self.prepared = settings.prepare(self)
 
+    def _start_opencryptoki(self):
+        script, tokens = STACKS / "opencryptoki", self.folder / "opencryptoki"
+        self.run(script, "start", tokens, *self.tokens)
+        self.launcher = script, "run", tokens
+
+        @self.callback
+        def stop():
+            try:
+                self.stop()
+            finally:
+                self.launcher = ()
+                self.run(script, "stop", tokens)
+
+    def _replace_softhsm(self, endpoint):
+        name = endpoint["name"]
+        endpoint |= {"module": MODULES[self.settings.hsm], "environment": {}}
+        self.pin_file(name).write_text(STACK_PIN)
+        if self.settings.hsm == "nss":
+            variable, _, value = self.run(STACKS / "nss", self.folder / name / "nss", name).stdout.partition("=")
+            endpoint["environment"][variable] = value.strip()
+
     def _adapt(self, node, configuration):
+        if self.settings.hsm != "softhsm":
+            for endpoint in configuration.get("endpoints", []):
+                self._replace_softhsm(endpoint)
         if self.settings.faults:
             self._interpose(node, configuration)
         if self.rules:
@@ -146,8 +191,8 @@ class Cluster(ExitStack):
             member["address"] = f"{HOST}:{port_of(member['address']) + PROXY_OFFSET}"
         for endpoint in configuration.get("endpoints", []):
             endpoint["module"] = str(self.fault_module)
-            endpoint["environment"] |= self.settings.module_variables | {
-                "FAULTY_MODULE_TARGET": SOFTHSM,
+            endpoint["environment"] |= self._module_variables(endpoint["name"]) | {
+                "FAULTY_MODULE_TARGET": MODULES[self.settings.hsm],
                 "FAULTY_MODULE_CONTROL": str(self.control_file(node, endpoint["name"])),
             }
 
@@ -230,7 +275,7 @@ class Cluster(ExitStack):
     def script(self, name, *arguments, launcher=(), **options):
         """Runs a script of cluster/local, and returns its output."""
         path = REPOSITORY / "cluster/local" / name
-        return self.run(*launcher, path, "--dir", self.folder, *arguments, **options).text
+        return self.run(*(launcher or self.launcher), path, "--dir", self.folder, *arguments, **options).text
 
     def cli(self, *arguments, by=None, node=None, **options):
         """Runs hsmcluster. `by` names a certificate in the folder `client`."""
@@ -320,6 +365,10 @@ class Cluster(ExitStack):
                 if response.status == 200 and (status := json.load(response))["quorum"]:
                     return status
         return None
+
+    def endpoint_status(self, name, node=None):
+        """An endpoint's entry in the status. Empty if there is no quorum."""
+        return next((one for one in (self.status(node) or {}).get("endpoints", []) if one["name"] == name), {})
 
     def leader(self):
         return wait_for("a leader", lambda: (self.status() or {}).get("leader"))
@@ -465,8 +514,18 @@ class Cluster(ExitStack):
         options += ["--pin-file", self.pin_file(token)]
         return options + [f"--environment={key}={value}" for key, value in variables.items()]
 
+    def _module_variables(self, token):
+        if not self.settings.awkward or self.settings.hsm != "softhsm":
+            return self.settings.module_variables
+        is_shared = token in self.tokens[::2]
+        habits = {
+            "FAULTY_MODULE_REUSES_HANDLES": "shared" if is_shared else "1",
+            "FAULTY_MODULE_SHUFFLES_SEARCHES": "1",
+        }
+        return habits | self.settings.module_variables
+
     def _vendor_environment(self, name, token):
-        return self.settings.module_variables | {
+        return self._module_variables(token) | {
             "SOFTHSM2_CONF": str(self.folder / token / "softhsm2.conf"),
             "FAULTY_MODULE_TARGET": SOFTHSM,
             "FAULTY_MODULE_CONTROL": str(self.folder / f"{name}.control"),

@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 
+from e2e.support import actions
 from e2e.support.commands import send, wait_for
 
 # Long enough for failure detection, elections and replacement of token hosts to take place.
@@ -206,6 +207,23 @@ def hsm_silent(cluster, rng):
     return routes_cut(cluster, cluster.routes_to(endpoint), silent=True)
 
 
+def hsm_failing(cluster, rng):
+    return failing(cluster, rng.choice(cluster.endpoints))
+
+
+def handles_lost(cluster, rng, action):
+    rules = [f"{function} {action} once" for function in ("C_EncryptInit", "C_DeriveKey")]
+    return module_rules(cluster, cluster.routes_to(rng.choice(cluster.endpoints)), rules)
+
+
+def hsm_reconnected(cluster, rng):
+    return handles_lost(cluster, rng, "drop")
+
+
+def hsm_renumbered(cluster, rng):
+    return handles_lost(cluster, rng, "renumber")
+
+
 def node_without_hsms(cluster, rng):
     node = rng.choice(cluster.servers)
     return routes_cut(cluster, [route for route in cluster.routes if route[0] == node], silent=True)
@@ -308,8 +326,13 @@ FAULTS = {
         token_host_paused,
         hsm_restarted,
         hsm_silent,
+        hsm_failing,
+        hsm_reconnected,
+        hsm_renumbered,
         node_without_hsms,
         leader_without_hsms,
+        actions.drain_and_enable,
+        actions.refill,
     )
 } | {
     f"{link.__name__.replace('_', '-')}-{'silent' if silent else 'reset'}": partial(link, silent=silent)
@@ -319,6 +342,7 @@ FAULTS = {
 
 
 def applicable(cluster, names):
-    """The named faults, or all, as far as the topology has them."""
+    """The named faults, or all, as far as the topology and the HSMs have them."""
     names = [name for name in names or FAULTS if cluster.has_etcd or not name.startswith("etcd-")]
+    names = [name for name in names if cluster.settings.hsm == "softhsm" or name not in ("refill", "hsm-renumbered")]
     return [name for name in names if cluster.sites or name != "site-lost"]

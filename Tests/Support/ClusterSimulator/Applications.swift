@@ -65,10 +65,10 @@ extension Simulation {
         }
         let generated = labels.compactMap { if case .generated(let number) = $0 { number } else { nil } }
         let next = generated.max().map { $0 + 1 } ?? KeyLabel.firstGenerated
-        return .object(.generate(Self.masterKey(labelled: KeyLabel.master(next))), request)
+        return .object(.generate(Self.secretKey(labelled: KeyLabel.master(next))), request)
     }
 
-    private static func masterKey(labelled label: String) -> ApplicationKey {
+    static func secretKey(labelled label: String) -> ApplicationKey {
         ApplicationKey(
             mechanism: 0x1080,
             template: [
@@ -82,7 +82,7 @@ extension Simulation {
     private func importedObject(labelled label: String, _ request: RequestID) -> ClientOperation.Kind {
         frontEnd.lastSecret += 1
         let secret = frontEnd.lastSecret
-        var key = Self.masterKey(labelled: label)
+        var key = Self.secretKey(labelled: label)
         key.isImported = true
         return .importObject(
             ClientRequest.ImportKey(

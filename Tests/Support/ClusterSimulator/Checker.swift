@@ -408,7 +408,7 @@ struct Checker {
             return
         case (.read, .catalog(let view)):
             return readAnswered(operation, view, simulation)
-        case (.retryLogin, .done), (.transferLeadership, .done): return
+        case (.retryLogin, .done), (.transferLeadership, .done), (.change, .done): return
         case (.drainEndpoint, .done), (.enableEndpoint, .done), (.removeEndpoint, .done),
             (.addEndpoint, .done):
             return

@@ -82,7 +82,7 @@ extension Simulation {
         repeating(.enrolRecoveryKey(name: "vault", Self.recoveryKey)) { !$0.recovery.recoveryKeys.isEmpty }
         guard violation == nil, restoredCatalog?.activeKeyStore?.isSoftware == false else { return }
         generateAnother(besides: acknowledged)
-        for key in acknowledged { recoverIfQuarantined(key) }
+        for key in acknowledged where key.application == nil { recoverIfQuarantined(key) }
         settle()
         for endpoint in tokens.indices where violation == nil { replace(endpoint) }
     }

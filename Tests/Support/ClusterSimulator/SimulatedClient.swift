@@ -36,6 +36,8 @@ struct ClientOperation {
         /// Of this card's client, or of the front end itself.
         case credentials(CredentialCommand, card: Int?)
         case readCredential(CredentialName)
+        /// An operator's command, and its name for the coverage.
+        case change(String, CatalogCommand)
     }
 
     var client: Int?
@@ -141,6 +143,7 @@ extension Simulation {
                     CredentialOrder(command, at: moment(of: number).wallClock),
                     requestID: freshIdentifier(of: 13, nil))
             case .readCredential(let name): .readCredentials(.one(name))
+            case .change(_, let command): .change(command)
             }
         if nodes[number].isOld, !OlderVersion.knows(request) { return clientOutcome(position, nil) }
         nodes[number].lastRequest += 1
@@ -244,6 +247,7 @@ extension ClientOperation.Kind {
         case .reseal: "change passphrase"
         case .credentials: "credentials"
         case .readCredential: "read credential"
+        case .change(let name, _): name
         }
     }
 
@@ -272,6 +276,7 @@ extension ClientOperation.Kind {
         case .credentials(let command, let card):
             "card \(card.map { "\($0 + 1)" } ?? "-"): \("\(command)".prefix(160))"
         case .readCredential(let name): "read card \(name)"
+        case .change(let name, let command): "\(name): \("\(command)".prefix(160))"
         }
     }
 }

@@ -297,14 +297,17 @@ extension Simulation {
             for identity in tokens[endpoint].identities {
                 for object in tokens[endpoint].objects[identity] ?? []
                 where object.hiddenUntil <= now || object.maker == number {
-                    guard object.specification.label.hasPrefix(prefix) else { continue }
+                    let label = object.specification.label
+                    guard label.hasPrefix(prefix) || label.hasPrefix(ObjectLabel.prefix) else { continue }
                     found.append(
                         KeyObject(
-                            label: object.specification.label, identity: identity,
+                            label: label, identity: identity,
                             algorithm: object.specification.algorithm, isSensitive: true,
                             isExtractable: object.specification.isExtractable))
                 }
             }
+            // PKCS#11 promises no order.
+            for position in found.indices { found.swapAt(position, searchDice.below(position + 1)) }
             return .success(.objects(found))
         case .transportKey:
             guard tokens[endpoint].profile?.level != .keeps else {

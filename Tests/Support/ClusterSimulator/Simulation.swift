@@ -69,6 +69,9 @@ package final class Simulation {
     var applicationDice: Dice
     /// For cut routes and rolled-back disks.
     var availabilityDice: Dice
+    var keyActionDice: Dice
+    /// For the order of search results.
+    var searchDice: Dice
     var backups: BackupSample
     var applications: [SimulatedApplication] = []
     /// Which request was given which label.
@@ -132,6 +135,9 @@ package final class Simulation {
         swarm.drawProfile(&profileDice)
         availabilityDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 8)
         swarm.routeCutPause = availabilityDice.pick([0, 0, 1_000_000, 4_000_000])
+        keyActionDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 9)
+        swarm.keyActionPause = keyActionDice.pick([0, 0, 0, 0, 300_000, 1_000_000])
+        searchDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 10)
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
         self.faultDice = faultDice
         self.raceDice = raceDice
@@ -202,6 +208,7 @@ package final class Simulation {
         planFrontEnd()
         planApplications()
         planRouteCut()
+        planKeyActions()
         plan(after: 1_000_000, "check") { $0.checkRegularly() }
     }
 

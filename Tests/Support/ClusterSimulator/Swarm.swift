@@ -72,6 +72,8 @@ struct Swarm {
     var reinstallation = 0.0
     /// The mean time between two cuts of a route from a node to an HSM; 0 for none.
     var routeCutPause: VirtualTime = 0
+    /// The mean time between two actions of an operator on application keys; 0 for none.
+    var keyActionPause: VirtualTime = 0
     /// A CMS that uses the cluster.
     var frontEnd = FrontEndWork()
     /// A CMS that knows PKCS#11 only.

@@ -41,6 +41,7 @@ import Testing
             "key activated", "leader elected", "log compacted", "snapshot installed",
             "start finishes an installation", "transfer: done", "operator corrects PIN", "orphan",
             "read: catalog", "retry login: done", "single routes", "disk rolled back",
+            "move key: done", "delete key: done", "undelete key: done",
         ]
         #expect(wanted.filter { coverage[$0] == nil } == [])
     }

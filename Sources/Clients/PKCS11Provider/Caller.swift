@@ -14,6 +14,10 @@ struct Performed {
     var reply: OperationReply
     /// The endpoint's position in the view.
     var endpoint: Int
+    /// The other replies of a call that has gone to several HSMs, as far as they have created objects.
+    var copies: [(endpoint: Int, reply: OperationReply)] = []
+    /// The routes that agree on the result; empty if it was not compared.
+    var confirmedBy = EndpointSet()
 }
 
 extension Library {
@@ -23,11 +27,14 @@ extension Library {
     ///   - mechanism: What the endpoint has to have.
     ///   - only: The one endpoint that may be used, for streams.
     ///   - excluded: Endpoints that may not be used.
-    ///   - preferred: The endpoint to try first.
+    ///   - preferred: The endpoints to try first.
+    ///   - check: How the result is checked; nil to decide by the operation and its keys.
     ///   - operation: The operation, given what `sources` are called on the endpoint.
     func perform(
         session: UInt64, in view: DirectoryView, sources: [KeySource], using mechanism: FlatMechanism? = nil,
-        only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(), preferring preferred: Int? = nil,
+        only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(),
+        preferring preferred: EndpointSet? = nil,
+        check: CallCheck? = nil,
         operation: ([ObjectReference]) -> Operation
     ) throws(Refusal) -> Performed {
         finishLogout()
@@ -40,9 +47,21 @@ extension Library {
             eligible = eligible.intersection(view.endpoints(with: mechanism.mechanism.type))
             guard !eligible.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
         }
+        let placeholders = [ObjectReference](
+            repeating: .hostObject(handle: 0, incarnation: 0), count: sources.count)
+        let chosen: CallCheck
+        if let check {
+            chosen = check
+        } else {
+            chosen = try self.check(
+                for: operation(placeholders), sources, among: &eligible, session: session, in: view)
+        }
+        let placed = view.placed(sources)
+        // A preference for many routes is narrowed to those that have the keys.
+        let nearest = preferred.map { placed.intersection($0).isEmpty ? $0 : placed.intersection($0) }
         var journey = Journey(
             library: self, session: session, view: view, sources: sources, eligible: eligible,
-            placed: preferred.map { EndpointSet($0) } ?? view.placed(sources), isBound: only != nil)
+            placed: nearest ?? placed, isBound: only != nil, check: chosen)
         defer { journey.end() }
         return try journey.run(operation)
     }
@@ -103,12 +122,13 @@ extension Library {
     }
 
     func encode(
-        _ operation: Operation, number: UInt64, session: UInt64, nanoseconds: Int64
+        _ operation: Operation, number: UInt64, session: UInt64, nanoseconds: Int64,
+        check: OperationRequest.CheckRole? = nil
     ) throws(Refusal) -> [UInt8] {
         do throws(WireError) {
             return try OperationRequest(
                 number: number, session: session, deadlineMilliseconds: milliseconds(nanoseconds),
-                operation: operation
+                operation: operation, check: check
             ).encode()
         } catch { throw .dataLength }
     }

@@ -54,7 +54,7 @@ extension Library {
                 function: .digest, mechanism: FlatMechanism(mechanism: WireMechanism(CKM.SHA_1, .none)))
             defer { self.abandon(operation, session) }
             try self.digest(&operation, key: source, &state, session)
-            let hash = try self.streamEnd(&operation, signature: [], &state, session)
+            let hash = try self.advance(&operation, by: .end(signature: []), &state, session)
             return Array(hash.prefix(Self.checkValueBytes))
         }
     }

@@ -131,6 +131,7 @@ extension Library {
         defer {
             abandon(operation, session)
             original.crashedRoutes = operation.crashedRoutes
+            original.blamingHSMs = operation.blamingHSMs
         }
         let output = try takeAll(&operation, data, &state, session)
         return try output + finish(&operation, signature: signature, &state, session)
@@ -148,7 +149,7 @@ extension Library {
             let piece = Array(rest.prefix(ProviderLimits.keptInputBytes))
             rest = rest.dropFirst(piece.count)
             if operation.function.givesOutputOnTheWay {
-                output += try streamUpdate(&operation, piece, &state, session)
+                output += try advance(&operation, by: .update(piece), &state, session)
             } else {
                 try take(&operation, piece, &state, session)
             }
@@ -228,7 +229,7 @@ extension Library {
             operation.kept?.append(contentsOf: piece)
             return
         }
-        _ = try streamUpdate(&operation, piece, &state, session)
+        _ = try advance(&operation, by: .update(piece), &state, session)
     }
 
     /// C_SignFinal, C_DigestFinal, C_EncryptFinal and C_DecryptFinal.
@@ -275,7 +276,7 @@ extension Library {
         if operation.stream == nil, !operation.function.givesOutputOnTheWay, let kept = operation.kept {
             return try oneMessage(operation, kept, signature: signature, &state, session)
         }
-        return try streamEnd(&operation, signature: signature, &state, session)
+        return try advance(&operation, by: .end(signature: signature), &state, session)
     }
 
     /// C_EncryptUpdate and C_DecryptUpdate.

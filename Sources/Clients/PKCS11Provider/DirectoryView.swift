@@ -47,6 +47,8 @@ final class DirectoryView: Sendable {
     let attendedAt = Atomic<Int64>(.min)
     /// How each endpoint's driver is to be understood.
     let failureTables: [FailureTable]
+    /// The numbers of the keys whose results are compared.
+    let masterKeys: Set<UInt64>
     private let byNumber: [UInt64: Int]
     /// Where each key has a verified replica, in the order of the keys.
     private let holders: [EndpointSet]
@@ -85,6 +87,7 @@ final class DirectoryView: Sendable {
             byLabel[key.labelBytes, default: []].append(index)
             byIdentifier[key.identifier, default: []].append(index)
         }
+        masterKeys = Set(directory.keys.lazy.filter { $0.isMasterKey }.map { $0.number })
         self.byNumber = byNumber
         self.holders = holders
         self.byLabel = byLabel

@@ -42,11 +42,15 @@ struct Journey {
     /// The call derives a readable key, which the policy of only some HSMs may allow.
     private var derivesReadableKey = false
     private var isRefusedByPolicy = false
+    private let check: CallCheck
+    /// The reply behind each of `way.vote.answers`.
+    private var replies: [OperationReply] = []
 
     init(
         library: Library, session: UInt64, view: DirectoryView, sources: [KeySource], eligible: EndpointSet,
-        placed: EndpointSet, isBound: Bool
+        placed: EndpointSet, isBound: Bool, check: CallCheck
     ) {
+        self.check = check
         self.library = library
         self.session = session
         self.view = view
@@ -56,7 +60,8 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, rounds: isBound ? 1 : nil, at: library.network.now())
         call.preferred = placed
-        way = RoutedOperation(call, by: view.router)
+        way = RoutedOperation(call, by: view.router, rule: check.rule)
+        if check.isOptional { way.makeOptional(at: library.network.now()) }
     }
 
     mutating func run(_ operation: ([ObjectReference]) -> Operation) throws(Refusal) -> Performed {
@@ -70,8 +75,10 @@ struct Journey {
             case .wait(let until):
                 if let done = try linger(until: until, operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
+            case .accept(let position): return try accept(position)
             case .fail(let failure):
-                if case .deadlineExceeded = failure {
+                discardObjects()
+                if case .deadlineExceeded = failure, !check.isOptional {
                     Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
                 }
                 if failure == .crashedHosts { Notice.crashedHosts() }
@@ -87,6 +94,48 @@ struct Journey {
     /// What is still on its way is not waited for. What it may make there goes when the session is closed.
     mutating func end() {
         for (endpoint, flight) in way.finish(at: library.network.now()) { letGo(flight, from: endpoint) }
+        guard way.vote.isDisputed else { return }
+        library.report(dispute: zip(way.vote.answers, replies).map { ($0.route, $1.receipt) }, of: view)
+    }
+
+    /// Ends the call with one of the replies that were weighed against each other.
+    private mutating func accept(_ position: Int) throws(Refusal) -> Performed {
+        let (answers, reply) = (way.vote.answers, replies[position])
+        guard reply.isAnswer else {
+            discardObjects()
+            // A token host runs such an operation only once, because it counts on a second HSM.
+            guard !reply.isInferred || check.rule != .paired || answers.count > 1 else { throw .device }
+            throw Refusal(CK_RV(clamping: reply.returnValue))
+        }
+        var done = Performed(reply: reply, endpoint: answers[position].route)
+        for (index, answer) in answers.enumerated() {
+            if index != position { done.copies.append((answer.route, replies[index])) }
+            tried.remove(answer.route)
+            guard way.vote.confirmed != nil else { continue }
+            if answer.ballot == answers[position].ballot { done.confirmedBy.insert(answer.route) }
+        }
+        if check.rule == .compared, done.confirmedBy.isEmpty {
+            library.report(unchecked: reply.receipt, on: done.endpoint, of: view)
+        }
+        // A session key may have been derived wrongly there.
+        for route in way.vote.outvoted { forgetPlacements(on: route) }
+        tried.insert(done.endpoint)
+        noteFailovers(to: done.endpoint)
+        return done
+    }
+
+    /// Destroys what the HSMs have created for a call that fails.
+    private func discardObjects() {
+        for (answer, reply) in zip(way.vote.answers, replies) {
+            for object in reply.body.objects {
+                library.tell(.destroyObject(object), session: session, to: answer.route, of: view)
+            }
+        }
+    }
+
+    private mutating func vote(_ ballot: ResultVote.Ballot, with reply: OperationReply, on endpoint: Int) {
+        replies.append(reply)
+        way.answered(on: endpoint, ballot, at: library.network.now())
     }
 
     private func letGo(_ flight: Flight, from endpoint: Int) {
@@ -115,6 +164,12 @@ struct Journey {
         let (endpoint, flight) = way.land(position)
         guard let reply = try land(flight, from: endpoint, answer) else { return nil }
         switch flight.step {
+        case .operation where check.rule != .first:
+            // The outputs of a paired call are not compared, and hashing them would take time after valid input only.
+            let digest =
+                check.rule.compares
+                ? reply.body.digest(ofDESKey: check.isOfDESKey) : ResultDigest(length: 0, hash: [])
+            vote(digest.map { .result($0) } ?? .abstention, with: reply, on: endpoint)
         case .operation:
             ended(endpoint, .success)
             noteFailovers(to: endpoint)
@@ -196,7 +251,8 @@ struct Journey {
         }
         var request = try library.encode(
             operation, number: number, session: session,
-            nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds)
+            nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds,
+            check: check.role ?? way.checkRole(on: endpoint))
         send(
             &request, number, as: step, to: endpoint, replyBytes: operation.replyEstimate,
             makesObjects: operation.makesObjects)
@@ -258,10 +314,7 @@ struct Journey {
             ended(endpoint, reply?.isCrashNotice == true ? .crashed : lost)
             return nil
         }
-        // C_GetAttributeValue succeeds in part.
-        var isAnswer = CK_RV(clamping: reply.returnValue) == CKR_OK
-        if case .attributes = reply.body { isAnswer = true }
-        guard !isAnswer else { return reply }
+        guard !reply.isAnswer else { return reply }
         let isWrongPassword = CK_RV(clamping: reply.returnValue) == CKR_PIN_INCORRECT
         switch flight.step {
         case .login where isWrongPassword, .authentication where isWrongPassword:
@@ -279,13 +332,14 @@ struct Journey {
             unsuitable = .keyHandle
             ended(endpoint, .unsuitable)
         default:
-            try failed(Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin)
+            try failed(
+                Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin, reply: reply)
         }
         return nil
     }
 
     private mutating func failed(
-        _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin
+        _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin, reply: OperationReply? = nil
     ) throws(Refusal) {
         let isPolicy =
             derivesReadableKey && origin == .module
@@ -305,6 +359,13 @@ struct Journey {
             if isKnown { strangers.insert(endpoint) }
         }
         guard let classification = view.failureTables[endpoint].classify(UInt(refusal.code)) else { return }
+        // What a token host rejects is final: another may only be behind with a revocation.
+        if let reply, origin == .module, classification.failureClass == .badRequest,
+            reply.isInferred || check.rule != .first
+        {
+            let isStated = !reply.isInferred && reply.returnValue == check.valueForBadInput
+            return vote(isStated ? .invalidInput : .abstention, with: reply, on: endpoint)
+        }
         if classification.failureClass == .gone { forgetPlacements(on: endpoint) }
         ended(endpoint, .failure(classification))
     }
@@ -320,7 +381,8 @@ struct Journey {
         case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy
         case .unsuitable: unsuitable ?? .keyHandle
-        case .noEndpoint: .device
+        case .noEndpoint, .disagreement: .device
+        case .unconfirmed: .unconfirmed
         case .crashedHosts: .crash
         }
     }
@@ -350,5 +412,12 @@ struct Journey {
             for source in object.recipe.withLock({ $0.sources }) { forget(source) }
         }
         for source in sources { forget(source) }
+    }
+}
+
+extension OperationReply {
+    /// C_GetAttributeValue succeeds in part.
+    fileprivate var isAnswer: Bool {
+        if case .attributes = body { true } else { CK_RV(clamping: returnValue) == CKR_OK }
     }
 }

@@ -164,11 +164,14 @@ extension Library {
     // MARK: Asking for it
 
     /// The token hosts that may pass a request on, best first; those that can have the value where one goes with it.
-    func hosts(for value: SessionObject?, in view: DirectoryView) -> [Int] {
+    func hosts(for value: SessionObject?, in view: DirectoryView) throws(Refusal) -> [Int] {
         attend(view, at: network.now())
         let all = view.router.ranked(EndpointSet(first: view.routes.count))
         guard let value else { return all }
-        let able = view.able(.session(value)).intersection(view.usable)
+        var able = view.able(.session(value)).intersection(view.usable)
+        if view.masterKeyRule != .first, view.comesFromMasterKey(.session(value)) {
+            try confirm(.session(value), among: &able, session: value.owner, in: view)
+        }
         let placed = value.placements.withLock { $0 }
         let hosts = all.filter { able.contains($0) }
         return hosts.filter { placed[view.endpoints[$0].name] != nil }
@@ -186,7 +189,9 @@ extension Library {
 
     /// False for what the application has done wrong, which is wrong everywhere.
     func mayDoBetterElsewhere(_ refusal: Refusal, than host: Int, of view: DirectoryView) -> Bool {
-        if refusal == Refusal(CKR_KEY_UNEXTRACTABLE) || refusal == .keyHandle { return true }
+        if refusal == Refusal(CKR_KEY_UNEXTRACTABLE) || refusal == .keyHandle || refusal.isInferred {
+            return true
+        }
         return view.failureTables[host].classify(UInt(refusal.code))?.failureClass != .badRequest
     }
 }

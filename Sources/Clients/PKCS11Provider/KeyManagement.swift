@@ -51,11 +51,12 @@ extension Library {
     }
 
     func place(_ made: [SessionObject], _ done: Performed, of view: DirectoryView) throws(Refusal) {
-        let references = done.reply.body.objects
-        guard references.count == made.count else { throw .device }
-        for (object, reference) in zip(made, references) {
-            noteTouch(done.endpoint, of: view, by: object.owner)
-            object.placements.withLock { $0[view.endpoints[done.endpoint].name] = reference }
+        guard done.reply.body.objects.count == made.count else { throw .device }
+        for (endpoint, reply) in [(done.endpoint, done.reply)] + done.copies {
+            for (object, reference) in zip(made, reply.body.objects) {
+                noteTouch(endpoint, of: view, by: object.owner)
+                object.placements.withLock { $0[view.endpoints[endpoint].name] = reference }
+            }
         }
     }
 

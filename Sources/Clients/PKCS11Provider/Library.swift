@@ -28,6 +28,8 @@ final class Library: Sendable {
     let lateReplies = Mutex<[LateReply]>([])
     let hasLate = Atomic<Bool>(false)
     let pendingLogout = PendingLogout()
+    /// Counts the calls from which `resultChecks.sample` is drawn.
+    let sampledCalls = Atomic<UInt64>(0)
     let readKeys = ReadKeys()
     let generations = Mutex(GenerationHistory())
     let unfinished = UnfinishedRequests()

@@ -24,6 +24,26 @@ enum Notice {
                 + "in provider.conf.")
     }
 
+    private static let nextDisagreement = Atomic<Int64>(.min)
+    private static let hasSaidUnconfirmed = Atomic(false)
+
+    /// At most once a minute.
+    static func disagreement(at now: Instant) {
+        guard now.nanoseconds >= nextDisagreement.load(ordering: .relaxed) else { return }
+        nextDisagreement.store(now.nanoseconds + 60_000_000_000, ordering: .relaxed)
+        failure(
+            "HSMs returned different results for one call. Only a result that two of them agree on is used; see "
+                + "'hsmcluster status', and result.disputed in the audit log.")
+    }
+
+    /// Once in a process.
+    static func unconfirmed() {
+        guard !hasSaidUnconfirmed.exchange(true, ordering: .relaxed) else { return }
+        failure(
+            "a master key result was refused because no second HSM confirmed it, and resultChecks.masterKeys is "
+                + "'required'. See 'hsmcluster status'.")
+    }
+
     static func crashedHosts() {
         failure(
             "a call crashed the HSM's module in two token hosts and was not sent to another. Check the call's "

@@ -67,7 +67,7 @@ extension Library {
                 case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
                 case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
                     mayLogIn = false
-                case let code: throw Refusal(code)
+                default: throw Refusal(reply)
                 }
             }
         }

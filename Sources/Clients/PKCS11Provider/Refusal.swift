@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import OperationWire
 
 // Inside the provider a failed call is a thrown return value (PKCS#11 v2.40 §5.1); the exported functions
 // turn it back into a number. Typed throws keep that free of allocation.
@@ -8,7 +9,14 @@ struct Refusal: Error, Hashable {
     let code: CK_RV
     /// The request crashed a token host.
     private(set) var isCrash = false
+    /// The code blames the input for a device error, which another HSM has to confirm.
+    private(set) var isInferred = false
     init(_ code: CK_RV) { self.code = code }
+
+    init(_ reply: OperationReply) {
+        code = CK_RV(clamping: reply.returnValue)
+        isInferred = reply.isInferred
+    }
 
     static let arguments = Refusal(CKR_ARGUMENTS_BAD)
     static let parameter = Refusal(CKR_MECHANISM_PARAM_INVALID)
@@ -27,6 +35,11 @@ struct Refusal: Error, Hashable {
         refusal.isCrash = true
         return refusal
     }()
+    /// For a result that needs a second HSM and has none.
+    static var unconfirmed: Refusal {
+        Notice.unconfirmed()
+        return .device
+    }
     static let busy = Refusal(CKR_DEVICE_MEMORY)
     static let dataLength = Refusal(CKR_DATA_LEN_RANGE)
     static let unsupported = Refusal(CKR_FUNCTION_NOT_SUPPORTED)

@@ -37,6 +37,15 @@ struct Stream {
     }
 }
 
+/// Where the latest step of a stream ran.
+struct StreamStepRecord {
+    var route: Int
+    var view: DirectoryView
+    var receipt: [UInt8] = []
+
+    var hsm: String { view.table.routes[route].name.endpoint }
+}
+
 /// An operation between its C_…Init and its end.
 struct ActiveOperation {
     var function: DataFunction
@@ -52,6 +61,17 @@ struct ActiveOperation {
     var pending: PendingOutput?
     /// The routes whose token hosts crashed during one of its steps.
     var crashedRoutes: [String] = []
+    /// The HSMs that have blamed its input for a device error, once for each time.
+    var blamingHSMs: [String] = []
+    var lastStep: StreamStepRecord?
+    /// The same operation on a second HSM, if results are compared; see ComparedStreams.swift.
+    var comparison: [ActiveOperation] = []
+    var role: OperationRequest.CheckRole?
+    /// The HSMs of the streams that this one is compared with.
+    var avoidedHSMs: [String] = []
+    var isOptional = false
+    /// Output that the other stream has not confirmed yet.
+    var unreleased: [UInt8] = []
 
     var sources: [KeySource] { (key.map { [$0] } ?? []) + mechanism.sources }
 }

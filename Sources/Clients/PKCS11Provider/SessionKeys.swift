@@ -61,7 +61,9 @@ extension Library {
                 let done = try perform(
                     session: session.handle, in: view, sources: [],
                     using: FlatMechanism(mechanism: generation.mechanism),
-                    preferring: view.endpoints.firstIndex { $0.name == history.preferredHost }
+                    preferring: view.endpoints.firstIndex { $0.name == history.preferredHost }.map {
+                        EndpointSet($0)
+                    }
                 ) { _ in operation }
                 guard mayDefer, case .none = done.reply.body else { return done }
                 generations.withLock { $0.waitsUntil = $0.waitsUntil ?? now + Self.storageKeyPatience }

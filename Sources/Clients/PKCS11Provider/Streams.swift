@@ -14,39 +14,38 @@ extension Library {
     func beginStream(
         _ operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
-        try begin(&operation, excluding: EndpointSet(), with: [], &state, session)
-        try replay(&operation, session)
+        try begin(&operation, excluding: EndpointSet(), with: [], isTrial: true, &state, session)
     }
 
-    /// The next piece.
-    func streamUpdate(
-        _ operation: inout ActiveOperation, _ piece: [UInt8], _ state: inout SessionState, _ session: Session
-    ) throws(Refusal) -> [UInt8] {
-        let output = try step(&operation, &state, session) { .streamUpdate($0, piece) }
-        if let kept = operation.kept, kept.count + piece.count <= ProviderLimits.keptInputBytes {
-            operation.kept?.append(contentsOf: piece)
-        } else {
-            operation.kept = nil
-        }
-        operation.stream?.gaveOut(output)
-        return output
-    }
-
-    /// The end. The stream is gone afterwards, whatever comes of it.
-    func streamEnd(
-        _ operation: inout ActiveOperation, signature: [UInt8], _ state: inout SessionState,
+    /// One step on one stream. After the end the stream is gone, whatever comes of it.
+    func advanceStream(
+        _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        let output = try step(&operation, &state, session) { .streamEnd($0, signature: signature) }
-        operation.stream = nil
-        return output
+        switch next {
+        case .update(let piece):
+            let output = try step(&operation, &state, session) { .streamUpdate($0, piece) }
+            if let kept = operation.kept, kept.count + piece.count <= ProviderLimits.keptInputBytes {
+                operation.kept?.append(contentsOf: piece)
+            } else {
+                operation.kept = nil
+            }
+            operation.stream?.gaveOut(output)
+            return output
+        case .end(let signature):
+            let output = try step(&operation, &state, session) { .streamEnd($0, signature: signature) }
+            operation.stream = nil
+            return output
+        }
     }
 
     /// What was more than one reply holds.
-    private func rest(of stream: Stream, _ session: Session) throws(Refusal) -> [UInt8] {
+    private func rest(of stream: Stream, _ session: Session, _ receipt: inout [UInt8]) throws(Refusal)
+        -> [UInt8]
+    {
         var output: [UInt8] = []
         while true {
-            let part = try send(.streamRest(stream.number), stream, session)
+            let part = try send(.streamRest(stream.number), stream, session, &receipt)
             output += part
             if part.count < OperationLimits.dataBytes { return output }
         }
@@ -70,6 +69,7 @@ extension Library {
 
     /// Tells the endpoint that a stream is given up.
     func abandon(_ operation: ActiveOperation, _ session: Session) {
+        for second in operation.comparison { abandon(second, session) }
         guard let stream = operation.stream else { return }
         tell(.streamAbandon(stream.number), session: session.handle, to: stream.endpoint, of: stream.view)
     }
@@ -90,13 +90,22 @@ extension Library {
             do throws(Refusal) {
                 if isNew { try replay(&operation, session) }
                 if let previous, operation.stream?.hasSameOutput(as: previous) != true { break }
-                return try send(make(stream.number), stream, session)
+                var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
+                defer { operation.lastStep = record }
+                return try send(make(stream.number), stream, session, &record.receipt)
             } catch { refusal = error }
             if !isNew { previous = stream }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
                 Notice.crashedHosts()
                 throw .crash
+            }
+            if refusal.isInferred {
+                operation.stream = nil
+                operation.blamingHSMs.append(stream.view.table.routes[stream.endpoint].name.endpoint)
+                guard !operation.hasInvalidInput else { throw Refusal(refusal.code) }
+                guard operation.kept != nil else { throw .device }
+                continue
             }
             // Wrong input is wrong everywhere.
             let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
@@ -115,7 +124,9 @@ extension Library {
 
     /// Sends one request of a stream: to its endpoint only, and once, since a piece that was lost on the way
     /// back must not be taken twice.
-    private func send(_ request: Operation, _ stream: Stream, _ session: Session) throws(Refusal) -> [UInt8] {
+    private func send(_ request: Operation, _ stream: Stream, _ session: Session, _ receipt: inout [UInt8])
+        throws(Refusal) -> [UInt8]
+    {
         let end = network.now().nanoseconds + Int64(stream.view.directory.deadlineMilliseconds) * 1_000_000
         let sentAt = network.now()
         func note(_ outcome: AttemptOutcome) {
@@ -130,16 +141,17 @@ extension Library {
             throw error
         }
         if CK_RV(clamping: reply.returnValue) == CKR_BUFFER_TOO_SMALL, case .streamEnd = request {
-            return try rest(of: stream, session)
+            return try rest(of: stream, session, &receipt)
         }
         guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
             let table = stream.view.failureTables[stream.endpoint]
             if let classification = table.classify(UInt(reply.returnValue)) { note(.failure(classification)) }
-            let refusal = Refusal(CK_RV(clamping: reply.returnValue))
+            let refusal = Refusal(reply)
             // Only a token host can say that the key is gone. A module speaks of its own handle.
             throw refusal == .keyHandle && reply.origin == .module ? .objectHandle : refusal
         }
         note(.success)
+        receipt = reply.receipt
         switch reply.body {
         case .bytes(let bytes): return bytes
         case .none: return []
@@ -150,7 +162,7 @@ extension Library {
     /// Begins a stream on the best endpoint.
     private func begin(
         _ operation: inout ActiveOperation, excluding lost: EndpointSet, with extra: [KeySource],
-        _ state: inout SessionState, _ session: Session
+        isTrial: Bool = false, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
         let view = try view(&state)
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
@@ -166,8 +178,19 @@ extension Library {
             let candidates = view.router.candidates(able, afterCrashOn: position)
             if !candidates.isEmpty { excluded = view.usable.subtracting(candidates) }
         }
+        excluded = excluded.union(view.routes(toHSMs: operation.avoidedHSMs))
+        // Another HSM has to confirm an error that was blamed on the input, if there is one.
+        let blaming = view.routes(toHSMs: operation.blamingHSMs)
+        let able = own.reduce(view.usable.subtracting(excluded)) { $0.intersection(view.able($1)) }
+            .intersection(view.endpoints(with: mechanism.mechanism.type))
+        if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
+        // A trial of the initialization has no result to check.
+        let check =
+            isTrial || operation.role != nil
+            ? CallCheck(role: operation.role, isOptional: operation.isOptional) : nil
         let done = try perform(
-            session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded
+            session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,
+            check: check
         ) { references in
             .streamBegin(
                 number, function, key: hasKey ? references[0] : nil,
@@ -180,7 +203,8 @@ extension Library {
     /// Gives a new stream the input that was kept.
     private func replay(_ operation: inout ActiveOperation, _ session: Session) throws(Refusal) {
         guard let stream = operation.stream, let kept = operation.kept, !kept.isEmpty else { return }
-        let output = try send(.streamUpdate(stream.number, kept), stream, session)
+        var receipt: [UInt8] = []
+        let output = try send(.streamUpdate(stream.number, kept), stream, session, &receipt)
         operation.stream?.gaveOut(output)
     }
 
@@ -188,6 +212,23 @@ extension Library {
         for source in sources {
             guard case .session(let object) = source, object.canBeRemade else { continue }
             _ = object.placements.withLock { $0.removeValue(forKey: view.endpoints[endpoint].name) }
+        }
+    }
+}
+
+extension ActiveOperation {
+    /// How often a stream must fail on the only HSM before its input is blamed.
+    static var failuresOfBadInput: Int { 3 }
+
+    /// Whether the device errors so far show that the input is to blame.
+    var hasInvalidInput: Bool { Set(blamingHSMs).count > 1 || blamingHSMs.count >= Self.failuresOfBadInput }
+}
+
+extension DirectoryView {
+    fileprivate func routes(toHSMs names: [String]) -> EndpointSet {
+        guard !names.isEmpty else { return EndpointSet() }
+        return table.routes.indices.reduce(EndpointSet()) {
+            names.contains(table.routes[$1].name.endpoint) ? $0.union(EndpointSet($1)) : $0
         }
     }
 }

@@ -174,11 +174,15 @@ extension Library {
         let wish = UnfinishedRequests.Wish(
             request: request, value: value?.recipe.withLock { $0.fingerprint })
         let now = network.now()
-        let id =
-            unfinished.take(wish, at: now)
-            ?? RequestID(high: UInt64.random(in: 0 ... .max), low: UInt64.random(in: 0 ... .max))
         var mayBeDone = false
+        var id = Self.newRequestID()
         do throws(Refusal) {
+            if let earlier = unfinished.take(wish, at: now) {
+                (id, mayBeDone) = (earlier, true)
+                let numbers = try ask(id, request, value, in: view, &mayBeDone)
+                if try isInEffect(request, numbers) { return numbers }
+                (id, mayBeDone) = (Self.newRequestID(), false)
+            }
             return try ask(id, request, value, in: view, &mayBeDone)
         } catch {
             if mayBeDone, error == .device { unfinished.note(wish, id, at: now) }
@@ -187,6 +191,30 @@ extension Library {
                 awaitDirectory { $0.directory.keys.contains { $0.label == label } }
             }
             throw error
+        }
+    }
+
+    private static func newRequestID() -> RequestID {
+        RequestID(high: UInt64.random(in: 0 ... .max), low: UInt64.random(in: 0 ... .max))
+    }
+
+    /// Whether the outcome of an earlier request still holds. Its objects may have been destroyed or changed since.
+    private func isInEffect(_ request: ObjectRequest, _ numbers: [UInt64]) throws(Refusal) -> Bool {
+        let template: [ObjectAttribute]
+        switch request {
+        case .destroy: return true
+        // Making the change again does no harm.
+        case .change: return false
+        case .generate(let key), .keep(let key, _): template = key.template
+        case .create(let attributes): template = attributes
+        }
+        guard network.synchronize(until: network.now() + .nanoseconds(ProviderLimits.directoryLagNanoseconds))
+        else { throw .device }
+        return awaitDirectory { view in
+            guard let key = numbers.last.flatMap(view.key(number:)) else { return false }
+            return numbers.allSatisfy { view.key(number: $0) != nil }
+                && template.value(CKA.LABEL) ?? key.labelBytes == key.labelBytes
+                && template.value(CKA.ID) ?? key.identifier == key.identifier
         }
     }
 
@@ -201,7 +229,7 @@ extension Library {
         {
             end += 4 * ProviderLimits.clusterNanoseconds
         }
-        var hosts = hosts(for: value, in: view)
+        var hosts = try hosts(for: value, in: view)
         var pause = ProviderLimits.clusterPauseNanoseconds.first
         var shown: Set<Int> = []
         var remade: Set<Int> = []
@@ -279,16 +307,18 @@ extension Library {
 
     /// Waits until this machine's node has published what the cluster has done. One that lags for long does not turn
     /// what is done into a failure.
-    func awaitDirectory(_ isThere: (DirectoryView) -> Bool) {
+    @discardableResult
+    func awaitDirectory(_ isThere: (DirectoryView) -> Bool) -> Bool {
         let begin = network.now().nanoseconds
         while network.now().nanoseconds < begin + ProviderLimits.directoryLagNanoseconds {
             _ = try? updateObjects()
-            if let view = directories.view(), isThere(view) { return }
+            if let view = directories.view(), isThere(view) { return true }
             if network.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
                 network.seekNewerDirectory()
             }
             network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
         }
+        return false
     }
 
     // MARK: Public keys

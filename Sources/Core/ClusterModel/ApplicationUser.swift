@@ -95,8 +95,11 @@ package struct ApplicationActivity: Hashable, Sendable, Codable {
         package var key: OperationID
         /// Nil for a node that acts for the API.
         package var caller: ApplicationCaller?
+        /// True if the caller said that the operation repeats one on another HSM.
+        package var isCheck: Bool?
 
-        package init(key: OperationID, caller: ApplicationCaller?) {
+        package init(key: OperationID, caller: ApplicationCaller?, isCheck: Bool = false) {
+            self.isCheck = isCheck ? true : nil
             self.key = key
             self.caller = caller
         }
@@ -107,6 +110,7 @@ package struct ApplicationActivity: Hashable, Sendable, Codable {
     package var failedLogins: [ApplicationCaller: Int] = [:]
     /// A provider without support for partitions is logged in.
     package var hasOlderProvider = false
+    package var results: [ResultReport]?
 
     package init() {}
 }

@@ -12,12 +12,14 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case describeForeign(ForeignObject, challenge: [UInt8])
     /// Copy another application's key to a replica on the same token.
     case adoptObject(ObjectSpecification, from: ForeignKey)
+    /// Compute published test vectors with a temporary key.
+    case testVectors
 
     package var mayHaveEffect: Bool {
         switch self {
         case .qualify(let usesTokenObjects): usesTokenObjects
         case .adoptObject: true
-        case .inventory, .packageRandomKey, .listForeign, .describeForeign: false
+        case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors: false
         }
     }
 
@@ -28,6 +30,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .packageRandomKey: "generate"
         case .describeForeign: "examine"
         case .adoptObject: "adopt"
+        case .testVectors: "known-answer test"
         }
     }
 
@@ -35,7 +38,8 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         switch (self, reply) {
         case (.qualify, .hsm(.qualified)), (.inventory, .hsm(.inventory)), (.packageRandomKey, .packaged),
             (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
-            (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made):
+            (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made),
+            (.testVectors, .hsm(.wrongFunctions)):
             true
         default: false
         }
@@ -49,6 +53,8 @@ package enum HSMReply: Hashable, Sendable, Codable {
     case foreignKey(ApplicationKey, KeyProof, isExtractable: Bool)
     /// A certificate or public key.
     case publicObject([ObjectAttribute])
+    /// The functions whose results differ from the test vectors.
+    case wrongFunctions([String])
 }
 
 /// A token object of another application.

@@ -9,4 +9,24 @@ package enum SHA256 {
         CSHA256_hash(bytes, bytes.count, &digest)
         return digest
     }
+
+    /// Hashes data that arrives in pieces.
+    package struct Hasher: Sendable {
+        private var context = SHA256_CTX()
+        private var length = 0
+
+        package init() { CSHA256_begin(&context) }
+
+        package mutating func add(_ bytes: [UInt8]) {
+            CSHA256_add(&context, bytes, bytes.count)
+            length += bytes.count
+        }
+
+        /// Of the data so far.
+        package var digest: ResultDigest {
+            var hash = [UInt8](repeating: 0, count: 32)
+            CSHA256_peek(context, &hash)
+            return ResultDigest(length: length, hash: hash)
+        }
+    }
 }

@@ -8,12 +8,14 @@ extension EndpointBoard {
     func advance(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         if case .fail(let failure) = call.pending { return .fail(failure) }
         guard now < call.deadline else { return giveUpLate(&call, at: now) }
+        if let end = call.patienceEnds, now >= end { return giveUpConfirmation(&call, at: now) }
         switch call.pending {
         case .retry(let position): return send(&call, to: position, reopening: false, at: now)
         case .reopen(let position): return send(&call, to: position, reopening: true, at: now)
         case .nothing, .fail: break
         }
-        return call.isWaiting ? whileWaiting(&call, at: now) : afterNothing(&call, at: now)
+        guard call.isWaiting else { return afterNothing(&call, at: now) }
+        return abandonSurplus(&call, at: now) ?? widen(&call, at: now) ?? whileWaiting(&call, at: now)
     }
 
     private func giveUpLate(_ call: inout RoutedCall, at now: Instant) -> CallStep {
@@ -24,8 +26,9 @@ extension EndpointBoard {
         return .fail(failure)
     }
 
-    private func able(_ call: RoutedCall) -> EndpointSet {
-        call.eligible.intersection(EndpointSet(first: count)).subtracting(call.unsuitable)
+    func able(_ call: RoutedCall) -> EndpointSet {
+        call.eligible.intersection(EndpointSet(first: count)).subtracting(
+            call.unsuitable.union(call.excluded))
     }
 
     /// Nothing is under way: choose somebody, wait for room, begin another round, or give up.
@@ -50,7 +53,7 @@ extension EndpointBoard {
         return wait(call, until: now.nanoseconds + RouterSettings.roomPause.lowerBound)
     }
 
-    private func preference(
+    func preference(
         _ call: RoutedCall, _ candidates: EndpointSet, _ age: Int64, at now: Instant
     ) -> Choice {
         let candidates = age >= settings.hedgeNanoseconds ? independent(candidates, of: call) : candidates
@@ -79,7 +82,7 @@ extension EndpointBoard {
         let mayChange =
             call.hasPassingFailure
             || last.failureClass == .staleSession && call.round < RouterSettings.staleRounds
-        guard mayChange, call.round + 1 < call.rounds else {
+        guard mayChange, call.hasRoundsLeft else {
             call.pending = .fail(.allFailed(last: last))
             return .fail(.allFailed(last: last))
         }
@@ -96,7 +99,7 @@ extension EndpointBoard {
         let candidates = avoiding(call.crashedDevices, among: able(call).subtracting(call.failed))
             .subtracting(call.inFlight)
         guard !candidates.isEmpty else {
-            guard call.hasPassingFailure, call.round + 1 < call.rounds else {
+            guard call.hasPassingFailure, call.hasRoundsLeft else {
                 return wait(call, until: call.deadline.nanoseconds)
             }
             // What is in flight may never be answered, and a route that failed a moment ago may work by now.
@@ -134,7 +137,7 @@ extension EndpointBoard {
         return true
     }
 
-    private func begin(
+    func begin(
         _ call: inout RoutedCall, on position: Int, _ outstanding: Int, isHedge: Bool, at now: Instant
     ) -> CallStep {
         let attempt = Attempt(endpoint: position, sentAt: now, position: outstanding, isHedge: isHedge)
@@ -164,7 +167,7 @@ extension EndpointBoard {
     }
 
     private func wait(_ call: RoutedCall, until: Int64) -> CallStep {
-        .wait(until: Instant(nanoseconds: min(until, call.deadline.nanoseconds)))
+        .wait(until: min(Instant(nanoseconds: until), call.deadline, call.patienceEnds ?? call.deadline))
     }
 
     // MARK: Answers
@@ -196,8 +199,7 @@ extension EndpointBoard {
 
     private func noteCrash(_ call: inout RoutedCall, on position: Int) {
         call.crashes += 1
-        call.crashedDevices = call.crashedDevices.union(endpoints[position].sameDevice).union(
-            EndpointSet(position))
+        call.crashedDevices = call.crashedDevices.union(device(at: position))
         if call.crashes >= RoutedCall.crashLimit { call.pending = .fail(.crashedHosts) }
     }
 
@@ -224,7 +226,7 @@ extension EndpointBoard {
             // With another one under way there is nothing to gain from a second try here.
             // The exception is a session that was never set up: a route's first use always needs a login.
             let isStale = disposition == .reopenSession
-            guard !call.isWaiting || isStale && attempt.isHedge else {
+            guard deviceCount(call.inFlight) < call.width || isStale && attempt.isHedge else {
                 return call.failed.insert(attempt.endpoint)
             }
             call.pending = isStale ? .reopen(attempt.endpoint) : .retry(attempt.endpoint)

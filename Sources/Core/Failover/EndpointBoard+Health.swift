@@ -16,6 +16,10 @@ extension EndpointBoard {
             noteAnswer(attempt, isSuccess: false, at: now)
         case .notDelivered, .crashed:
             noteFailure(position, isGone: true, answers: false, at: now)
+            // A connection attempt has timed out.
+            if now.nanoseconds - attempt.sentAt.nanoseconds >= settings.hedgeNanoseconds {
+                change(position) { $0.silentAt = now }
+            }
         case .failure(let classification):
             switch classification.failureClass {
             case .capacity:
@@ -120,13 +124,15 @@ extension EndpointBoard {
         return nil
     }
 
-    /// Endpoints that any call may go to.
+    /// The HSMs that any call may go to.
     private var wellCount: Int {
-        (0..<count).count { score(of: $0).isWell }
+        deviceCount(
+            (0..<count).reduce(EndpointSet()) { score(of: $1).isWell ? $0.union(EndpointSet($1)) : $0 })
     }
 
     func landProbe(_ position: Int, succeededIn response: Int64?, at now: Instant) {
         guard (0..<count).contains(position), isEjected(position) else { return }
+        change(position) { $0.noteProbe(isAnswered: response != nil, at: now, settings) }
         if let response { return cure(position, response: response, at: now) }
         change(position) { state in
             if case .halfOpen = state.standing(at: now) { state.probeFailed(at: now, settings) }

@@ -114,6 +114,9 @@ final class EndpointCell: Sendable {
     let busyUntil = Atomic<Int64>(.min)
     let halfOpenAt = Atomic<Int64>(EndpointScore.available)
     let outSince = Atomic<Int64>(.min)
+    let silentAt = Atomic<Int64>(.min)
+    /// Its HSM was outvoted, and is not used before this time.
+    let distrustedUntil = Atomic<Int64>(.min)
     private let state: Mutex<EndpointState>
 
     init(_ endpoint: RouterEndpoint) {
@@ -146,6 +149,7 @@ final class EndpointCell: Sendable {
         halfOpenAt.store(
             state.halfOpenAt?.nanoseconds ?? EndpointScore.available, ordering: .relaxed)
         outSince.store(state.outSince, ordering: .relaxed)
+        silentAt.store(state.silentAt?.nanoseconds ?? .min, ordering: .relaxed)
     }
 }
 

@@ -51,6 +51,8 @@ package struct EndpointState: Hashable, Sendable {
     /// How many of its failures counted against it.
     package private(set) var failures: UInt64 = 0
 
+    /// When a call or a probe last waited for it in vain; nil if it has answered since.
+    var silentAt: Instant?
     private var configuredLimit: Int
     private var ejectedUntil: Instant?
     /// When it last gave a reason to be out.
@@ -109,7 +111,7 @@ package struct EndpointState: Hashable, Sendable {
         _ isSuccess: Bool, response: Int64, position: Int, at now: Instant
     ) {
         sample(response, position)
-        answeredAt = now
+        (answeredAt, silentAt) = (now, nil)
         consecutiveFailures = 0
         window.add(isFailure: false, at: now)
         forgive(at: now)
@@ -143,7 +145,7 @@ package struct EndpointState: Hashable, Sendable {
     package mutating func failed(
         isGone: Bool, answers: Bool, at now: Instant, _ settings: RouterSettings
     ) -> EjectionReason? {
-        if answers { answeredAt = now }
+        if answers { (answeredAt, silentAt) = (now, nil) }
         failures &+= 1
         consecutiveFailures += 1
         window.add(isFailure: true, at: now)
@@ -186,6 +188,12 @@ package struct EndpointState: Hashable, Sendable {
     private func isSlow(_ response: Int64, _ median: Int64, _ settings: RouterSettings) -> Bool {
         response > median &* Int64(settings.slownessFactor)
             && response - median > settings.slownessFloorNanoseconds
+    }
+
+    /// A probe that fails at once shows a route that costs a call no time.
+    mutating func noteProbe(isAnswered: Bool, at now: Instant, _ settings: RouterSettings) {
+        let waited = probeAt.map { now.nanoseconds - $0.nanoseconds } ?? 0
+        if isAnswered { silentAt = nil } else if waited >= settings.hedgeNanoseconds { silentAt = now }
     }
 
     // MARK: Out and back in

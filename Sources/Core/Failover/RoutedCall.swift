@@ -61,6 +61,10 @@ package enum CallFailure: Hashable, Sendable {
     case unsuitable
     /// The request has crashed `RoutedCall.crashLimit` token hosts.
     case crashedHosts
+    /// HSMs have returned different results, and no two agree.
+    case disagreement
+    /// A second HSM must confirm the result, and none has.
+    case unconfirmed
 }
 
 /// What an answer means for the call.
@@ -110,6 +114,14 @@ package struct RoutedCall: Sendable {
     var hasPassingFailure = false
     /// The one repetition there is used up.
     var repeated = EndpointSet()
+    /// How many different HSMs should have the request at once.
+    var width = 1
+    /// Routes whose answers would not count, such as those to an HSM that has answered.
+    var excluded = EndpointSet()
+    /// Set once the call can end without a further answer. It then begins no new round.
+    var patienceEnds: Instant?
+    /// Whether routes that outlast this patience count as silent.
+    var marksSilence = true
     var hedgeAt: Int64 = 0
     var round = 0
     var roundStartsAt: Int64 = 0
@@ -158,6 +170,9 @@ package struct RoutedCall: Sendable {
         attempts += 1
         if attempt.isHedge { hedges += 1 }
     }
+
+    /// Whether the endpoints that have failed may be tried again.
+    var hasRoundsLeft: Bool { round + 1 < rounds && patienceEnds == nil }
 
     /// Makes the endpoints that have failed eligible again.
     mutating func beginRound() {

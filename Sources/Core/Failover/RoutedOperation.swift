@@ -1,4 +1,5 @@
 import ClusterModel
+import OperationWire
 
 // The one way to drive the router. Who does it differs only in how it waits: an application's thread in the PKCS#11
 // library, a task in a node.
@@ -15,21 +16,31 @@ package struct RoutedOperation<Flight> {
         case wait(until: Instant)
         /// Nobody waits for this one's answer any more.
         case letGo(Flight, from: Int)
+        /// The answer at this position of `vote.answers` is the result.
+        case accept(Int)
         /// It has failed.
         case fail(CallFailure)
     }
 
     /// What is on its way: at most one at each endpoint.
     package private(set) var flights: [(endpoint: Int, flight: Flight)] = []
+    package private(set) var vote: ResultVote
     private let router: Router
     private var call: RoutedCall
+    /// The HSMs that disagreed have been asked a second time.
+    private var isRepeated = false
+    /// The route whose request counts as the use of the key.
+    private var original: Int?
 
     /// An operation of which nothing is sent yet.
     /// - Parameters:
     ///   - call: As the router has begun it.
-    package init(_ call: RoutedCall, by router: Router) {
+    package init(_ call: RoutedCall, by router: Router, rule: ResultVote.Rule = .first) {
         self.call = call
         self.router = router
+        vote = ResultVote(rule)
+        self.call.width = vote.missing
+        self.call.marksSilence = rule != .sampled
     }
 
     /// When it must have ended.
@@ -42,8 +53,10 @@ package struct RoutedOperation<Flight> {
 
     package mutating func next(at now: Instant) -> Step {
         while true {
+            if call.width == 0, let best = vote.best { return .accept(best) }
             switch router.next(&call, at: now) {
-            case .send(let attempt, _): return .send(to: attempt.endpoint, isReopened: false)
+            // A session key may have been derived wrongly.
+            case .send(let attempt, _): return .send(to: attempt.endpoint, isReopened: isRepeated)
             case .reopenAndSend(let attempt, _): return .send(to: attempt.endpoint, isReopened: true)
             case .wait(let until): return .wait(until: until)
             case .abandon(let attempt):
@@ -51,9 +64,58 @@ package struct RoutedOperation<Flight> {
                     continue
                 }
                 return .letGo(flights.remove(at: position).flight, from: attempt.endpoint)
-            case .fail(let failure): return .fail(failure)
+            case .fail(let failure):
+                if let step = conclude(after: failure, at: now) { return step }
             }
         }
+    }
+
+    /// Decides with the answers so far, since no further HSM has one. Nil if the call goes on.
+    private mutating func conclude(after failure: CallFailure, at now: Instant) -> Step? {
+        guard let best = vote.best else { return .fail(failure) }
+        if case .rejected = failure { return .fail(failure) }
+        if vote.isDisputed {
+            guard !isRepeated, failure != .crashedHosts, now < call.deadline else {
+                return .fail(.disagreement)
+            }
+            // An HSM with an intermittent fault may now agree with the other.
+            isRepeated = true
+            (call.width, call.excluded, call.pending) = (2, EndpointSet(), .nothing)
+            makeOptional(at: now)
+            return nil
+        }
+        guard vote.hasOnlyAbstentions else {
+            return vote.rule == .required ? .fail(.unconfirmed) : .accept(best)
+        }
+        // The HSM that has not answered in time may have a result.
+        if case .deadlineExceeded = failure { return .fail(failure) }
+        return .accept(best)
+    }
+
+    /// Limits the wait for further answers, because the caller can do without them.
+    package mutating func makeOptional(at now: Instant) {
+        let hedges = vote.rule == .sampled ? 1 : RouterSettings.confirmationHedges
+        router.board.limit(&call, to: router.settings.hedgeAfter * hedges, at: now)
+    }
+
+    /// Records an HSM's answer, which `next` then weighs against the others.
+    package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
+        ended(on: endpoint, ballot == .abstention ? .unsuitable : .success, at: now)
+        vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
+        call.width = vote.missing
+        guard call.width > 0 else { return router.board.distrust(vote.outvoted, at: now) }
+        call.excluded = call.excluded.union(router.device(at: endpoint))
+        if vote.rule != .required || vote.isDisputed || vote.hasOnlyAbstentions { makeOptional(at: now) }
+    }
+
+    /// The role of a request to this route; nil if the call needs one answer only.
+    package mutating func checkRole(on endpoint: Int) -> OperationRequest.CheckRole? {
+        guard vote.rule != .first else { return nil }
+        let isPending = original.map { route in
+            call.inFlight.contains(route) || vote.answers.contains { $0.route == route }
+        }
+        if isPending != true { original = endpoint }
+        return original == endpoint && !isRepeated ? .original : .repetition
     }
 
     package mutating func sent(_ flight: Flight, to endpoint: Int) {

@@ -7,7 +7,7 @@ internal import Synchronization
 /// Chooses the endpoint of every operation and learns from what came of it. Safe to use from any number of
 /// threads.
 package final class Router: Sendable {
-    private let board: EndpointBoard
+    let board: EndpointBoard
 
     /// A router for these endpoints.
     /// - Parameters:
@@ -25,6 +25,8 @@ package final class Router: Sendable {
                 return EndpointCell(endpoint)
             }
             known.change { $0.configure(concurrencyLimit: endpoint.concurrencyLimit) }
+            // From now on an operator decides when the HSM is used again.
+            if !endpoint.isInService { known.distrustedUntil.store(.min, ordering: .relaxed) }
             return known
         }
         board = EndpointBoard(
@@ -86,6 +88,12 @@ package final class Router: Sendable {
         return costs.reduce(EndpointSet()) { $1.cost == lowest ? $0.union(EndpointSet($1.position)) : $0 }
     }
 
+    /// All routes to the HSM at this position.
+    package func device(at position: Int) -> EndpointSet { board.device(at: position) }
+
+    /// The number of different HSMs behind these routes.
+    package func deviceCount(_ routes: EndpointSet) -> Int { board.deviceCount(routes) }
+
     /// Where a request that is not routed as a call may go after it has crashed the token host at `position`.
     package func candidates(_ candidates: EndpointSet, afterCrashOn position: Int) -> EndpointSet {
         board.avoiding(endpoints[position].sameDevice, among: candidates.subtracting(EndpointSet(position)))
@@ -105,7 +113,7 @@ package final class Router: Sendable {
         eligible: EndpointSet = .all, deadline: Instant? = nil, rounds: Int? = nil, at now: Instant
     ) -> RoutedCall {
         RoutedCall(
-            eligible: eligible,
+            eligible: eligible.subtracting(board.distrusted(at: now)),
             deadline: deadline ?? Instant(nanoseconds: now.nanoseconds + settings.deadlineNanoseconds),
             rounds: rounds ?? settings.rounds, turn: board.turns.present(at: now.nanoseconds), begunAt: now)
     }

@@ -94,9 +94,15 @@ package struct RouterSettings: Hashable, Sendable {
 
     /// The window over which failures are counted.
     static let windowNanoseconds: Int64 = 10_000_000_000
-    /// While fewer than two endpoints are well, the others are probed so soon after a failure, however long they are
+    /// While fewer than two HSMs are well, the others are probed so soon after a failure, however long they are
     /// out.
     static let urgentPauseNanoseconds: Int64 = 250_000_000
+    /// How many hedge times a call waits for the HSM that is to confirm its result.
+    static let confirmationHedges: Int64 = 4
+    /// For this long after a route was found silent, calls do not wait for its confirmation.
+    static let silenceNanoseconds: Int64 = 3_000_000_000
+    /// How long an outvoted HSM is avoided if the cluster does not take it out of service, as without a quorum.
+    static let distrustNanoseconds: Int64 = 60_000_000_000
     /// A well-behaved endpoint is forgiven one ejection after so long.
     static let forgivenessNanoseconds: Int64 = 30_000_000_000
     /// The first pause after a busy answer; doubled with each that follows, up to `longestBusyPause`.

@@ -60,6 +60,7 @@ extension Catalog {
         guard endpoint.withdrawal != nil else { return .done }
         if let definition = endpoint.definition { try refuseTaken(definition, for: name) }
         endpoint.withdrawal = nil
+        endpoint.fault = nil
         endpoint.reason = nil
         store(endpoint, &changes)
         return .done

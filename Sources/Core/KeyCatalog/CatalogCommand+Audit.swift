@@ -75,7 +75,8 @@ extension Catalog {
 
     private func isNotable(_ command: CatalogCommand) -> Bool {
         switch command {
-        case .enrolEndpoint, .switchKeyStore, .abandonKeyStore, .destroyOrphan, .removeDuplicates, .access:
+        case .enrolEndpoint, .switchKeyStore, .abandonKeyStore, .destroyOrphan, .removeDuplicates, .access,
+            .hsm(.recordFault):
             true
         case .activateKey(let operation, _, _), .failKey(let operation, _), .dropReplica(let operation, _, _):
             keys[operation].map { $0.application == nil } ?? false

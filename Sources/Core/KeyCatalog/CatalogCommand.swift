@@ -157,6 +157,7 @@ extension CatalogCommand {
         case .topology: TopologyCommand.version
         case .migrate: 11
         case .recovery(let command, _): command.version
+        case .hsm(.recordFault), .hsm(.recordChecks): HSMCommand.resultsVersion
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,

@@ -11,8 +11,13 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case restoreUses(OperationID, KeyUsage)
     /// Take over another application's key.
     case adoptObject(ApplicationKey, ObjectOrder, ManagedKey.AdoptedFrom, keyCheckValue: String)
+    /// Take an HSM out of service because it has computed a wrong result.
+    case recordFault(EndpointName, EndpointFault)
+    case recordChecks(EndpointName, ResultCheckRecord)
 
     package static let version: UInt64 = 11
+    /// The version that has added result checks.
+    package static let resultsVersion: UInt64 = 13
 }
 
 /// The part of a qualification that the catalog keeps.
@@ -68,6 +73,11 @@ extension Catalog {
             endpoint.verification = verification
             endpoint.verification?.copyProblem = verification.copyProblem.map(cut)
             store(endpoint, &changes)
+        case .recordFault(let name, let fault): try record(fault, of: name, &changes)
+        case .recordChecks(let name, let record):
+            var endpoint = try presentEndpoint(name)
+            endpoint.resultChecks = record
+            store(endpoint, &changes)
         case .restoreUses(let operation, let uses):
             guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
             else {
@@ -109,7 +119,8 @@ extension Catalog {
                 names.map(\.rawValue).joined(separator: ", ") + ": "
                     + (store.map { "shared store \($0)" } ?? "independent")
             )
-        case .recordVerification(let name, _): ("endpoint.verify", "\(name)")
+        case .recordVerification(let name, _), .recordChecks(let name, _): ("endpoint.verify", "\(name)")
+        case .recordFault(let name, let fault): ("endpoint.fault", "\(name): \(fault.summary)")
         case .restoreUses(let operation, let uses):
             ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")
         // Labels need not be unique, and an approval is bound to this text.

@@ -80,6 +80,9 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     /// An endpoint whose key store it was found to share.
     package var sameStoreAs: EndpointName?
     package var verification: ReplicaVerification?
+    /// Set while it is drained because it has computed wrong results.
+    package var fault: EndpointFault?
+    package var resultChecks: ResultCheckRecord?
 
     /// How an operator took an endpoint out.
     package enum Withdrawal: String, Hashable, Sendable, Codable {

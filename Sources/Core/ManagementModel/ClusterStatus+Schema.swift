@@ -55,11 +55,14 @@ extension EndpointStatus: DocumentedType {
         .member("sharedStore", "The vendor-replicated key store that it is a path to."),
         .member("masterKeysVerifiedAt", "When all master key replicas were last found.", .dateTime),
         .member("allKeysVerifiedAt", "When all replicas were last found.", .dateTime),
+        .member("knownAnswerTestPassedAt", "When it last passed a routine known-answer test.", .dateTime),
+        .member("uncheckedResults", "Its master key results that no second HSM has confirmed."),
+        .member("lastUncheckedAt", "When the last of those was reported.", .dateTime),
         .member(
             "state", "The state. Newer nodes may return other values.",
             .examples([
                 "in service", "out of service", "unreachable", "credential error", "starting", "zeroized",
-                "swapped", "receiving keys", "drained", "removed",
+                "swapped", "receiving keys", "drained", "faulty", "removed",
             ])),
         .member("inService", "Whether it is in service in the cluster's view."),
         .member("error", "Why it is not in service."),

@@ -235,6 +235,10 @@ package struct EndpointStatus: Hashable, Sendable, Codable {
     /// When all master key replicas, and all replicas, were last found on it.
     package var masterKeysVerifiedAt: String?
     package var allKeysVerifiedAt: String?
+    package var fault: EndpointFaultStatus?
+    package var knownAnswerTestPassedAt: String?
+    package var uncheckedResults: UInt64?
+    package var lastUncheckedAt: String?
     /// The nodes that are configured to open it.
     package var nodes: [NodeID]?
     /// The nodes through which the answering node can call it now, shortest route first.

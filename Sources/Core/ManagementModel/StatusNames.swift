@@ -72,6 +72,8 @@ package struct EndpointState: RawRepresentable, Hashable, Sendable, Codable, Cus
     package static let receivingKeys = EndpointState(rawValue: "receiving keys")
     /// Taken out of service by an operator.
     package static let drained = EndpointState(rawValue: "drained")
+    /// Taken out of service for wrong results, until an operator enables it.
+    package static let faulty = EndpointState(rawValue: "faulty")
     /// Taken out of the cluster by an operator.
     package static let removed = EndpointState(rawValue: "removed")
     package var description: String { rawValue }

@@ -1,3 +1,5 @@
+import ClusterModel
+
 // The way back from the text that `Timestamp.text` makes, for who checks the audit.
 
 extension Timestamp {

@@ -131,6 +131,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     /// A read barrier: returns an index that includes everything committed before the request. A local client gets it
     /// once this node has applied that index, unless the node's catalog is stalled.
     case confirmRead
+    /// Tell the leader what this node and its token hosts have observed about the results of HSMs.
+    case reportResults([ResultReport])
 
     /// The parameters of `importKey`. The key is in it only wrapped, for each endpoint that may receive it.
     package struct ImportKey: Hashable, Sendable, Codable {

@@ -55,6 +55,8 @@ extension Node {
         leading?.custody.hasOlderNodes = hasOlderNodes
         let supportsSafeguards = membersSupportSafeguards
         leading?.custody.recovery.supportsSafeguards = supportsSafeguards
+        let recordsResults = members(olderThan: HSMCommand.resultsVersion).isEmpty
+        leading?.custody.recordsResults = recordsResults
         establishIdentity()
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }

@@ -137,7 +137,7 @@ extension Node {
             .adoptKey where leading?.isReady != true:
             bounce(ticket)
         case .generateKey, .importKey, .importFactoryKey, .importObject, .objects, .sealKey, .sealFactoryKey,
-            .adoptKey:
+            .adoptKey, .reportResults:
             stepCustody(
                 .asked(
                     request,

@@ -61,6 +61,8 @@ package struct NodeSettings: Sendable {
     package var originPatience = Duration.seconds(4)
     /// The time between two scans of an endpoint by the reconciler.
     package var reconcilePeriod = Duration.seconds(10)
+    /// The time between two known-answer tests of an endpoint.
+    package var knownAnswerPeriod = Duration.seconds(300)
     /// How long an endpoint must be unusable for every live node before the view takes it out.
     package var serviceGrace = Duration.seconds(3)
     /// How long an unanswered permission to try a PIN stands.

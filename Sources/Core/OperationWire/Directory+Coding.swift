@@ -39,6 +39,7 @@ extension Directory {
             body.write(mechanism.flags)
         }
         var keys = keys
+        if let resultChecks { keys.append(Key(carrying: resultChecks)) }
         if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
         if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
@@ -112,6 +113,8 @@ extension Directory {
             slots = try last.slots()
             keys.removeLast()
         }
+        resultChecks = keys.last?.carriedChecks
+        if resultChecks != nil { keys.removeLast() }
     }
 
     /// The epoch of an encoded directory, without decoding the rest; 0 if the bytes are too few.

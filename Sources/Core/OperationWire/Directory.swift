@@ -33,6 +33,8 @@ package struct Directory: Hashable, Sendable {
     package var topology: RouteTopology?
     /// Includes the default partition only if its private objects are omitted from `keys`.
     package var slots: [Slot] = []
+    /// Nil in the directory of an older node, whose cluster checks no results.
+    package var resultChecks: ResultChecks?
 
     /// A mechanism that some endpoints have, with the widest key sizes and all flags.
     package struct Offer: Hashable, Sendable {

@@ -12,6 +12,10 @@ extension CKA {
     package static let stateRule: UInt64 = 0x8000_F003
     /// In a key's rules: it is destroyed, and listed only because session keys that were made from it stay restricted.
     package static let destroyedRule: UInt64 = 0x8000_F004
+    /// In the rules of an application key: its results are checked as those of a master key.
+    package static let checkedRule: UInt64 = 0x8000_F005
+    /// In a private key's rules: the part of its public key that the HSM does not store.
+    package static let publicValueRule: UInt64 = 0x8000_F006
 }
 
 extension [ObjectAttribute] {
@@ -30,6 +34,7 @@ extension [ObjectAttribute] {
 extension KeyPolicy {
     private static let guardedPrefix = Array("key rules, version 2:".utf8)
     private static let packagesIdentifier = Array("session key packages".utf8)
+    private static let checksIdentifier = Array("result checks".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
     func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
@@ -41,7 +46,7 @@ extension KeyPolicy {
         return isGuarded ? Self.guardedPrefix + identifier : identifier
     }
 
-    /// `keys`, `packagesValidSince` and `access` as the file stores them.
+    /// `keys`, `packagesValidSince`, `resultChecks` and `access` as the file stores them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
         var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
         if packagesValidSince > 0 {
@@ -51,6 +56,7 @@ extension KeyPolicy {
                     [ObjectAttribute(CKA.stateRule, number: packagesValidSince)]
                 ))
         }
+        if let resultChecks { entries.append((Self.checksIdentifier, resultChecks.attributes)) }
         let size = ApplicationObjectLimits.objectBytes
         for start in stride(from: 0, to: access.count, by: size) {
             entries.append(
@@ -66,6 +72,8 @@ extension KeyPolicy {
     mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) {
         if let part = rules.value(CKA.VALUE) {
             access += part
+        } else if identifier == Self.checksIdentifier {
+            resultChecks = ResultChecks(rules)
         } else if identifier == Self.packagesIdentifier {
             packagesValidSince = rules.number(CKA.stateRule) ?? .max
         } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {

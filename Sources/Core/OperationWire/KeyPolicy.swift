@@ -42,6 +42,8 @@ package struct KeyPolicy: Hashable, Sendable {
     package var storageKeyRequest: RequestID?
     /// `ApplicationAccess` in CBOR; empty if node.yaml alone decides who may log in.
     package var access: [UInt8] = []
+    /// Nil in the policy of an older node.
+    package var resultChecks: ResultChecks?
 
     package init() {}
 

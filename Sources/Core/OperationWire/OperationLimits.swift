@@ -27,6 +27,8 @@ package enum OperationLimits {
     package static let passwordBytes = 1_024
     /// The maximum size of a session key package.
     package static let packageBytes = 32_768
+    /// The maximum size of a result's receipt.
+    package static let receiptBytes = 256
     /// The most handles in one reply.
     package static let handles = 16
     /// The most cards' keys that are derived in one request.

@@ -76,6 +76,8 @@ package struct OperationReply: Hashable, Sendable {
     package var origin: Origin
     /// What else there is.
     package var body: Body
+    /// Lets the token host vouch for the result later. Only in a reply to a request with a check role.
+    package var receipt: [UInt8] = []
 
     package init(number: UInt64, returnValue: UInt64, origin: Origin = .module, body: Body = .none) {
         self.number = number
@@ -90,10 +92,16 @@ package struct OperationReply: Hashable, Sendable {
 
     package var isCrashNotice: Bool { number == .max && self == Self.crashNotice }
 
+    /// The return value blames the input, but the module reported a device error, which is in the body. Older
+    /// providers ignore the body of an error.
+    package var isInferred: Bool {
+        if case .number = body { returnValue != CKR.OK } else { false }
+    }
+
     /// The reply as bytes.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
     package func encode() throws(WireError) -> [UInt8] {
-        var writer = ByteWriter(capacity: sizeEstimate)
+        var writer = ByteWriter(capacity: sizeEstimate + receipt.count)
         writer.write(OperationRequest.version)
         writer.write(number)
         writer.write(returnValue)
@@ -136,6 +144,8 @@ package struct OperationReply: Hashable, Sendable {
                 writer.write(sealed)
             }
         }
+        guard receipt.count <= OperationLimits.receiptBytes else { throw .tooLarge }
+        if !receipt.isEmpty { writer.write(receipt) }
         guard writer.bytes.count <= OperationLimits.messageBytes else { throw .tooLarge }
         return writer.bytes
     }
@@ -182,6 +192,9 @@ package struct OperationReply: Hashable, Sendable {
             }
             body = .packaged(handles, incarnation: incarnation, packages: packages)
         case let tag: throw .unknownTag(UInt64(tag))
+        }
+        if reader.remaining > 4 {
+            receipt = try reader.bytes(limit: OperationLimits.receiptBytes)
         }
         try reader.end()
     }

@@ -6,6 +6,9 @@ import ClusterModel
 extension OperationRequest {
     /// The first byte of every request and reply.
     package static let version: UInt8 = 1
+    /// The check role is in the highest bits of the output limit, where older token hosts ignore it.
+    private static let roleShift: UInt32 = 30
+    private static let limitMask: UInt32 = 1 << roleShift - 1
 
     /// The request as bytes, in one buffer that is set aside at once: the caller wipes it after use.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
@@ -15,7 +18,7 @@ extension OperationRequest {
         writer.write(number)
         writer.write(session)
         writer.write(deadlineMilliseconds)
-        writer.write(outputLimit)
+        writer.write(min(outputLimit, Self.limitMask) | (check?.rawValue ?? 0) << Self.roleShift)
         try operation.encode(into: &writer)
         guard writer.bytes.count <= OperationLimits.messageBytes else { throw .tooLarge }
         return writer.bytes
@@ -30,7 +33,10 @@ extension OperationRequest {
         number = try reader.uint64()
         session = try reader.uint64()
         deadlineMilliseconds = try reader.uint32()
-        outputLimit = try reader.uint32()
+        let limitAndRole = try reader.uint32()
+        outputLimit = limitAndRole & Self.limitMask
+        check = CheckRole(rawValue: limitAndRole >> Self.roleShift)
+        guard check != nil || limitAndRole == outputLimit else { throw .tooLarge }
         operation = try Operation(from: &reader)
         try reader.end()
     }
@@ -68,6 +74,7 @@ private enum Tag: UInt8 {
     case diversify
     case generatePackaged, restore, sealData, openData
     case listObjects
+    case fingerprint, reportResult
 }
 
 extension Operation {
@@ -219,6 +226,13 @@ extension Operation {
             tag(.listObjects)
             writer.write(page)
         case .clients: tag(.clients)
+        case .fingerprint(let reference):
+            tag(.fingerprint)
+            try reference.encode(into: &writer)
+        case .reportResult(let receipt, let isDisputed):
+            tag(.reportResult)
+            try data(receipt, limit: OperationLimits.receiptBytes)
+            writer.write(isDisputed)
         case .diversify(let identity, let algorithm, let requests, let reveals):
             guard requests.count <= OperationLimits.derivations else { throw .tooLarge }
             // Token hosts outlive an upgrade of their node, and earlier ones know only this form.
@@ -332,6 +346,10 @@ extension Operation {
         case .openData: self = .openData(try reader.bytes(limit: OperationLimits.attributeBytes))
         case .listObjects: self = .listObjects(page: try reader.uint32())
         case .clients: self = .clients
+        case .fingerprint: self = .fingerprint(try ObjectReference(from: &reader))
+        case .reportResult:
+            let receipt = try reader.bytes(limit: OperationLimits.receiptBytes)
+            self = .reportResult(receipt: receipt, isDisputed: try reader.bool())
         case .diversifyOne, .diversify:
             let identity = try reader.bytes(limit: OperationLimits.identifierBytes)
             guard let algorithm = KeyAlgorithm(rawValue: try reader.text(limit: 64)) else {

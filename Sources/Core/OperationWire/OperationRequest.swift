@@ -110,10 +110,21 @@ package enum Operation: Hashable, Sendable {
     case clients
     /// The client no longer waits for this request; work not yet begun is dropped.
     case cancel(request: UInt64)
+    /// A hash that identifies the value of a session key that comes from a master key. Replied to with `.bytes`.
+    case fingerprint(ObjectReference)
+    /// Returns the receipt of a result that differs from another HSM's, or that no other HSM has confirmed.
+    case reportResult(receipt: [UInt8], isDisputed: Bool)
 }
 
 /// An operation and who waits for it until when.
 package struct OperationRequest: Hashable, Sendable {
+    /// The part of a request in a call that goes to several HSMs.
+    package enum CheckRole: UInt32, Hashable, Sendable {
+        case original = 1
+        /// Does not count as another use of the key.
+        case repetition
+    }
+
     /// Unique among the client's requests to this token host; the reply repeats it.
     package var number: UInt64
     /// The application's session (the provider's handle): owner of session objects and streams.
@@ -124,11 +135,14 @@ package struct OperationRequest: Hashable, Sendable {
     package var outputLimit: UInt32
     /// What to do.
     package var operation: Operation
+    /// Set if the caller compares the result with that of another HSM.
+    package var check: CheckRole?
 
     package init(
         number: UInt64, session: UInt64, deadlineMilliseconds: UInt32,
-        outputLimit: UInt32 = UInt32(OperationLimits.dataBytes), operation: Operation
+        outputLimit: UInt32 = UInt32(OperationLimits.dataBytes), operation: Operation, check: CheckRole? = nil
     ) {
+        self.check = check
         self.number = number
         self.session = session
         self.deadlineMilliseconds = deadlineMilliseconds

@@ -45,12 +45,13 @@ extension Operation {
             [unwrappingKey] + mechanism.objects
         case .copyObject(let object, template: _), .destroyObject(let object),
             .getAttributes(let object, types: _),
-            .setAttributes(let object, template: _), .objectSize(let object), .keep(_, _, let object):
+            .setAttributes(let object, template: _), .objectSize(let object), .keep(_, _, let object),
+            .fingerprint(let object):
             [object]
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .generateKey,
             .generateKeyPair,
             .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel,
-            .generatePackaged, .restore, .sealData, .openData, .listObjects:
+            .generatePackaged, .restore, .sealData, .openData, .listObjects, .reportResult:
             []
         }
     }

@@ -40,6 +40,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var importers: [String]?
     /// Rules for the use of keys by applications.
     package var keyProtection = KeyProtection()
+    package var resultChecks = ResultChecks.standard
     /// The names of the clients whose certificates have every role without an account; nil where nothing is said.
     package var bootstrap: [String]?
     /// How many requests a second one client of the management API may send to this node; nil for any number.
@@ -300,6 +301,7 @@ extension NodeConfiguration {
         let revealers = try UserRules.clients(&root, "revealDerivedKeys") ?? []
         let importers = try UserRules.clients(&root, "importMasterKeys")
         let keyProtection = try KeyProtection(&root)
+        let resultChecks = try ResultChecks(&root)
         let bootstrap = try UserRules.bootstrap(&root)
         let limits = try UserRules.limits(&root)
         let auditInterval = try auditInterval(&root)
@@ -321,6 +323,7 @@ extension NodeConfiguration {
         configuration.revealers = revealers
         configuration.importers = importers
         configuration.keyProtection = keyProtection
+        configuration.resultChecks = resultChecks
         configuration.bootstrap = bootstrap
         configuration.requestsPerSecond = limits.requests
         configuration.applicationConnections = limits.connections

@@ -28,13 +28,20 @@ final class ActivityRecorder: Sendable {
     private let loop: NodeLoop
     private let state = Mutex(State())
 
-    init(loop: NodeLoop) { self.loop = loop }
+    let results: ResultReporter
+
+    init(loop: NodeLoop) {
+        self.loop = loop
+        results = ResultReporter(loop: loop)
+    }
 
     /// Counts an operation that did not pass through a token host's data path.
     func recordAPIUse(of key: OperationID) { add(1, key, Self.apiUser) }
 
-    func record(_ activity: ApplicationActivity) {
-        for (use, count) in activity.uses {
+    func record(_ activity: ApplicationActivity, on endpoint: EndpointName) {
+        // A token host speaks for its own HSM only.
+        results.record((activity.results ?? []).filter { $0.endpoint == endpoint })
+        for (use, count) in activity.uses where use.isCheck != true {
             add(count, use.key, use.caller.map { $0.user ?? Self.anonymousUser } ?? Self.apiUser)
         }
         if activity.hasOlderProvider { state.withLock { $0.hasOlderProvider = true } }
@@ -49,14 +56,11 @@ final class ActivityRecorder: Sendable {
             for (use, count) in activity.uses {
                 // The API records its own callers.
                 guard let caller = use.caller, let key = loop.catalog.keys[use.key] else { continue }
-                let partition = loop.catalog.partitions.name(of: key.partition)
-                let name =
-                    key.application == nil
-                    ? key.label : "\(key.number), \(key.applicationLabel.quoted), partition \(partition)"
+                // The caller decides what is a repetition, so those are recorded too.
                 loop.audit.record(
                     AuditEvent(
-                        .keyUse, actor: caller.actor, action: "key.use", subject: name, source: caller.source,
-                        count: count))
+                        .keyUse, actor: caller.actor, action: use.isCheck == true ? "key.check" : "key.use",
+                        subject: loop.catalog.auditName(of: key), source: caller.source, count: count))
             }
         }
     }
@@ -86,6 +90,7 @@ final class ActivityRecorder: Sendable {
 
     /// Sends what is due. Called on the node's queue.
     func flush(_ node: Node) {
+        results.flush(node)
         let command: PartitionCommand? = state.withLock { state in
             let isNews = state.hasOlderProvider && !node.catalog.partitions.hasOlderProvider
             guard !state.isSending, isNews || !state.counts.isEmpty && state.nextBatch <= .now,

@@ -206,7 +206,10 @@ extension DirectoryPublisher {
         }
 
         let inService = Set(node.catalog.endpointsInService)
-        return Directory(
+        func listed(by name: EndpointName) -> [MechanismDescription]? {
+            node.mechanisms(of: name)?.filter { !StatefulSignatures.mechanisms.contains($0.type) }
+        }
+        var directory = Directory(
             epoch: 0, clusterName: configuration.cluster, tokenLabel: label(configuration.cluster),
             tokenSerialNumber: serialNumber(configuration.cluster),
             deadlineMilliseconds: UInt32(clamping: configuration.routing.deadline.wholeMilliseconds),
@@ -228,13 +231,15 @@ extension DirectoryPublisher {
             },
             mechanisms: mechanisms(
                 endpoints.filter { inService.contains($0.name) }
-                    .compactMap { node.mechanisms(of: $0.name) }),
+                    .compactMap { listed(by: $0.name) }),
             offers: offers(
                 endpoints.map { endpoint in
                     guard inService.contains(endpoint.name) else { return [] }
-                    return node.mechanisms(of: endpoint.name)
+                    return listed(by: endpoint.name)
                 }),
             keys: [])
+        directory.resultChecks = configuration.resultChecks
+        return directory
     }
 
     /// As many whole characters as fit into CK_TOKEN_INFO.

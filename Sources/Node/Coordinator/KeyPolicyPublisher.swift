@@ -70,6 +70,7 @@ final class KeyPolicyPublisher: Sendable {
         var policy = KeyPolicy(catalog, configuration.keyProtection)
         policy.access = ApplicationAccess(catalog, configuration).encoded
         policy.packagesValidSince = packagesValidSince
+        policy.resultChecks = configuration.resultChecks
         guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)
@@ -153,6 +154,16 @@ extension KeyPolicy {
         }
         rules.removeAll {
             (CKA.ENCRYPT...CKA.DERIVE).contains($0.type) && !key.permits($0.type)
+        }
+        if let application = key.application {
+            if let type = application.kind?.pair?.publicValue,
+                let value = application.publicAttributes.value(type)
+            {
+                rules.append(ObjectAttribute(CKA.publicValueRule, value))
+            }
+            if application.kind?.isPair == false, KeyLabel.names(application.effectiveTemplate) {
+                rules.append(ObjectAttribute(CKA.checkedRule, true))
+            }
         }
         if key.keyState != .active {
             // A copy or an export would escape the key's state.

@@ -6,9 +6,16 @@ import Synchronization
 
 /// The operations of one user, by the key's CKA_ID on the HSM.
 final class UseCounter: Sendable {
-    fileprivate let counts = UnfairMutex<[[UInt8]: Int]>([:])
+    fileprivate struct Use: Hashable {
+        var key: [UInt8]
+        var isCheck: Bool
+    }
 
-    func add(_ count: Int, to key: [UInt8]) { counts.withLock { $0[key, default: 0] += count } }
+    fileprivate let counts = UnfairMutex<[Use: Int]>([:])
+
+    func add(_ count: Int, to key: [UInt8], isCheck: Bool) {
+        counts.withLock { $0[Use(key: key, isCheck: isCheck), default: 0] += count }
+    }
 }
 
 final class ActivityLog: Sendable {
@@ -41,14 +48,15 @@ final class ActivityLog: Sendable {
     func noteOlderProvider() { sawOlderProvider.store(true, ordering: .relaxed) }
 
     /// What has happened since the last call; nil if nothing has.
-    func take() -> ApplicationActivity? {
+    func take(with results: [ResultReport]) -> ApplicationActivity? {
         var activity = ApplicationActivity()
         for (caller, counter) in counters.withLock({ $0 }) where activity.uses.count < Self.reportedUses {
-            for (identifier, count) in counter.counts.withLock({ exchange(&$0, with: [:]) }) {
-                guard let key = KeyIdentity(bytes: identifier)?.operation else { continue }
-                activity.uses[.init(key: key, caller: caller)] = count
+            for (use, count) in counter.counts.withLock({ exchange(&$0, with: [:]) }) {
+                guard let key = KeyIdentity(bytes: use.key)?.operation else { continue }
+                activity.uses[.init(key: key, caller: caller, isCheck: use.isCheck)] = count
             }
         }
+        activity.results = results.isEmpty ? nil : results
         activity.failedLogins = failedLogins.withLock { exchange(&$0, with: [:]) }
         activity.hasOlderProvider = sawOlderProvider.exchange(false, ordering: .relaxed)
         return activity == ApplicationActivity() ? nil : activity

@@ -1,22 +1,71 @@
 import ClusterModel
 import OperationWire
 import PKCS11
+import RingLink
 
 // Tokens answer a wrong padding or tag, or a point that is on no curve, with anything up to CKR_GENERAL_ERROR, which
-// otherwise means a broken device. So where others choose the input, the token is asked whether it still works. One
-// that does was not broken: the application is told that its input is bad, and no other endpoint is tried.
+// otherwise means a broken device. Such an error is blamed on the input only if it recurs on a token that works. The
+// reply says that this is inferred, so that the caller confirms it on another HSM.
 
 extension DataWorker {
-    /// What to tell the application of a failure that was not the device's; nil where it was.
-    /// - Returns: The value, and whether it is so everywhere. Otherwise another endpoint may do it.
-    func blame(
-        _ operation: OperationWire.Operation, for value: ReturnValue
-    ) -> (value: ReturnValue, isFinal: Bool)? {
-        let isTrouble = service.custodian.meaning.isDeviceTrouble(value)
-        let blamed = operation.valueForBadInput
-        // Also where the token has said it well, so that each answer takes the same time.
-        guard isTrouble || value == blamed, stillWorks() else { return nil }
-        return (blamed ?? value, blamed != nil)
+    /// How often an operation must fail before its input is blamed.
+    private static let failuresOfBadInput = 6
+    /// How often one that removes padding runs, whatever its outcome, unless the caller also asks another HSM.
+    private static let runsWithPadding = 3
+    /// For this long after an operation has both failed and succeeded, no input is blamed.
+    private static let unreliableNanoseconds: Int64 = 10_000_000_000
+
+    /// Runs an operation again after a device error, if its input may be the cause.
+    func repeating(
+        _ request: OperationRequest, _ client: DataClient, until deadline: Int64,
+        _ run: () throws -> OperationReply.Body
+    )
+        throws -> OperationReply.Body
+    {
+        guard request.operation.valueForBadInput != nil else { return try run() }
+        let isPadded = request.operation.removesPadding
+        let runs = !isPadded ? Self.failuresOfBadInput : request.check == nil ? Self.runsWithPadding : 1
+        var (answer, deviceError): (Result<OperationReply.Body, any Error>?, PKCS11Error?)
+        for _ in 0..<runs where answer == nil || isPadded {
+            do {
+                let body = try run()
+                if answer == nil { answer = .success(body) } else { discard(body.objects, client) }
+            } catch let error as PKCS11Error
+                where service.custodian.meaning.isDeviceTrouble(error.returnValue)
+            {
+                deviceError = error
+                if RingClock.now() >= deadline { break }
+            } catch {
+                answer = answer ?? .failure(error)
+            }
+        }
+        if answer != nil, deviceError != nil {
+            service.unreliableUntil.store(RingClock.now() + Self.unreliableNanoseconds, ordering: .relaxed)
+        }
+        guard let answer else { throw deviceError ?? DataRefusal(.deviceError) }
+        return try answer.get()
+    }
+
+    private func discard(_ objects: [ObjectReference], _ client: DataClient) {
+        for case .hostObject(let number, _) in objects {
+            guard let owned = client.owned(UInt(number)) else { continue }
+            client.forget(UInt(number))
+            if let owner = try? owner(owned.session, client) { destroy([owned.handle], in: owner) }
+        }
+    }
+
+    /// The reply to a failure on a token that works; nil if the token does not, or the failure is of another kind.
+    /// - Parameter blamed: The return value for invalid input, if the input can be the cause.
+    func reply(to number: UInt64, failedWith value: ReturnValue, blaming blamed: UInt64?) -> OperationReply? {
+        let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
+        // Also where the token has named the cause, so that each answer takes the same time.
+        guard isTrouble || code == blamed, stillWorks() else { return nil }
+        guard isTrouble else { return OperationReply(number: number, returnValue: code) }
+        guard let blamed, RingClock.now() >= service.unreliableUntil.load(ordering: .relaxed) else {
+            // Another endpoint may succeed.
+            return OperationReply(number: number, returnValue: code, origin: .tokenHost)
+        }
+        return OperationReply(number: number, returnValue: blamed, body: .number(code))
     }
 
     /// Refuses data that is longer than the modulus it is calculated with: SoftHSM 2.6.1 ends its process for such.
@@ -41,40 +90,5 @@ extension DataWorker {
         } catch {
             return false
         }
-    }
-}
-
-extension OperationWire.Operation {
-    /// What the application is told when such an operation fails on a token that works; nil where hardly any input is.
-    var valueForBadInput: ReturnValue? {
-        switch self {
-        case .data(.decrypt, key: _, _, input: _, signature: _): .encryptedDataInvalid
-        case .data(.verify, key: _, _, input: _, signature: _),
-            .data(.verifyRecover, key: _, _, input: _, signature: _):
-            .signatureInvalid
-        case .unwrap: .wrappedKeyInvalid
-        case .derive(_, let mechanism, template: _), .deriveValue(_, let mechanism, template: _):
-            mechanism.hasPublicValue ? .mechanismParameterInvalid : nil
-        case .createObject: .attributeValueInvalid
-        default: nil
-        }
-    }
-
-    /// It removes the padding of PKCS #1 v1.5. Who learns whether that was right can decrypt by asking often enough
-    /// (Bleichenbacher).
-    var removesPadding: Bool {
-        switch self {
-        case .data(.decrypt, key: _, let mechanism, input: _, signature: _),
-            .unwrap(_, let mechanism, wrapped: _, template: _):
-            mechanism.type == CKM.RSA_PKCS
-        default: false
-        }
-    }
-}
-
-extension WireMechanism {
-    /// Another side's public value goes in.
-    fileprivate var hasPublicValue: Bool {
-        type == CKM.DH_PKCS_DERIVE || type == CKM.ECDH1_DERIVE || type == CKM.ECDH1_COFACTOR_DERIVE
     }
 }

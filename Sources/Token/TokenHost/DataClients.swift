@@ -58,6 +58,7 @@ final class DataClient: Sendable {
         var requiredAttributes: [ObjectAttribute]?
         var supplied = SuppliedKey()
         var provenance = KeyProvenance()
+        var lineage: Lineage?
     }
 
     /// Clients name objects by numbers that are never reused. Modules reuse handles, so a stale handle could select

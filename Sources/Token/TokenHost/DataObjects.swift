@@ -76,6 +76,7 @@ extension DataWorker {
         let maker = try maker(operation, client)
         let rules = try rulesOfOriginal(operation, client)
         let provenance = try provenance(of: operation, client)
+        let lineage = lineage(ofKeyMadeBy: operation, client)
         let owner = try owner(session, client)
         var original: DataClient.Owned?
         if case .copyObject(let reference, _) = operation {
@@ -95,7 +96,7 @@ extension DataWorker {
                 unwrapTemplate: original?.unwrapTemplate ?? template.value(CKA.UNWRAP_TEMPLATE),
                 requiredAttributes: required,
                 supplied: SuppliedKey(createdWith: operation.suppliesValue ? template : []),
-                provenance: provenance)
+                provenance: provenance, lineage: lineage)
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
     }

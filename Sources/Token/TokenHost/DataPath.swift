@@ -2,6 +2,7 @@ import ClusterModel
 import Glibc
 import OperationWire
 import RingLink
+import Synchronization
 import TokenHostLink
 
 // The way of applications to the module: one hop over shared memory (RingLink), without the node. It has
@@ -74,7 +75,7 @@ final class DataPath: Sendable {
     func takeActivity() -> ApplicationActivity? {
         guard let service = service.look({ $0 }) else { return nil }
         if service.clients.all.contains(where: \.usesOlderProvider) { service.activity.noteOlderProvider() }
-        return service.activity.take()
+        return service.activity.take(with: service.receipts.take())
     }
 
     /// What its threads are doing.
@@ -108,6 +109,11 @@ final class DataService: RingService {
     let policy: KeyPolicyFile?
     /// The earliest time at which the cluster is asked for the storage key again.
     let storageKeyRetry = Monitor(HostInstant.now)
+    let receipts: ResultReceipts
+    /// Counts the signatures of cluster keys, for their sample.
+    let signatures = Atomic<UInt64>(0)
+    /// Until this time of `RingClock`, device errors are not blamed on the input.
+    let unreliableUntil = Atomic<Int64>(.min)
     let packaging = Monitor<[Int: PackagingSupport]>([:])
 
     init(
@@ -115,6 +121,7 @@ final class DataService: RingService {
         nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, policy: KeyPolicyFile?
     ) {
         self.endpoint = endpoint
+        receipts = ResultReceipts(endpoint: endpoint)
         self.policy = policy
         self.nodes = nodes
         self.login = login

@@ -55,11 +55,11 @@ extension DataService {
         return all.filter { $0.partition == client.partition }.map(\.report)
     }
 
-    func count(_ count: Int, usesOf key: [UInt8], by client: DataClient) {
+    func count(_ count: Int, usesOf key: [UInt8], by client: DataClient, isCheck: Bool) {
         client.counter {
             activity.counter(
                 for: client.isNode(among: nodes)
                     ? nil : client.caller(among: nodes))
-        }.add(count, to: key)
+        }.add(count, to: key, isCheck: isCheck)
     }
 }

@@ -20,6 +20,22 @@ final class DataStream {
     var hasBegun = false
     /// Output of the end that has not been fetched.
     var rest: [UInt8] = []
+    /// Set if the caller compares the output with that of another HSM.
+    var transcript: Transcript?
+    /// The master key of a stream that is not compared, until its first step has been admitted.
+    var uncheckedKey: [UInt8]?
+
+    /// Everything that went in and came out, for receipts. HSMs differ in how much output they hold back.
+    struct Transcript {
+        var lineage: Lineage
+        var input = SHA256.Hasher()
+        var output = SHA256.Hasher()
+
+        var content: ResultReceipts.Content {
+            let call = lineage.digest.map { SHA256.hash($0 + input.digest.hash) }
+            return lineage.content(of: output.digest, call: call)
+        }
+    }
 
     init(session: DataSession, function: MultiPartFunction, key: ObjectHandle?, mechanism: Mechanism) {
         self.session = session
@@ -68,6 +84,12 @@ final class DataStream {
     }
 }
 
+/// A device error in a step of a stream whose input may be the cause.
+struct StreamFailure: Error {
+    var value: ReturnValue
+    var blamed: UInt64
+}
+
 extension DataWorker {
     /// Serves the operations on streams.
     func stream(
@@ -81,11 +103,17 @@ extension DataWorker {
             guard key != nil || function == .digest else { throw DataRefusal.keyHandle }
             let token = try service.custodian.dataToken()
             let stream = Monitor(try Self.begin(function, token, key, mechanism))
-            stream.look { $0.authorizations = [authorization] }
+            let compared = request.check != nil && wire.isDeterministic
+            let lineage = compared ? lineage(of: request.operation, client) : nil
+            let uncheckedKey = uncheckedKey(of: request, client)
+            stream.look {
+                ($0.authorizations, $0.uncheckedKey) = ([authorization], uncheckedKey)
+                $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) }
+            }
             guard client.add(stream, number, of: request.session) else { throw DataRefusal(.deviceMemory) }
             return .none
         case .streamUpdate(let number, let piece):
-            return .bytes(try advance(number, client) { try $0.take(piece) })
+            return .bytes(try advance(number, client) { record(piece, try $0.take(piece), in: $0) })
         case .streamUpdateKey(let number, let reference):
             let key = try find(reference, client)
             return .bytes(
@@ -104,6 +132,7 @@ extension DataWorker {
                     try data(
                         DataFunction(stream.function), stream.key, stream.mechanism, input, signature)
                 }
+                _ = record(signature, rest, in: stream)
                 guard rest.count > OperationLimits.endBytes else { return rest }
                 stream.rest = rest
                 return []
@@ -117,6 +146,7 @@ extension DataWorker {
             let part = try advance(number, client) { stream in
                 let part = Array(stream.rest.prefix(OperationLimits.dataBytes))
                 stream.rest.removeFirst(part.count)
+                _ = record([], [], in: stream)
                 return part
             }
             if part.count < OperationLimits.dataBytes { client.removeStream(number) }
@@ -138,6 +168,14 @@ extension DataWorker {
         return stream
     }
 
+    /// Prepares the receipt of a step, and returns its output.
+    private func record(_ input: [UInt8], _ output: [UInt8], in stream: DataStream) -> [UInt8] {
+        stream.transcript?.input.add(input)
+        stream.transcript?.output.add(output)
+        streamReceipt = stream.transcript.map { service.receipts.issue($0.content) } ?? []
+        return output
+    }
+
     /// One step; an error ends the stream.
     private func advance(
         _ number: StreamNumber, _ client: DataClient, _ step: (DataStream) throws -> [UInt8]
@@ -145,14 +183,15 @@ extension DataWorker {
         guard let stream = client.stream(number) else { throw DataRefusal(.operationNotInitialized) }
         do {
             for authorization in stream.look(\.authorizations) { try reauthorize(authorization, client) }
+            if let key = stream.look({ $0.uncheckedKey.take() }) { try admitUnchecked(key, client) }
             return try stream.look { stream in Result { try step(stream) } }.get()
         } catch {
             client.removeStream(number)
             guard stream.look({ $0.function == .decrypt }), let failure = error as? PKCS11Error,
                 failure.function != .getAttributeValue,
-                service.custodian.meaning.isDeviceTrouble(failure.returnValue), stillWorks()
+                service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
-            throw PKCS11Error(failure.function, .encryptedDataInvalid)
+            throw StreamFailure(value: failure.returnValue, blamed: CKR.ENCRYPTED_DATA_INVALID)
         }
     }
 }

@@ -83,6 +83,9 @@ enum DataTranslation {
     static func sessionObject(copy wire: [WireAttribute]) throws(DataRefusal) -> Template {
         var template = try self.template(wire)
         if template[token] == true { throw .attribute }
+        if let type = template[.keyType], StatefulSignatures.keyTypes.contains(UInt64(type.rawValue)) {
+            throw .attribute
+        }
         template[token] = false
         return template
     }

@@ -38,6 +38,9 @@ final class DataWorker: RingWorker {
     /// The cluster key that the current request computes with, and how many times.
     var usedKey: (identifier: [UInt8], count: Int)?
 
+    /// The receipt for the current step of a multi-part operation.
+    var streamReceipt: [UInt8] = []
+
     func rest() {}
 
     func willServe(in lane: RingLane) { self.lane = lane }
@@ -111,12 +114,22 @@ final class DataWorker: RingWorker {
         var state = Recovery()
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
-                usedKey = nil
-                let body = try perform(request, client)
-                if let usedKey { service.count(usedKey.count, usesOf: usedKey.identifier, by: client) }
+                (usedKey, streamReceipt) = (nil, [])
+                let body = try perform(request, client, until: deadline)
+                if let usedKey {
+                    service.count(
+                        usedKey.count, usesOf: usedKey.identifier, by: client,
+                        isCheck: request.check == .repetition)
+                }
                 // So that the time does not tell whether the padding was right.
                 if request.operation.removesPadding { _ = stillWorks() }
-                return reply(.ok, .module, body)
+                var answer = reply(.ok, .module, body)
+                answer.receipt =
+                    streamReceipt.isEmpty ? receipt(for: body, of: request, client) : streamReceipt
+                return answer
+            } catch let failure as StreamFailure {
+                return self.reply(to: request.number, failedWith: failure.value, blaming: failure.blamed)
+                    ?? reply(failure.value, .module)
             } catch let refusal as DataRefusal {
                 let last = reply(refusal.returnValue, .tokenHost)
                 // Without a login a token hides its keys, and another thread may have restored it since this one
@@ -133,10 +146,11 @@ final class DataWorker: RingWorker {
                 let last = reply(value, .module)
                 state.wasLoggedIn = false
                 // A handle that could not be verified says nothing about the input.
-                if error.function != .getAttributeValue || request.operation.valueForBadInput == nil,
-                    let blamed = blame(request.operation, for: value)
+                let blamed = request.operation.valueForBadInput
+                if error.function != .getAttributeValue || blamed == nil,
+                    let answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {
-                    return reply(blamed.value, blamed.isFinal ? .module : .tokenHost)
+                    return answer
                 }
                 switch recover(from: error, &state, until: deadline) {
                 case .stale, .interrupted: if request.operation.advancesStream { return last }
@@ -306,14 +320,34 @@ final class DataWorker: RingWorker {
     // MARK: - Operations
 
     private func perform(
-        _ request: OperationRequest, _ client: DataClient
+        _ request: OperationRequest, _ client: DataClient, until deadline: Int64
     ) throws -> OperationReply.Body {
         client.noteRequest()
         let authorization = try authorize(request, client)
+        let body = try repeating(request, client, until: deadline) {
+            try perform(request, authorization, client)
+        }
+        if request.operation.givesResult, let key = uncheckedKey(of: request, client),
+            body.digest(ofDESKey: false) != nil
+        {
+            try admitUnchecked(key, client)
+        }
+        return body
+    }
+
+    private func perform(
+        _ request: OperationRequest, _ authorization: Authorization, _ client: DataClient
+    ) throws -> OperationReply.Body {
         switch request.operation {
         case .data(let function, let key, let wire, let input, let signature):
             let mechanism = try mechanism(wire, client)
-            let output = try data(function, try key.map { try find($0, client) }, mechanism, input, signature)
+            let handle = try key.map { try find($0, client) }
+            let output: [UInt8]?
+            if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = key, let handle {
+                output = try sampledSignature(of: input, with: handle, identifier, using: mechanism, client)
+            } else {
+                output = try data(function, handle, mechanism, input, signature)
+            }
             guard let output else { return .none }
             guard output.count <= Int(request.outputLimit) else { throw DataRefusal(.bufferTooSmall) }
             return .bytes(output)
@@ -337,6 +371,13 @@ final class DataWorker: RingWorker {
             client.close(request.session)
             return .none
         case .cancel: return .none
+        case .fingerprint(let reference): return .bytes(try fingerprint(of: reference, client))
+        case .reportResult(let receipt, let isDisputed):
+            let caller = client.caller(among: service.nodes)
+            guard service.receipts.redeem(receipt, isDisputed: isDisputed, for: caller) else {
+                throw DataRefusal(.argumentsBad)
+            }
+            return .none
         case .clients: return .bytes(ClientReport.encode(service.reports(for: client)))
         case .listObjects(let page): return try service.listObjects(page: page, for: client)
         case .objects(let id, let objects): return try ask(id, client) { objects }

@@ -53,6 +53,9 @@ extension DataWorker {
         let isNode = client.isNode(among: service.nodes)
         if service.login.isRequired, !isNode { client.checkLogin(in: service.login.users) }
         let operation = request.operation
+        if let type = operation.mechanism?.type, StatefulSignatures.mechanisms.contains(type) {
+            throw DataRefusal(.mechanismInvalid)
+        }
         let authorization = Authorization(
             operation: operation, isPrivate: client.isAboutPrivateThings(operation),
             keys: operation.keyRoles.map { reference, role in
@@ -191,13 +194,14 @@ extension OperationWire.Operation {
         case .copyObject(let object, _): return [(object, .copied)]
         case .getAttributes(let object, let types):
             return [(object, .inspected(revealsKey: types.contains(where: DataWorker.mayBeSensitive)))]
+        case .fingerprint(let object): return [(object, .inspected(revealsKey: true))]
         case .objectSize(let object): return [(object, .inspected(revealsKey: false))]
         case .destroyObject(let object), .setAttributes(let object, _): return [(object, .modified)]
         case .keep(_, _, let object): return [(object, .offered)]
         // Steps of a multi-part operation are checked by `reauthorize`.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
             .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
-            .openData, .listObjects:
+            .openData, .listObjects, .reportResult:
             return []
         }
     }

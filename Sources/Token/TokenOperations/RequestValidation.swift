@@ -75,7 +75,7 @@ extension EndpointRequest {
 
     private func validate(_ request: HSMRequest) throws(EndpointFailure) {
         switch request {
-        case .qualify, .listForeign: break
+        case .qualify, .listForeign, .testVectors: break
         case .inventory(let query):
             try demand(
                 query.labels.count + query.identities.count <= InventoryQuery.searches, "too many searches")

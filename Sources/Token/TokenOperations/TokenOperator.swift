@@ -188,6 +188,7 @@ package final class TokenOperator {
                 .qualified(try TrialRun(self, listed: profile, usesTokenObjects: usesTokenObjects).run()))
         case .inventory(let query): return .hsm(.inventory(try inventory(query)))
         case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
+        case .testVectors: return .hsm(.wrongFunctions(try wrongFunctions()))
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge):
             return .hsm(try describe(object, challenge: challenge))

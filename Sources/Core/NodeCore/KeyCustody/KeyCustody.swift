@@ -29,6 +29,8 @@ struct KeyCustody: Sendable {
     var isDirty = true
     /// Whether a member does not know `HSMCommand` and `HSMRequest`.
     var hasOlderNodes = false
+    /// Whether all members know the commands and requests of result checks.
+    var recordsResults = false
     /// When each intent was proposed that the catalog has not seen yet, by operation.
     var unappliedIntents: [OperationID: Instant] = [:]
     /// Upkeep proposals under way, by name.
@@ -55,6 +57,7 @@ struct KeyCustody: Sendable {
     var orphans: [String: Removal] = [:]
     var duplicates: [String: Removal] = [:]
     var recovery = RecoveryWork()
+    var results = ResultWork()
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -87,6 +90,7 @@ struct KeyCustody: Sendable {
     private mutating func advance(_ view: ObservedView) {
         isDirty = false
         advanceView(view)
+        advanceResults()
         guard !catalog.hasUnnotedRecovery else { return noteRecovery() }
         advanceEnrolment()
         advanceQualification()
@@ -111,6 +115,7 @@ struct KeyCustody: Sendable {
         case .objects(let objects, let requestID): startObjects(objects, requestID, asking)
         case .sealKey(let sealed), .sealFactoryKey(let sealed): startSealed(sealed, asking)
         case .adoptKey(let adoption): startAdoption(adoption, asking)
+        case .reportResults(let reports): take(reports, asking.ticket)
         // The rest is no affair of the keys.
         default: break
         }
@@ -119,6 +124,7 @@ struct KeyCustody: Sendable {
     private mutating func applied(_ command: CatalogCommand, _ outcome: CatalogOutcome) {
         isDirty = true
         noteForRecovery(command, outcome)
+        noteForResults(command)
         switch (command, outcome) {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
@@ -144,6 +150,7 @@ struct KeyCustody: Sendable {
         case .enrol(let name, let serialNumber): enrolAnswered(name, serialNumber, result)
         case .scan(let name, let askedAt, let query): scanAnswered(name, askedAt, query, result)
         case .qualify(let name): qualificationAnswered(name, result)
+        case .knownAnswer(let name, let key): testAnswered(name, key, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
         case .copy(let key): copyAnswered(key, result)

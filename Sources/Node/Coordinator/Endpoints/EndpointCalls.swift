@@ -19,6 +19,8 @@ final class EndpointCalls: Sendable {
     private let activity: ActivityRecorder
     private let logger: Logger
     private let pump = RingPump()
+    /// Counts the calls from which `resultChecks.sample` is drawn.
+    private let sampledCalls = Atomic<UInt64>(0)
     private let numbers = Atomic<UInt64>(0)
 
     init(rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder, logger: Logger) {
@@ -47,53 +49,57 @@ final class EndpointCalls: Sendable {
         case failed(CallFailure, [String])
     }
 
-    /// Asks one endpoint after the other until one has an answer. Only for what has no lasting effect.
+    /// How a call's result is checked, and what a report about it names.
+    struct Check {
+        var rule = ResultVote.Rule.first
+        var key: OperationID?
+        var card: CredentialName?
+    }
+
+    /// One call, with what it has learned so far.
+    private struct Call<Line: EndpointLine> {
+        var line: Line
+        var way: RoutedOperation<Line.Flight>
+        let check: Check
+        /// What is behind each of `way.vote.answers`.
+        var answers: [Line.Answer] = []
+        var reasons: [String] = []
+
+        init(_ line: Line, _ routed: RoutedCall, in view: KeyView, _ check: Check) {
+            self.line = line
+            self.check = check
+            way = RoutedOperation(routed, by: view.router, rule: check.rule)
+        }
+    }
+
+    /// The check for a call with a key.
+    func check(of key: Directory.Key, in view: KeyView, isComparable: Bool = true) -> Check {
+        var check = Check(key: key.replicas.first.flatMap { KeyIdentity(bytes: $0.identifier)?.operation })
+        guard let settings = view.directory.resultChecks, isComparable else { return check }
+        if key.isMasterKey, settings.masterKeys != .off {
+            check.rule = ResultVote.Rule(forMasterKeys: settings.masterKeys)
+        } else if settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue) {
+            check.rule = .sampled
+        }
+        return check
+    }
+
+    /// Asks endpoints until there is an answer that the check accepts. Only for what has no lasting effect.
     /// - Parameters:
     ///   - eligible: Who can do it.
     ///   - rounds: How often it may begin again when all have failed; nil for what the router is set to.
     func perform<Line: EndpointLine>(
-        over line: inout Line, in view: KeyView, eligible: EndpointSet, within patience: Duration,
-        rounds: Int? = nil
+        over line: Line, in view: KeyView, eligible: EndpointSet, within patience: Duration,
+        rounds: Int? = nil,
+        check: Check
     ) async -> Outcome<Line.Answer> {
         attend(view)
         let begin = Clock.moment.now
-        var way = RoutedOperation<Line.Flight>(
+        var call = Call(
+            line,
             view.router.begin(eligible: eligible, deadline: begin + patience, rounds: rounds, at: begin),
-            by: view.router)
-        defer { _ = way.finish(at: Clock.moment.now) }
-        var reasons: [String] = []
-        while true {
-            switch way.next(at: Clock.moment.now) {
-            case .send(let endpoint, _):
-                guard crashes < RoutedCall.crashLimit else { return .failed(.crashedHosts, reasons) }
-                do throws(RingError) {
-                    way.sent(try line.send(to: endpoint, until: way.deadline), to: endpoint)
-                } catch {
-                    reasons.append("\(view.names[endpoint]): \(error.sentence)")
-                    let outcome: AttemptOutcome =
-                        error == .busy
-                        ? .failure(Classification(returnValue: nil, failureClass: .capacity)) : .notDelivered
-                    way.ended(on: endpoint, outcome, at: Clock.moment.now)
-                }
-            case .wait(let until):
-                guard let position = await line.landing(of: way.flights.map(\.flight), until: until) else {
-                    continue
-                }
-                let (endpoint, flight) = way.land(position)
-                switch line.read(flight, from: endpoint) {
-                case .answer(let answer):
-                    way.ended(on: endpoint, .success, at: Clock.moment.now)
-                    log(view.names[endpoint], reasons)
-                    return .answer(answer, from: endpoint)
-                case .failure(let reason, let outcome):
-                    reasons.append("\(view.names[endpoint]): \(reason)")
-                    if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
-                    way.ended(on: endpoint, outcome, at: Clock.moment.now)
-                }
-            case .letGo: break
-            case .fail(let failure): return .failed(failure, reasons)
-            }
-        }
+            in: view, check)
+        return await complete(&call, in: view)
     }
 
     /// The same over the rings.
@@ -102,65 +108,139 @@ final class EndpointCalls: Sendable {
     ///   - operation: The operation for the endpoint at a position.
     func perform(
         in view: KeyView, eligible: EndpointSet, within patience: Duration, answers: Set<UInt64> = [],
-        _ operation: @escaping (Int) -> OperationWire.Operation?
+        check: Check = Check(), _ operation: @escaping (Int) -> OperationWire.Operation?
     ) async -> Outcome<OperationReply> {
-        var line = RingLine(calls: self, view: view, answers: answers, operation: operation)
-        return await perform(over: &line, in: view, eligible: eligible, within: patience)
+        await perform(
+            over: RingLine(calls: self, view: view, answers: answers, operation: operation), in: view,
+            eligible: eligible, within: patience, check: check)
+    }
+
+    private func complete<Line>(_ call: inout Call<Line>, in view: KeyView) async -> Outcome<Line.Answer> {
+        defer { finish(&call, in: view) }
+        while true {
+            switch call.way.next(at: Clock.moment.now) {
+            case .send(let endpoint, _):
+                guard crashes < RoutedCall.crashLimit else { return .failed(.crashedHosts, call.reasons) }
+                send(&call, to: endpoint, in: view)
+            case .wait(let until):
+                let flights = call.way.flights.map(\.flight)
+                if let position = await call.line.landing(of: flights, until: until) {
+                    read(position, of: &call, in: view)
+                }
+            case .letGo: break
+            case .accept(let position):
+                let route = call.way.vote.answers[position].route
+                if call.check.rule == .compared, call.way.vote.confirmed == nil {
+                    activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
+                }
+                log(view.names[route], call.reasons)
+                return .answer(call.answers[position], from: route)
+            case .fail(let failure): return .failed(failure, call.reasons)
+            }
+        }
+    }
+
+    private func send<Line>(_ call: inout Call<Line>, to endpoint: Int, in view: KeyView) {
+        do throws(RingError) {
+            let role = call.way.checkRole(on: endpoint)
+            call.way.sent(try call.line.send(to: endpoint, as: role, until: call.way.deadline), to: endpoint)
+        } catch {
+            call.reasons.append("\(view.names[endpoint]): \(error.sentence)")
+            let outcome: AttemptOutcome =
+                error == .busy
+                ? .failure(Classification(returnValue: nil, failureClass: .capacity)) : .notDelivered
+            call.way.ended(on: endpoint, outcome, at: Clock.moment.now)
+        }
+    }
+
+    private func read<Line>(_ position: Int, of call: inout Call<Line>, in view: KeyView) {
+        let (endpoint, flight) = call.way.land(position)
+        switch call.line.read(flight, from: endpoint) {
+        case .answer(let answer):
+            call.answers.append(answer)
+            call.way.answered(on: endpoint, call.line.ballot(of: answer), at: Clock.moment.now)
+        case .failure(let reason, var outcome):
+            call.reasons.append("\(view.names[endpoint]): \(reason)")
+            if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
+            // The policy of the other HSM that has the request may permit it.
+            if call.check.rule != .first, case .failure(let failure) = outcome,
+                failure.failureClass == .badRequest
+            {
+                outcome = .unsuitable
+            }
+            call.way.ended(on: endpoint, outcome, at: Clock.moment.now)
+        }
+    }
+
+    private func finish<Line>(_ call: inout Call<Line>, in view: KeyView) {
+        _ = call.way.finish(at: Clock.moment.now)
+        guard call.way.vote.isDisputed else { return }
+        let name = Identifier128.fresh().bytes
+        activity.results.record(
+            call.way.vote.answers.map { answer in
+                let finding: ResultReport.Finding =
+                    if case .result(let digest) = answer.ballot { .disputed(call: name, digest) } else {
+                        .suspect
+                    }
+                return report(finding, on: view.names[answer.route], call.check)
+            })
+    }
+
+    private func report(_ finding: ResultReport.Finding, on route: RouteName, _ check: Check) -> ResultReport
+    {
+        ResultReport(finding, on: EndpointName(route.endpoint), key: check.key, card: check.card?.description)
     }
 
     /// One of many operations that are asked for together.
     struct Part {
         var eligible: EndpointSet
+        var check: Check
         /// The operation for the endpoint at a position.
         var operation: (Int) -> OperationWire.Operation?
     }
 
-    /// Asks one endpoint for each operation and waits for all answers together, which costs far less than waiting for
-    /// each.
-    /// - Returns: Nil in place of what has no good answer: `perform` finds somebody else for it, or says why not.
+    /// Sends all operations and waits for their answers together, which costs far less than waiting for each.
+    /// - Returns: Nil in place of what no endpoint has answered: `perform` finds another for it, or says why not.
     func performTogether(
         _ parts: [Part], in view: KeyView, within patience: Duration
-    ) async -> [OperationReply?] {
+    ) async -> [Outcome<OperationReply>?] {
         attend(view)
         let begin = Clock.moment.now
-        let deadline = begin + patience
-        var ways: [RoutedOperation<any PolledCall>] = []
+        var calls: [Call<RingLine>] = []
         var patienceEnds = begin
         for part in parts {
             let now = Clock.moment.now
-            var way = RoutedOperation<any PolledCall>(
-                view.router.begin(eligible: part.eligible, deadline: deadline, at: now), by: view.router)
-            if crashes < RoutedCall.crashLimit, case .send(let endpoint, _) = way.next(at: now),
-                let call = try? send(part.operation(endpoint), to: view.names[endpoint], until: deadline)
-            {
-                way.sent(call, to: endpoint)
-                if case .wait(let until) = way.next(at: now) { patienceEnds = max(patienceEnds, until) }
+            var call = Call(
+                RingLine(calls: self, view: view, answers: [], operation: part.operation),
+                view.router.begin(eligible: part.eligible, deadline: begin + patience, at: now), in: view,
+                part.check)
+            sending: while crashes < RoutedCall.crashLimit {
+                switch call.way.next(at: now) {
+                case .send(let endpoint, _): send(&call, to: endpoint, in: view)
+                case .wait(let until):
+                    if !call.way.flights.isEmpty { patienceEnds = max(patienceEnds, until) }
+                    break sending
+                case .letGo, .accept, .fail: break sending
+                }
             }
-            ways.append(way)
+            calls.append(call)
         }
-        let calls = ways.flatMap { $0.flights.map(\.flight) }
+        let flights = calls.flatMap { $0.way.flights.map(\.flight) }
         let end = RingClock.now() + max(0, (patienceEnds - Clock.moment.now).wholeNanoseconds)
-        if !calls.isEmpty {
+        if !flights.isEmpty {
             await withCheckedContinuation { continuation in
-                pump.wait(forAllOf: calls, until: end) { continuation.resume() }
+                pump.wait(forAllOf: flights, until: end) { continuation.resume() }
             }
         }
-        let now = Clock.moment.now
-        return ways.indices.map { place in
-            defer { _ = ways[place].finish(at: now) }
-            guard ways[place].flights.first?.flight.isOver == true else { return nil }
-            let (endpoint, call) = ways[place].land(0)
-            guard var answer = try? call.take() else { return nil }
-            defer { answer.zero() }
-            guard let reply = try? OperationReply(decoding: answer) else { return nil }
-            if reply.isCrashNotice {
-                noteCrash(on: view.names[endpoint])
-                ways[place].ended(on: endpoint, .crashed, at: now)
+        var outcomes: [Outcome<OperationReply>?] = []
+        for var call in calls {
+            while let position = call.way.flights.firstIndex(where: { $0.flight.isOver }) {
+                read(position, of: &call, in: view)
             }
-            guard reply.returnValue == CKR.OK else { return nil }
-            ways[place].ended(on: endpoint, .success, at: now)
-            return reply
+            if call.answers.isEmpty { finish(&call, in: view) }
+            outcomes.append(call.answers.isEmpty ? nil : await complete(&call, in: view))
         }
+        return outcomes
     }
 
     /// Who has carried a request out stands in the log when others could not; otherwise it is a detail.
@@ -181,7 +261,8 @@ final class EndpointCalls: Sendable {
     }
 
     fileprivate func send(
-        _ operation: OperationWire.Operation?, to name: RouteName, until deadline: Instant
+        _ operation: OperationWire.Operation?, to name: RouteName, as role: OperationRequest.CheckRole? = nil,
+        until deadline: Instant
     ) throws(RingError) -> any PolledCall {
         guard let operation else { throw .unreachable }
         let left = deadline - Clock.moment.now
@@ -189,7 +270,8 @@ final class EndpointCalls: Sendable {
         do throws(WireError) {
             request = try OperationRequest(
                 number: numbers.add(1, ordering: .relaxed).newValue, session: 1,
-                deadlineMilliseconds: UInt32(clamping: max(1, left.wholeMilliseconds)), operation: operation
+                deadlineMilliseconds: UInt32(clamping: max(1, left.wholeMilliseconds)), operation: operation,
+                check: role
             ).encode()
         } catch { throw .tooLarge }
         defer { request.zero() }
@@ -266,8 +348,15 @@ private struct RingLine: EndpointLine {
     let answers: Set<UInt64>
     let operation: (Int) -> OperationWire.Operation?
 
-    func send(to endpoint: Int, until deadline: Instant) throws(RingError) -> any PolledCall {
-        try calls.send(operation(endpoint), to: view.names[endpoint], until: deadline)
+    func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
+        throws(RingError) -> any PolledCall
+    {
+        try calls.send(operation(endpoint), to: view.names[endpoint], as: role, until: deadline)
+    }
+
+    func ballot(of reply: OperationReply) -> ResultVote.Ballot {
+        guard reply.returnValue == CKR.OK else { return reply.isInferred ? .abstention : .invalidInput }
+        return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
     }
 
     func landing(of flights: [any PolledCall], until: Instant) async -> Int? {
@@ -293,12 +382,28 @@ private struct RingLine: EndpointLine {
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
         // What the token host refuses says nothing about the HSM.
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
-        let isWell = isOwnWord || reply.origin.isUnsuitable(reply.returnValue)
+        let isWell = isOwnWord || reply.isInferred || reply.origin.isUnsuitable(reply.returnValue)
         return .failure(name, isWell ? .unsuitable : AttemptOutcome(ofOwnCall: failure))
     }
 }
 
 extension ManagementError {
+    /// Nil unless the failure is that of a result check.
+    init?(ofCheck failure: CallFailure) {
+        switch failure {
+        case .disagreement:
+            self.init(
+                .operationFailed, detail: "The HSMs returned different results, and no two of them agree.",
+                whatToDo: "Try again. 'hsmcluster status' shows an HSM that was found faulty.")
+        case .unconfirmed:
+            self.init(
+                .operationFailed,
+                detail: "No second HSM confirmed the result, and resultChecks.masterKeys is 'required'.",
+                whatToDo: "Bring back a second HSM that has the key; see 'hsmcluster status'.")
+        default: return nil
+        }
+    }
+
     /// Not retryable, because every repetition would crash further token hosts.
     static var crashedHosts: ManagementError {
         ManagementError(

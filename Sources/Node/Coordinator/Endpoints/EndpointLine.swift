@@ -11,11 +11,14 @@ protocol EndpointLine {
     associatedtype Flight
     associatedtype Answer: Sendable
     /// Sends the request to the endpoint at this position.
-    mutating func send(to endpoint: Int, until deadline: Instant) throws(RingError) -> Flight
+    mutating func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
+        throws(RingError) -> Flight
     /// Waits until one of the requests is answered.
     /// - Returns: Its position among `flights`; nil when the time comes first.
     mutating func landing(of flights: [Flight], until: Instant) async -> Int?
     func read(_ flight: Flight, from endpoint: Int) -> Landing<Answer>
+    /// The answer's part in a vote among HSMs.
+    func ballot(of answer: Answer) -> ResultVote.Ballot
 }
 
 /// What came back from an endpoint.
@@ -69,7 +72,7 @@ struct SocketLine: EndpointLine {
         events = stream.makeAsyncIterator()
     }
 
-    func send(to endpoint: Int, until deadline: Instant) -> Int {
+    func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant) -> Int {
         let (source, carry, request, name) = (source, carry, request, view.names[endpoint])
         let left = deadline - Clock.moment.now
         Task { source.yield(.ended(endpoint, await carry(name, request, left))) }
@@ -86,6 +89,14 @@ struct SocketLine: EndpointLine {
         guard case .ended(let endpoint, let result) = await events.next() else { return nil }
         results[endpoint] = result
         return flights.firstIndex(of: endpoint)
+    }
+
+    func ballot(of reply: EndpointReply) -> ResultVote.Ballot {
+        switch reply {
+        case .derived(let key): .result([key].digest)
+        case .computed(let bytes): .result(ResultDigest(of: bytes))
+        default: .abstention
+        }
     }
 
     func read(_ flight: Int, from endpoint: Int) -> Landing<EndpointReply> {

@@ -71,11 +71,11 @@ extension ClusterCards {
         if isPIV, expected?.keyKind.blockBytes != length { expected = nil }
         var response: [UInt8] = []
         if let expected {
-            response = try await keyUse.compute(computation, with: expected.key, expected.keyKind)
+            response = try await keyUse.compute(computation, with: expected.key, expected.keyKind, for: name)
         }
         let trial = try await beginTrial(name, request, own, ticket, requestID)
         if trial.key != expected?.key || trial.keyKind != expected?.keyKind {
-            response = try await keyUse.compute(computation, with: trial.key, trial.keyKind)
+            response = try await keyUse.compute(computation, with: trial.key, trial.keyKind, for: name)
         }
         return CardAnswer(
             attempt: trial.number, key: trial.choice.rawValue, response: Hex.encode(response),
@@ -113,7 +113,7 @@ extension ClusterCards {
             let trial = try await askCredentials(query, for: \.trial)
             // An answer that is not open any more was proved before, or is refused by the catalog.
             if let trial {
-                guard try await isProved(trial, by: request.proof) else {
+                guard try await isProved(trial, of: name, by: request.proof) else {
                     throw ManagementError(
                         .credentialState, detail: "The card has not proved that it has the key.",
                         whatToDo: "Send the card's response to the challenge as 'proof'.",
@@ -128,16 +128,16 @@ extension ClusterCards {
 
     /// Whether the card has shown that it has the key, too, as far as its kind can.
     private func isProved(
-        _ trial: CredentialTrial, by proof: [UInt8]?
+        _ trial: CredentialTrial, of name: CredentialName, by proof: [UInt8]?
     ) async throws(ManagementError) -> Bool {
         switch trial.family {
         case .piv:
             let expected = try await keyUse.compute(
-                .encrypt(trial.challenge), with: trial.key, trial.keyKind)
+                .encrypt(trial.challenge), with: trial.key, trial.keyKind, for: name)
             return proof.map { SecretComparison.equal($0, expected) } ?? false
         case .minidriver:
             guard let proof else { return true }
-            let answer = try await keyUse.compute(.decrypt(proof), with: trial.key, trial.keyKind)
+            let answer = try await keyUse.compute(.decrypt(proof), with: trial.key, trial.keyKind, for: name)
             return !trial.challenge.isEmpty
                 && SecretComparison.equal(Array(answer.prefix(trial.challenge.count)), trial.challenge)
         }
@@ -152,10 +152,10 @@ extension ClusterCards {
             CredentialOrder(command, ticketHash: ticket?.hash, at: Clock.moment.wallClock))
         let expected = await onLoop { $0.snapshot.catalog.nextKey(name) }
         var made: MadeKey?
-        if let expected { made = try await make(expected, requestID) }
+        if let expected { made = try await make(expected, for: name, requestID) }
         let trial = try await change(command, ticket: ticket?.hash, requestID, for: \.trial)
         if trial.key != expected?.key || trial.keyKind != expected?.keyKind {
-            made = try await make(trial, requestID)
+            made = try await make(trial, for: name, requestID)
         }
         guard let made else { throw unexpected(requestID) }
         var key = made.value.bytes()
@@ -178,12 +178,12 @@ extension ClusterCards {
     }
 
     private func make(
-        _ trial: CredentialTrial, _ requestID: RequestID
+        _ trial: CredentialTrial, for name: CredentialName, _ requestID: RequestID
     ) async throws(ManagementError) -> MadeKey {
         switch trial.key {
         case .factory(let factory):
             let zeros = [UInt8](repeating: 0, count: trial.keyKind.blockBytes)
-            let block = try await keyUse.compute(.encrypt(zeros), with: trial.key, trial.keyKind)
+            let block = try await keyUse.compute(.encrypt(zeros), with: trial.key, trial.keyKind, for: name)
             var bytes = factory.bytes(trial.keyKind)
             return MadeKey(
                 value: SecretValue(moving: &bytes), checkValue: Hex.encode(block.prefix(3)).uppercased())
@@ -192,7 +192,7 @@ extension ClusterCards {
         case .derived(let operation, let derivation):
             let node = await onLoop { $0.snapshot }
             let derived = try await keyUse.derive(
-                derivation, from: try await keyUse.masterKey(operation, node), reveals: true, node)
+                derivation, from: try await keyUse.masterKey(operation, node), reveals: true, for: name, node)
             let known = Hex.encode(trial.checkValue).uppercased()
             guard known.isEmpty || derived.keyCheckValue == known else {
                 throw ManagementError(

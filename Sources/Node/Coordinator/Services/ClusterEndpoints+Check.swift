@@ -117,6 +117,10 @@ extension ClusterEndpoints {
             let isExpected = key.replicas[name]?.isVerified == true
             let answer = await call(name, key.proving(generated.identity))
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
+            if isExpected, case .success(.proof(let shown)) = answer, !shown.matches(generated.proof) {
+                let reason = "it did not reproduce the recorded proof of a key in a check"
+                handle.activity.results.record([ResultReport(.wrong(reason), on: name, key: key.operation)])
+            }
         }
         return checked
     }
@@ -168,8 +172,8 @@ extension ClusterEndpoints {
         return .init(
             name, .failed, detail: detail,
             whatToDo: count(.different) > 0
-                ? "A different object has the key's CKA_ID. Drain the endpoint with 'hsmcluster "
-                    + "endpoints drain', and investigate who wrote to the token."
+                ? "The HSM computes wrong results, or a different object has the key's CKA_ID. The cluster takes "
+                    + "it out of service. Have it repaired, or investigate who wrote to the token."
                 : "The cluster replicates missing keys automatically. Check again shortly.")
     }
 }

@@ -1,4 +1,5 @@
 import ClusterModel
+import Failover
 import KeyCatalog
 import ManagementModel
 import NodeCore
@@ -55,35 +56,54 @@ extension KeyUse {
 
     /// Asks the holders one after the other, and then the vault, until one has the answer.
     /// - Parameters:
-    ///   - what: What it is computed with, for the error.
+    ///   - key: Nil for a factory key, which is no secret.
     ///   - patience: How long the HSMs together may take, and after them the vault.
     ///   - payload: The result in a reply to the request.
     private func use<Value>(
-        _ what: String, of holders: Set<EndpointName>, _ request: EndpointRequest, vault: VaultRequest?,
+        _ key: MasterKey?, for card: CredentialName?, _ request: EndpointRequest, vault: VaultRequest?,
         _ node: Node, within patience: Duration = KeyUseLimits.deadline,
         for payload: @escaping (EndpointReply) -> Value?
     ) async throws(ManagementError) -> Value {
+        let holders = Set(key?.verifiedEndpoints ?? reachable(node))
+        let mode = configuration.resultChecks.masterKeys
+        let check = EndpointCalls.Check(
+            rule: key == nil && mode != .off ? .sampled : ResultVote.Rule(forMasterKeys: mode),
+            key: key?.operation, card: card)
         var reasons: [String] = []
+        var checkFailure: ManagementError?
         if !holders.isEmpty, let view = handle.keyBoard.view {
-            var line = SocketLine(request, in: view, accepts: { payload($0) != nil }) {
+            let line = SocketLine(request, in: view, accepts: { payload($0) != nil }) {
                 route, request, deadline in
                 await call(
                     EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) },
                     within: deadline)
             }
             let outcome = await handle.calls.perform(
-                over: &line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1)
+                over: line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1,
+                check: check)
             switch outcome {
             case .answer(let reply, _): if let value = payload(reply) { return value }
             case .failed(.crashedHosts, _): throw .crashedHosts
-            case .failed(_, let why): reasons = why
+            case .failed(let failure, let why):
+                (reasons, checkFailure) = (why, ManagementError(ofCheck: failure))
             }
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better
             // served.
             let serving = Set(node.catalog.endpointsInService)
-            for name in reachable(node) where holders.contains(name) && !serving.contains(name) {
+            let mayBeUnchecked = checkFailure == nil && check.rule != .required
+            for name in reachable(node)
+            where mayBeUnchecked && holders.contains(name) && !serving.contains(name)
+                && node.catalog.endpoints[name]?.fault == nil
+            {
                 switch await call(name, request, within: patience).map(payload) {
-                case .success(let value?): return value
+                case .success(let value?):
+                    if check.rule == .compared {
+                        handle.activity.results.record([
+                            ResultReport(
+                                .unchecked(count: 1), on: name, key: check.key, card: card?.description)
+                        ])
+                    }
+                    return value
                 case .success: reasons.append("\(name): the token host returned an unexpected response")
                 case .failure(let failure): reasons.append("\(name): \(failure.detail)")
                 }
@@ -97,22 +117,24 @@ extension KeyUse {
             case .failure(let failure): reasons.append(failure.detail)
             }
         }
-        throw ManagementError(
-            .derivationFailed,
-            detail: reasons.isEmpty
-                ? "This node cannot reach an endpoint that can use \(what)."
-                : reasons.joined(separator: "; ") + ".")
+        throw checkFailure
+            ?? ManagementError(
+                .derivationFailed,
+                detail: reasons.isEmpty
+                    ? "This node cannot reach an endpoint that can use \(key?.label ?? "the factory key")."
+                    : reasons.joined(separator: "; ") + ".")
     }
 
     /// Derives a key of a card, with its value only when `reveals`.
     func derive(
-        _ derivation: DiversificationRequest, from usable: UsableKey, reveals: Bool, _ node: Node,
+        _ derivation: DiversificationRequest, from usable: UsableKey, reveals: Bool,
+        for card: CredentialName? = nil, _ node: Node,
         within patience: Duration = KeyUseLimits.deadline
     ) async throws(ManagementError) -> DerivedKey {
         let key = usable.key
         try key.demandMechanisms(for: derivation)
         let derived = try await use(
-            key.label, of: Set(key.verifiedEndpoints),
+            key, for: card,
             .diversify(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, reveals: reveals),
             vault: usable.vault { .diversify($0, $1, derivation, reveals: reveals) }, node, within: patience,
@@ -123,20 +145,21 @@ extension KeyUse {
 
     /// Computes with a card's key, which no node sees.
     func compute(
-        _ computation: CardComputation, with source: CardKeySource, _ kind: CardKeyKind
+        _ computation: CardComputation, with source: CardKeySource, _ kind: CardKeyKind,
+        for card: CredentialName
     ) async throws(ManagementError) -> [UInt8] {
         let node = await onLoop { $0.snapshot }
         switch source {
         case .factory(let factory):
             return try await use(
-                "the factory key", of: Set(reachable(node)),
+                nil, for: card,
                 .computeForCard(.factory(factory, kind), computation),
                 vault: .computeForCard(.factory(factory, kind), computation), node, for: \.computed)
         case .kept(let operation):
             let usable = try await masterKey(operation, node)
             let key = usable.key
             return try await use(
-                key.label, of: Set(key.verifiedEndpoints),
+                key, for: card,
                 .computeForCard(.kept(identity: try identity(of: key), kind), computation),
                 vault: usable.vault { .computeForCard(.kept($0, $1, kind), computation) }, node,
                 for: \.computed)
@@ -145,10 +168,10 @@ extension KeyUse {
             let key = usable.key
             try key.demandMechanisms(for: derivation)
             handle.activity.recordAPIUse(of: key.operation)
-            let card = CardKey.derived(
+            let cardKey = CardKey.derived(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, kind)
             return try await use(
-                key.label, of: Set(key.verifiedEndpoints), .computeForCard(card, computation),
+                key, for: card, .computeForCard(cardKey, computation),
                 vault: usable.vault { .computeForCard(.derived($0, $1, derivation, kind), computation) },
                 node, for: \.computed)
         }

@@ -37,8 +37,10 @@ struct KeyUse: ServicePart {
                 whatToDo:
                     "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
         }
-        let outcome = await handle.calls.perform(in: view, eligible: view.holders(of: key), within: patience)
-        {
+        let check = handle.calls.check(of: key, in: view, isComparable: key.objectClass == CKO.SECRET_KEY)
+        let outcome = await handle.calls.perform(
+            in: view, eligible: view.holders(of: key), within: patience, check: check
+        ) {
             view.table.reference(to: key, on: $0).map {
                 .data(.sign, key: $0, request.mechanism.wire, input: request.data, signature: [])
             }
@@ -62,30 +64,43 @@ struct KeyUse: ServicePart {
         }
         guard key.replicas.isEmpty else {
             let outcome = await handle.calls.perform(
-                in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature
+                in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature,
+                check: handle.calls.check(of: key, in: view)
             ) { view.table.reference(to: key, on: $0).map(check) }
             return CheckedSignature(
                 valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
         }
-        // The public half of a pair is on no token: an endpoint gets it for this one check.
         let end = Clock.moment.now + patience
-        let made = await handle.calls.perform(in: view, eligible: view.usable, within: patience) { _ in
+        let what = "verify with \(signed.key)"
+        let (reply, route) = try await verify(
+            check, withPublicKey: key, among: view.usable, of: view, until: end, what)
+        let others = view.usable.subtracting(view.router.device(at: route))
+        guard reply.isInferred, !others.isEmpty else {
+            return CheckedSignature(valid: reply.returnValue == CKR.OK)
+        }
+        // A device error was blamed on the signature, which another HSM has to confirm.
+        let (second, _) = try await verify(
+            check, withPublicKey: key, among: others, of: view, until: end, what)
+        return CheckedSignature(valid: second.returnValue == CKR.OK)
+    }
+
+    /// The public half of a pair is on no token: an endpoint gets it for this one check.
+    private func verify(
+        _ check: @escaping (ObjectReference) -> OperationWire.Operation, withPublicKey key: Directory.Key,
+        among eligible: EndpointSet, of view: KeyView, until end: Instant, _ what: String
+    ) async throws(ManagementError) -> (reply: OperationReply, route: Int) {
+        let made = await handle.calls.perform(in: view, eligible: eligible, within: end - Clock.moment.now) {
+            _ in
             .createObject(template: key.publicTemplate)
         }
-        guard case .answer(let reply, let endpoint) = made, reply.returnValue == CKR.OK,
-            case .handles(let objects, let incarnation) = reply.body, let object = objects.first
-        else {
-            _ = try Self.reply(made, "verify with \(signed.key)")
-            throw unexpected(nil)
-        }
-        let reference = ObjectReference.hostObject(handle: object, incarnation: incarnation)
-        defer { handle.calls.tell(.destroyObject(reference), view.names[endpoint]) }
+        guard let reference = try Self.reply(made, what).body.objects.first, case .answer(_, let route) = made
+        else { throw unexpected(nil) }
+        defer { handle.calls.tell(.destroyObject(reference), view.names[route]) }
         let outcome = await handle.calls.perform(
-            in: view, eligible: EndpointSet(endpoint), within: end - Clock.moment.now,
+            in: view, eligible: EndpointSet(route), within: end - Clock.moment.now,
             answers: Self.wrongSignature
         ) { _ in check(reference) }
-        return CheckedSignature(
-            valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
+        return (try Self.reply(outcome, what), route)
     }
 
     /// Random bytes of an HSM.
@@ -107,10 +122,13 @@ struct KeyUse: ServicePart {
     func diversifyDirectly(_ request: DiversifyKey, within patience: Duration) async throws(ManagementError)
         -> DiversifiedKey?
     {
-        guard let view = handle.keyBoard.view, let part = view.diversification([request]) else { return nil }
+        guard let view = handle.keyBoard.view, let part = view.diversification([request], by: handle.calls)
+        else { return nil }
         let outcome = await handle.calls.perform(
-            in: view, eligible: part.eligible, within: patience, part.operation)
+            in: view, eligible: part.eligible, within: patience, check: part.check, part.operation)
         if case .failed(.crashedHosts, _) = outcome { throw .crashedHosts }
+        // Another attempt might reach only the faulty HSM.
+        if case .failed(.disagreement, _) = outcome { _ = try Self.reply(outcome, "derive a key") }
         guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
@@ -143,19 +161,29 @@ struct KeyUse: ServicePart {
         var results = [Result<DiversifiedKey, ManagementError>?](repeating: nil, count: requests.count)
         if let view = handle.keyBoard.view {
             let groups = view.groups(of: requests).compactMap { places in
-                view.diversification(places.map { requests[$0] }).map { (places: places, part: $0) }
+                view.diversification(places.map { requests[$0] }, by: handle.calls).map {
+                    (places: places, part: $0)
+                }
             }
-            let replies = await handle.calls.performTogether(groups.map(\.part), in: view, within: patience)
-            for (group, var reply) in zip(groups, replies) {
+            let outcomes = await handle.calls.performTogether(groups.map(\.part), in: view, within: patience)
+            for (group, var outcome) in zip(groups, outcomes) {
                 // A failed group is first repeated as one operation. Its items, repeated in parallel below, would
                 // reach many token hosts before a second crash is known. Half of the time is kept for them.
                 let half = (end - Clock.moment.now) / 2
-                if reply == nil, group.places.count > 1 || handle.calls.crashes > 0, half >= Self.leastTime {
-                    let outcome = await handle.calls.perform(
-                        in: view, eligible: group.part.eligible, within: half, group.part.operation)
-                    if case .answer(let repeated, _) = outcome { reply = repeated }
+                if outcome == nil, group.places.count > 1 || handle.calls.crashes > 0, half >= Self.leastTime
+                {
+                    outcome = await handle.calls.perform(
+                        in: view, eligible: group.part.eligible, within: half, check: group.part.check,
+                        group.part.operation)
                 }
-                guard case .derived(let keys)? = reply?.body else { continue }
+                if case .failed(.disagreement, _)? = outcome,
+                    let error = ManagementError(ofCheck: .disagreement)
+                {
+                    for place in group.places { results[place] = .failure(error) }
+                }
+                guard case .answer(let reply, _)? = outcome, case .derived(let keys) = reply.body else {
+                    continue
+                }
                 for (place, key) in zip(group.places, keys) {
                     results[place] = .success(DiversifiedKey(requests[place], key))
                 }
@@ -217,6 +245,7 @@ struct KeyUse: ServicePart {
         switch outcome {
         case .answer(let reply, _): return reply
         case .failed(let failure, let reasons):
+            if let error = ManagementError(ofCheck: failure) { throw error }
             let why = reasons.isEmpty ? "" : " " + reasons.joined(separator: "; ") + "."
             switch failure {
             // All of them are well, and none does it.
@@ -270,7 +299,9 @@ extension KeyView {
     }
 
     /// Who can derive these cards' keys, all from one master key, and how; nil when nobody can directly.
-    fileprivate func diversification(_ requests: [DiversifyKey]) -> EndpointCalls.Part? {
+    fileprivate func diversification(_ requests: [DiversifyKey], by calls: EndpointCalls) -> EndpointCalls
+        .Part?
+    {
         guard let first = requests.first, let master = master(first.master) else { return nil }
         // `KeyUse.derive` checks restricted keys.
         guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }) else {
@@ -278,7 +309,8 @@ extension KeyView {
         }
         let holders = holders(of: master.key)
         guard !holders.isEmpty else { return nil }
-        return EndpointCalls.Part(eligible: holders) { endpoint in
+        return EndpointCalls.Part(eligible: holders, check: calls.check(of: master.key, in: self)) {
+            endpoint in
             self.table.identifier(of: master.key, on: endpoint).map {
                 .diversify(
                     identity: $0, algorithm: master.algorithm, requests.map(\.request),

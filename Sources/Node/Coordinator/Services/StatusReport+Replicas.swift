@@ -61,7 +61,11 @@ extension StatusReport {
         guard let store = catalog.activeKeyStore, !store.isSoftware, inService.count < store.minimumReplicas
         else { return nil }
         let missing = catalog.presentEndpoints.filter { !inService.contains($0) }
-            .map { "\($0)\(catalog.endpoints[$0]?.withdrawal == .drained ? " (drained)" : "")" }
+            .map { name in
+                let record = catalog.endpoints[name]
+                return
+                    "\(name)\(record?.fault != nil ? " (faulty)" : record?.withdrawal == .drained ? " (drained)" : "")"
+            }
         return
             "keys cannot be created: \(store.minimumReplicas) endpoints must be in service, not \(inService.count); "
             + (missing.isEmpty ? "add an endpoint" : "bring back \(missing.joined(separator: ", "))")

@@ -179,6 +179,7 @@ struct StatusReport {
         }
         status.masterKeysVerifiedAt = time(record?.verification?.masterKeysAt)
         status.allKeysVerifiedAt = time(record?.verification?.allKeysAt)
+        if let record { status.describeResults(of: record) }
         if record?.isEnrolled == true {
             let profile = node.catalog.profile(of: name)
             status.profile = profile.level.rawValue
@@ -193,7 +194,7 @@ struct StatusReport {
     ) -> EndpointState {
         switch record?.withdrawal {
         case .removed, .trial, .tried: return .removed
-        case .drained: return .drained
+        case .drained: return record?.fault == nil ? .drained : .faulty
         case nil: break
         }
         if let damage = record.flatMap({ node.damage(of: $0.name) }) { return damage }
@@ -223,6 +224,9 @@ struct StatusReport {
             return
                 "removed by an operator, but still listed in this node's configuration file: delete "
                 + "it there, or run 'hsmcluster endpoints enable \(name)'"
+        }
+        if let fault = record.fault {
+            return "\(fault.reason); out of service until 'hsmcluster endpoints enable \(name)'"
         }
         if record.withdrawal == .drained {
             return "drained by an operator, until 'hsmcluster endpoints enable \(name)'"
@@ -312,7 +316,7 @@ struct StatusReport {
         warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
         warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)
         warnings += accessWarnings + endpointWarnings + topologyWarnings + controlPlaneWarnings
-        warnings += replicaWarnings
+        warnings += resultWarnings + replicaWarnings
         return warnings
     }
 }

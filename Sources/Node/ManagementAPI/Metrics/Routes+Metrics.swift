@@ -106,6 +106,14 @@ extension Routes {
                 ([("endpoint", $0.name.rawValue)], [.drained, .removed].contains($0.state) ? 1 : 0)
             })
         text.write(
+            "hsmcluster_endpoint_faulty", .gauge,
+            "1 for an endpoint that is out of service for wrong results.",
+            status.endpoints.map { ([("endpoint", $0.name.rawValue)], $0.fault == nil ? 0 : 1) })
+        text.write(
+            "hsmcluster_unchecked_results_total", .counter,
+            "Master key results of the endpoint that no second HSM has confirmed, in the whole cluster.",
+            status.endpoints.map { ([("endpoint", $0.name.rawValue)], Double($0.uncheckedResults ?? 0)) })
+        text.write(
             "hsmcluster_endpoint_missing_keys", .gauge,
             "Usable master keys without a verified replica on the endpoint.",
             status.endpoints.map { ([("endpoint", $0.name.rawValue)], Double($0.missingKeys ?? 0)) })

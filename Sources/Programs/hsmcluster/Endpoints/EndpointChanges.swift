@@ -46,7 +46,7 @@ extension Endpoints {
 
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Return a drained or removed endpoint to service.",
+            abstract: "Return a drained, faulty or removed endpoint to service.",
             discussion: """
                 Keys created in the meantime are replicated to the endpoint. A removed endpoint is enrolled \
                 again and receives all keys before it serves requests.

@@ -20,8 +20,8 @@ struct Endpoints: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "List the endpoints and their health on each node.",
             discussion: """
-                States: in service, out of service, receiving keys, drained, removed, unreachable, credential \
-                error, starting.
+                States: in service, out of service, receiving keys, drained, faulty, removed, unreachable, \
+                credential error, starting.
 
                 Example:
                   hsmcluster endpoints list --output json | jq '.[] | {name, state}'

@@ -45,7 +45,15 @@ enum Tables {
                 observations.isEmpty ? "-" : observations.joined(separator: "; "),
                 endpoint.masterKeysVerifiedAt ?? "-", endpoint.error ?? "-")
         }
-        return table.text(otherwise: "no endpoints")
+        // With one HSM, every result is unchecked.
+        let unchecked = endpoints.compactMap { endpoint -> String? in
+            guard endpoints.count > 1, let count = endpoint.uncheckedResults,
+                let last = endpoint.lastUncheckedAt
+            else { return nil }
+            return
+                "Unchecked master key results of \(endpoint.name): \(count), the last at \(last.printable)."
+        }
+        return ([table.text(otherwise: "no endpoints")] + unchecked).joined(separator: "\n")
     }
 
     static func keyStores(_ keyStores: [KeyStoreStatus]) -> String {

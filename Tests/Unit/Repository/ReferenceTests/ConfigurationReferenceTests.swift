@@ -21,7 +21,8 @@ import Testing
           controlPlane: { ? etcd: { ? endpoints: ["https://h:3"], tls: { ? authority: a, certificate: c, key: k },
             user: { ? name: u, password: { file: p } } } },
           access: { ? bootstrap: [admin] },
-          audit: { ? }, deadlines: { ? }, keyProtection: { ? }, limits: { ? }, log: { ? level: info } }
+          audit: { ? }, deadlines: { ? }, keyProtection: { ? }, resultChecks: { ? },
+          limits: { ? }, log: { ? level: info } }
         """
     private static let client = """
         { ? cluster: c, nodes: ["https://h:2"], tls: { ? authority: a, certificate: c, key: k } }

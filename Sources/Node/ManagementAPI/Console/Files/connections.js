@@ -35,7 +35,7 @@ function actions(endpoint) {
   return [
     !isRemoved && rowButton('Check connection', endpoint.name, () => checkConnection(endpoint.name), { roles: checkers }),
     endpoint.state === 'credential error' && button('Try PIN again', () => tryPIN(endpoint)),
-    isRemoved || endpoint.state === 'drained' ? button('Enable', () => enable(endpoint)) : button('Drain', () => drain(endpoint)),
+    isRemoved || ['drained', 'faulty'].includes(endpoint.state) ? button('Enable', () => enable(endpoint)) : button('Drain', () => drain(endpoint)),
     !isRemoved && button('Remove', () => remove(endpoint), 'danger'),
   ]
 }

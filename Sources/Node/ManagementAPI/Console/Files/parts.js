@@ -10,7 +10,10 @@ const kinds = {
     'suspect', 'receiving keys', 'starting', 'drained', 'out of service', 'being filled', 'pending', 'waiting', 'running', 'incomplete',
     'to be copied',
   ],
-  bad: ['dead', 'compromised', 'zeroized', 'swapped', 'unreachable', 'credential error', 'failed', 'missing', 'different', 'refused', 'denied'],
+  bad: [
+    'dead', 'compromised', 'zeroized', 'swapped', 'faulty', 'unreachable', 'credential error', 'failed', 'missing', 'different', 'refused',
+    'denied',
+  ],
 }
 
 /** A state: a shape, and the word for it. Words that this page does not know are shown as they are. */

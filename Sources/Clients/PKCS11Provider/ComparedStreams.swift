@@ -1,0 +1,119 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
+
+// A multi-part operation with a master key runs as two streams on different HSMs. Output is released when both have
+// produced it, because HSMs differ in how much they hold back until the next step.
+
+/// One step of a multi-part operation.
+enum StreamStep {
+    case update([UInt8])
+    case end(signature: [UInt8])
+
+    var isEnd: Bool { if case .end = self { true } else { false } }
+}
+
+extension Library {
+    /// Carries out a step, and returns the output that may be used.
+    func advance(
+        _ operation: inout ActiveOperation, by step: StreamStep, _ state: inout SessionState,
+        _ session: Session
+    ) throws(Refusal) -> [UInt8] {
+        if operation.stream == nil, operation.role == nil {
+            prepareComparison(of: &operation, in: try view(&state))
+        }
+        guard var second = operation.comparison.popLast() else {
+            return try advanceStream(&operation, by: step, &state, session)
+        }
+        let before = operation.kept
+        func run(_ one: inout ActiveOperation, avoiding other: ActiveOperation) -> Refusal? {
+            one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
+            do throws(Refusal) {
+                one.unreleased += try advanceStream(&one, by: step, &state, session)
+                return nil
+            } catch { return error }
+        }
+        let firstError = run(&operation, avoiding: second)
+        // The first stream has not begun anywhere, or its input is invalid.
+        if let firstError, operation.lastStep == nil || firstError != .device && !step.isEnd {
+            abandon(second, session)
+            throw firstError
+        }
+        if firstError == .device { operation.lastStep = nil }
+        let secondError = run(&second, avoiding: operation)
+        switch (firstError, secondError) {
+        case (nil, nil):
+            operation.comparison = [second]
+            let count = min(operation.unreleased.count, second.unreleased.count)
+            guard operation.unreleased.prefix(count) == second.unreleased.prefix(count),
+                !step.isEnd || operation.unreleased.count == second.unreleased.count
+            else {
+                reportDispute(operation, second, repeating: step, after: before, &state, session)
+                throw .device
+            }
+            operation.comparison[0].unreleased.removeFirst(count)
+            defer { operation.unreleased.removeFirst(count) }
+            return Array(operation.unreleased.prefix(count))
+        case (let error?, let other?):
+            abandon(second, session)
+            throw error == .device ? other : error
+        case (.some(let error), nil), (nil, .some(let error)):
+            if firstError != nil { operation.exchangeStream(with: &second) }
+            abandon(second, session)
+            // One HSM has accepted what the other has rejected.
+            guard !error.blamesInput else { throw .device }
+            return try continueUnchecked(&operation)
+        }
+    }
+
+    private func prepareComparison(of operation: inout ActiveOperation, in view: DirectoryView) {
+        guard view.masterKeyRule != .first, let key = operation.key, view.comesFromMasterKey(key),
+            operation.mechanism.mechanism.isDeterministic,
+            view.router.deviceCount(view.able(key).intersection(view.usable)) > 1
+        else { return }
+        var second = operation
+        (operation.role, second.role) = (.original, .repetition)
+        second.isOptional = view.masterKeyRule != .required
+        operation.comparison = [second]
+    }
+
+    /// Only one stream is left.
+    private func continueUnchecked(_ operation: inout ActiveOperation) throws(Refusal) -> [UInt8] {
+        guard let last = operation.lastStep, last.view.masterKeyRule != .required else { throw .unconfirmed }
+        report(unchecked: last.receipt, on: last.route, of: last.view)
+        (operation.avoidedHSMs, operation.isOptional) = ([], false)
+        defer { operation.unreleased = [] }
+        return operation.unreleased
+    }
+
+    /// Has a third HSM repeat the operation, so that the cluster can tell which of the two is faulty.
+    private func reportDispute(
+        _ first: ActiveOperation, _ second: ActiveOperation, repeating step: StreamStep, after kept: [UInt8]?,
+        _ state: inout SessionState, _ session: Session
+    ) {
+        var steps = [first.lastStep, second.lastStep].compactMap { $0 }
+        if let kept {
+            var third = ActiveOperation(function: first.function, key: first.key, mechanism: first.mechanism)
+            (third.kept, third.role, third.isOptional) = (kept, .repetition, true)
+            third.avoidedHSMs = steps.map { $0.hsm }
+            if (try? advanceStream(&third, by: step, &state, session)) != nil, let last = third.lastStep {
+                steps.append(last)
+            }
+            abandon(third, session)
+        }
+        for step in steps { report(dispute: [(step.route, step.receipt)], of: step.view) }
+    }
+}
+
+extension ActiveOperation {
+    /// Goes on with the other operation's stream, and leaves its own to the other.
+    fileprivate mutating func exchangeStream(with other: inout ActiveOperation) {
+        swap(&stream, &other.stream)
+        (kept, lastStep, unreleased) = (other.kept, other.lastStep, other.unreleased)
+    }
+}
+
+extension Refusal {
+    fileprivate var blamesInput: Bool { code == CKR_SIGNATURE_INVALID || code == CKR_ENCRYPTED_DATA_INVALID }
+}

@@ -1,0 +1,143 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
+internal import Synchronization
+
+// Decides which calls go to a second HSM, and tells the token hosts what the comparison has shown.
+
+/// How the result of one call is checked.
+struct CallCheck {
+    var rule = ResultVote.Rule.first
+    /// The role of a request that goes to one HSM, because its result is checked in another way.
+    var role: OperationRequest.CheckRole?
+    /// The caller can do without this call, and waits only briefly.
+    var isOptional = false
+    var valueForBadInput: UInt64?
+    var isOfDESKey = false
+}
+
+extension DirectoryView {
+    /// The rule for results of master keys.
+    var masterKeyRule: ResultVote.Rule {
+        ResultVote.Rule(forMasterKeys: directory.resultChecks?.masterKeys ?? .off)
+    }
+
+    /// Whether a key is a master key, or a secret key that comes from one.
+    func comesFromMasterKey(_ source: KeySource) -> Bool {
+        switch source {
+        case .token(let number): return masterKeys.contains(number)
+        case .session(let object):
+            let recipe = object.recipe.withLock { $0 }
+            if case .copy(.token, _) = recipe { return false }
+            if case .unwrap = recipe, !isSecretKey(source) { return false }
+            return recipe.sources.contains(where: comesFromMasterKey)
+        }
+    }
+
+    fileprivate func isSecretKey(_ source: KeySource) -> Bool {
+        switch source {
+        case .token(let number): key(number: number)?.objectClass == CKO.SECRET_KEY
+        case .session(let object): object.originalTemplate.number(CKA_CLASS) == CKO.SECRET_KEY
+        }
+    }
+}
+
+extension SessionObject {
+    /// The template that gave the object its class and key type.
+    fileprivate var originalTemplate: [WireAttribute] {
+        let recipe = recipe.withLock { $0 }
+        guard case .copy(.session(let original), _) = recipe else { return recipe.template }
+        return original.originalTemplate
+    }
+}
+
+extension Library {
+    /// Chooses the check for an operation. If its output cannot be compared, this confirms its keys instead, and
+    /// narrows `eligible` to the routes that have them.
+    func check(
+        for operation: Operation, _ sources: [KeySource], among eligible: inout EndpointSet, session: UInt64,
+        in view: DirectoryView
+    ) throws(Refusal) -> CallCheck {
+        var check = CallCheck(valueForBadInput: operation.valueForBadInput)
+        guard let settings = view.directory.resultChecks, let key = sources.first else { return check }
+        let hasSecond = view.router.deviceCount(eligible) > 1
+        var isComparable = operation.isComparable
+        // Tokens encode private keys differently.
+        if case .wrap = operation, !view.isSecretKey(sources[1]) { isComparable = false }
+        switch (operation, key) {
+        case (.deriveValue(_, _, let template), _): check.isOfDESKey = template.describesDESKey
+        case (.getAttributes, .session(let object)):
+            check.isOfDESKey = object.originalTemplate.describesDESKey
+        default: break
+        }
+        guard view.masterKeyRule != .first, sources.contains(where: view.comesFromMasterKey) else {
+            guard hasSecond else { return check }
+            if operation.removesPadding {
+                check.rule = .paired
+            } else if isComparable, operation.givesResult, case .token = key,
+                settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue)
+            {
+                check.rule = .sampled
+            }
+            return check
+        }
+        if isComparable, hasSecond {
+            check.rule = view.masterKeyRule
+        } else if view.comesFromMasterKey(key), isComparable || !key.isSessionKey {
+            // The token host counts the result as unchecked.
+            guard view.masterKeyRule != .required || !isComparable && !operation.givesResult else {
+                throw .unconfirmed
+            }
+        } else if operation.givesResult || operation.startsDataFunction {
+            check.role = .original
+            for source in sources where source.isSessionKey && view.comesFromMasterKey(source) {
+                if try !confirm(source, among: &eligible, session: session, in: view) { check.role = nil }
+            }
+        }
+        return check
+    }
+
+    /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.
+    /// - Returns: False if no HSM can identify the key.
+    @discardableResult
+    func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
+        throws(Refusal) -> Bool
+    {
+        let done: Performed
+        do throws(Refusal) {
+            done = try perform(
+                session: session, in: view, sources: [key], preferring: eligible,
+                check: CallCheck(rule: view.masterKeyRule)
+            ) { .fingerprint($0[0]) }
+        } catch {
+            // Some HSMs do not let a key compute anything that its template has not asked for.
+            guard error.code != CKR_DEVICE_ERROR else { throw error }
+            guard view.masterKeyRule != .required else { throw .unconfirmed }
+            return false
+        }
+        guard !done.confirmedBy.isEmpty else { return true }
+        eligible = eligible.intersection(done.confirmedBy)
+        guard !eligible.isEmpty else { throw .device }
+        return true
+    }
+
+    /// Returns the receipts of a disputed call to their token hosts. Waits, because the application may exit next.
+    func report(dispute receipts: [(route: Int, receipt: [UInt8])], of view: DirectoryView) {
+        Notice.disagreement(at: network.now())
+        for (route, receipt) in receipts where !receipt.isEmpty {
+            _ = try? exchange(
+                .reportResult(receipt: receipt, isDisputed: true), session: 0, with: route, of: view,
+                until: network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
+        }
+    }
+
+    func report(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) {
+        guard !receipt.isEmpty else { return }
+        tell(.reportResult(receipt: receipt, isDisputed: false), session: 0, to: route, of: view)
+    }
+}
+
+extension KeySource {
+    var isSessionKey: Bool { if case .session = self { true } else { false } }
+}

@@ -1,0 +1,89 @@
+// The settings and the evidence of result checking. docs/design/results.md describes the design.
+
+/// Which results are computed on a second HSM.
+package struct ResultChecks: Hashable, Sendable {
+    package enum Mode: String, Hashable, Sendable, CaseIterable {
+        case off
+        /// A result that only one HSM can compute is returned, and counted as unchecked.
+        case preferred
+        /// Such a result is refused.
+        case required
+    }
+
+    package var masterKeys: Mode
+    /// One in this many calls with other keys is checked; 0 for none.
+    package var sample: UInt32
+
+    package static let standard = ResultChecks(masterKeys: .preferred, sample: 100)
+
+    package init(masterKeys: Mode, sample: UInt32) {
+        self.masterKeys = masterKeys
+        self.sample = sample
+    }
+
+    /// Whether the call with this number, counted from 1, belongs to the sample.
+    package func samples(call number: UInt64) -> Bool { sample > 0 && number % UInt64(sample) == 0 }
+}
+
+/// What a token host or a node has observed about the results of one HSM. Applications cannot create a report.
+package struct ResultReport: Hashable, Sendable, Codable {
+    package enum Finding: Hashable, Sendable, Codable {
+        /// One of the differing results of a call. `call` is equal in all reports about it.
+        case disputed(call: [UInt8], ResultDigest)
+        /// The HSM is known to have computed a wrong result, for this reason.
+        case wrong(String)
+        /// A result was wrong, but the request may be the cause.
+        case suspect
+        /// This many master key results were used without a second HSM.
+        case unchecked(count: Int)
+    }
+
+    package var endpoint: EndpointName
+    package var finding: Finding
+    package var key: OperationID?
+    package var card: String?
+    /// Nil for the API.
+    package var caller: ApplicationCaller?
+    /// The time since the result was computed. It is not a date, because the clocks of nodes differ.
+    package var ageMilliseconds: Int64 = 0
+
+    package init(
+        _ finding: Finding, on endpoint: EndpointName, key: OperationID?, card: String? = nil,
+        caller: ApplicationCaller? = nil
+    ) {
+        self.endpoint = endpoint
+        self.finding = finding
+        self.key = key
+        self.card = card
+        self.caller = caller
+    }
+}
+
+/// Stands for a result in comparisons and reports, which must not contain a key.
+package struct ResultDigest: Hashable, Sendable, Codable {
+    package var length: Int
+    package var hash: [UInt8]
+
+    package init(length: Int, hash: [UInt8]) {
+        self.length = length
+        self.hash = hash
+    }
+
+    package init(of result: [UInt8]) { self.init(length: result.count, hash: SHA256.hash(result)) }
+
+    /// Whether one of the two results must be wrong. Different lengths can be a vendor's reading of the standard.
+    package func contradicts(_ other: ResultDigest) -> Bool { length == other.length && hash != other.hash }
+}
+
+extension [DerivedKey] {
+    package var digest: ResultDigest {
+        var hasher = SHA256.Hasher()
+        for key in self {
+            var value = key.value?.bytes() ?? []
+            defer { value.zero() }
+            hasher.add(value)
+            hasher.add([UInt8]("\(key.keyCheckValue ?? "") \(key.globalPlatformCheckValue ?? "");".utf8))
+        }
+        return hasher.digest
+    }
+}

@@ -1,0 +1,77 @@
+import ClusterModel
+
+// Routing for calls that need answers from several HSMs.
+
+extension EndpointBoard {
+    /// All routes to the HSM at this position.
+    func device(at position: Int) -> EndpointSet {
+        endpoints[position].sameDevice.union(EndpointSet(position))
+    }
+
+    /// Sends the request to a further HSM at once, if the call needs more answers than it awaits.
+    func widen(_ call: inout RoutedCall, at now: Instant) -> CallStep? {
+        // The attempt in flight may be crashing a second token host.
+        guard call.width > 1, call.crashes == 0, !call.isFull, deviceCount(call.inFlight) < call.width else {
+            return nil
+        }
+        let candidates = call.inFlight.reduce(able(call).subtracting(call.failed)) {
+            $0.subtracting(device(at: $1))
+        }
+        let age = now.nanoseconds - call.begunAt.nanoseconds
+        guard
+            case .endpoint(let position, _) = preference(
+                call, candidates.subtracting(silent(among: candidates, at: now)), age, at: now),
+            let outstanding = claim(position, within: score(of: position).limit)
+        else { return nil }
+        return begin(&call, on: position, outstanding, isHedge: false, at: now)
+    }
+
+    /// Abandons an attempt whose answer the call no longer awaits.
+    func abandonSurplus(_ call: inout RoutedCall, at now: Instant) -> CallStep? {
+        let surplus = call.inFlight.intersection(call.excluded)
+        guard let position = surplus.first(where: { _ in true }) else { return nil }
+        holdAgainst(&call, at: now)
+        release(position)
+        return call.remove(endpoint: position).map { .abandon($0) }
+    }
+
+    /// Lets a call go on for `patience`, with the routes that are not known to be silent.
+    func limit(_ call: inout RoutedCall, to patience: Duration, at now: Instant) {
+        call.patienceEnds = now + patience
+        call.excluded = call.excluded.union(silent(among: able(call), at: now))
+    }
+
+    /// The call's patience has ended. Later calls do not wait for these routes again, for a while.
+    func giveUpConfirmation(_ call: inout RoutedCall, at now: Instant) -> CallStep {
+        holdAgainst(&call, at: now)
+        // An answer that is merely late must not exempt later calls from their check.
+        if call.marksSilence {
+            for position in able(call).subtracting(call.failed) { change(position) { $0.silentAt = now } }
+        }
+        return .fail(.deadlineExceeded(last: call.last))
+    }
+
+    private func silent(among routes: EndpointSet, at now: Instant) -> EndpointSet {
+        let recently = now.nanoseconds - RouterSettings.silenceNanoseconds
+        return routes.reduce(EndpointSet()) {
+            cells[$1].silentAt.load(ordering: .relaxed) > recently ? $0.union(EndpointSet($1)) : $0
+        }
+    }
+
+    /// The routes to HSMs that were outvoted recently.
+    func distrusted(at now: Instant) -> EndpointSet {
+        var routes = EndpointSet()
+        for position in cells.indices
+        where cells[position].distrustedUntil.load(ordering: .relaxed) > now.nanoseconds {
+            routes.insert(position)
+        }
+        return routes
+    }
+
+    func distrust(_ routes: EndpointSet, at now: Instant) {
+        for position in routes {
+            cells[position].distrustedUntil.store(
+                now.nanoseconds + RouterSettings.distrustNanoseconds, ordering: .relaxed)
+        }
+    }
+}

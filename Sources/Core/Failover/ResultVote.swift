@@ -1,0 +1,98 @@
+import ClusterModel
+
+// Compares what different HSMs return for one call. A result is accepted when two HSMs agree on it.
+
+/// The answers to one call.
+package struct ResultVote: Sendable {
+    /// What a call needs before it ends.
+    package enum Rule: Hashable, Sendable {
+        /// The first result. An abstention is confirmed on a second HSM.
+        case first
+        /// Two answers of any kind, so that the duration does not depend on the kind.
+        case paired
+        /// Two equal results, if a second HSM responds within the hedge time.
+        case sampled
+        /// Two equal results, unless no second HSM is reachable.
+        case compared
+        /// Two equal results.
+        case required
+
+        package init(forMasterKeys mode: ResultChecks.Mode) {
+            self =
+                switch mode {
+                case .off: .first
+                case .preferred: .compared
+                case .required: .required
+                }
+        }
+
+        package var compares: Bool { self != .first && self != .paired }
+    }
+
+    package enum Ballot: Hashable, Sendable {
+        case result(ResultDigest)
+        /// The HSM has stated that the input is invalid.
+        case invalidInput
+        /// An error that another HSM may not have. It is returned only if no HSM has a result.
+        case abstention
+    }
+
+    package struct Answer: Hashable, Sendable {
+        package var route: Int
+        package var ballot: Ballot
+        /// All routes to the same HSM.
+        var device: EndpointSet
+    }
+
+    package let rule: Rule
+    /// In the order of their arrival.
+    package private(set) var answers: [Answer] = []
+
+    init(_ rule: Rule) { self.rule = rule }
+
+    mutating func add(_ ballot: Ballot, from route: Int, of device: EndpointSet) {
+        answers.append(Answer(route: route, ballot: ballot, device: device))
+    }
+
+    /// The position of the first answer that another HSM confirms.
+    package var confirmed: Int? {
+        guard rule.compares else { return nil }
+        return answers.firstIndex { one in
+            one.ballot != .abstention
+                && answers.contains { $0.ballot == one.ballot && $0.device != one.device }
+        }
+    }
+
+    /// Whether two answers differ.
+    package var isDisputed: Bool {
+        guard rule.compares, let best else { return false }
+        return answers.contains { $0.ballot != .abstention && $0.ballot != answers[best].ballot }
+    }
+
+    /// The routes whose results a majority has shown to be wrong.
+    package var outvoted: EndpointSet {
+        guard let confirmed, case .result(let right) = answers[confirmed].ballot else { return EndpointSet() }
+        return answers.reduce(EndpointSet()) { routes, answer in
+            guard case .result(let result) = answer.ballot, result.contradicts(right) else { return routes }
+            return routes.union(answer.device)
+        }
+    }
+
+    /// The position of the answer to use if no more arrive.
+    var best: Int? {
+        confirmed ?? answers.firstIndex { if case .result = $0.ballot { true } else { false } }
+            ?? answers.firstIndex { $0.ballot == .invalidInput } ?? answers.indices.first
+    }
+
+    var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot == .abstention } }
+
+    /// How many more HSMs must answer at least.
+    var missing: Int {
+        switch rule {
+        case .first: hasOnlyAbstentions && answers.count < 2 ? 1 : 0
+        case .paired: max(0, 2 - answers.count)
+        case .sampled, .compared, .required:
+            hasOnlyAbstentions ? max(0, 2 - answers.count) : confirmed == nil ? 1 : 0
+        }
+    }
+}

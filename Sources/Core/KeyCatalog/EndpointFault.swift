@@ -1,0 +1,70 @@
+import ClusterModel
+
+// What the catalog keeps about the correctness of an HSM's results.
+
+/// Why an HSM was taken out of service for wrong results. Times are in seconds since 1970.
+package struct EndpointFault: Hashable, Sendable, Codable {
+    package var reason: String
+    /// When it last passed a known-answer test; nil if it never has.
+    package var suspectSince: Int64?
+    package var detectedAt: Int64
+    /// The keys and cards of the disputed and the unchecked results in that period.
+    package var keys: [String]
+    package var cards: [String]
+
+    /// The most keys, and the most cards, in one record.
+    package static let names = 32
+
+    package init(reason: String, suspectSince: Int64?, detectedAt: Int64, keys: [String], cards: [String]) {
+        self.reason = reason
+        self.suspectSince = suspectSince
+        self.detectedAt = detectedAt
+        self.keys = keys
+        self.cards = cards
+    }
+
+    package var summary: String {
+        func list(_ kind: String, _ names: [String]) -> String {
+            guard !names.isEmpty else { return "" }
+            return "; \(kind) \(names.joined(separator: ", "))"
+                + (names.count < Self.names ? "" : " and possibly more")
+        }
+        let start = suspectSince.map { Timestamp.text(secondsSince1970: $0) } ?? "its enrolment"
+        return "\(reason); suspect from \(start) to \(Timestamp.text(secondsSince1970: detectedAt))"
+            + list("keys", keys) + list("cards", cards)
+    }
+}
+
+/// The running totals of an endpoint's checks. Times are in seconds since 1970.
+package struct ResultCheckRecord: Hashable, Sendable, Codable {
+    package var testPassedAt: Int64?
+    /// The master key results that no second HSM has confirmed.
+    package var uncheckedResults: UInt64 = 0
+    package var lastUncheckedAt: Int64?
+
+    package init() {}
+}
+
+extension Catalog {
+    /// What audit records about the use of a key call it.
+    package func auditName(of key: ManagedKey) -> String {
+        key.application == nil
+            ? key.label
+            : "\(key.number), \(key.applicationLabel.quoted), partition \(partitions.name(of: key.partition))"
+    }
+
+    /// Withdraws the endpoint like a drain, so that only an operator returns it.
+    mutating func record(_ fault: EndpointFault, of name: EndpointName, _ changes: inout [RowChange])
+        throws(CatalogRefusal)
+    {
+        guard fault.keys.count <= EndpointFault.names, fault.cards.count <= EndpointFault.names else {
+            throw .outOfBounds("too many keys or cards")
+        }
+        guard try presentEndpoint(name).takesPart else { throw .endpointUnknown(name) }
+        _ = try drain(name, &changes)
+        var endpoint = try presentEndpoint(name)
+        guard endpoint.fault == nil else { return }
+        (endpoint.fault, endpoint.reason) = (fault, cut(fault.reason))
+        store(endpoint, &changes)
+    }
+}

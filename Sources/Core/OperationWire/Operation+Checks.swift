@@ -1,0 +1,136 @@
+import ClusterModel
+
+// Which operations can be compared between HSMs, and which failures need a second HSM. The provider and the token host
+// must agree on both.
+
+extension WireMechanism {
+    /// Symmetric ciphers, MACs and key wraps whose output the standard fixes. Tokens differ in CKM_AES_KEY_WRAP_PAD.
+    private static let deterministic: [ClosedRange<UInt64>] = [
+        CKM.DES3_ECB...CKM.DES3_CMAC, CKM.SHA_1_HMAC...CKM.SHA_1_HMAC_GENERAL,
+        CKM.SHA256_HMAC...CKM.SHA256_HMAC_GENERAL, CKM.SHA384_HMAC...CKM.SHA384_HMAC_GENERAL,
+        CKM.SHA512_HMAC...CKM.SHA512_HMAC_GENERAL, CKM.AES_ECB...CKM.AES_GMAC, CKM.AES_OFB...CKM.AES_KEY_WRAP,
+        CKM.AES_KEY_WRAP_KWP...CKM.AES_KEY_WRAP_PKCS7,
+    ]
+
+    package var isDeterministic: Bool { Self.deterministic.contains { $0.contains(type) } }
+
+    /// Another party's public value is part of the input.
+    fileprivate var hasPublicValue: Bool {
+        type == CKM.DH_PKCS_DERIVE || type == CKM.ECDH1_DERIVE || type == CKM.ECDH1_COFACTOR_DERIVE
+    }
+}
+
+extension Operation {
+    /// Whether its output depends on the value of a key. Objects that it creates are checked when they are used.
+    package var givesResult: Bool {
+        switch self {
+        case .data(_, let key, _, _, _): key != nil
+        case .deriveValue, .wrap, .streamUpdateKey, .fingerprint: true
+        case .getAttributes(_, let types): types.contains(CKA.VALUE) || types.contains(CKA.CHECK_VALUE)
+        default: false
+        }
+    }
+
+    /// Whether all correct HSMs give the same result for it, provided that a wrapped key is a secret key.
+    package var isComparable: Bool {
+        switch self {
+        case .data(let function, _, let mechanism, _, _):
+            mechanism.isDeterministic || function == .decrypt && mechanism.type == CKM.RSA_PKCS_OAEP
+        case .wrap(_, let mechanism, _): mechanism.isDeterministic
+        // Tokens truncate an agreed secret at different ends.
+        case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _): !mechanism.hasPublicValue
+        case .unwrap, .fingerprint: true
+        // Tokens compute the check value of a derived key in different ways.
+        case .getAttributes(_, let types): types.contains(CKA.VALUE)
+        default: false
+        }
+    }
+
+    /// The return value for invalid input; nil if the operation has no input that another party chooses.
+    package var valueForBadInput: UInt64? {
+        switch self {
+        case .data(.decrypt, _, _, _, _): CKR.ENCRYPTED_DATA_INVALID
+        case .data(.verify, _, _, _, _), .data(.verifyRecover, _, _, _, _): CKR.SIGNATURE_INVALID
+        case .unwrap: CKR.WRAPPED_KEY_INVALID
+        case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _):
+            mechanism.hasPublicValue ? CKR.MECHANISM_PARAM_INVALID : nil
+        case .createObject: CKR.ATTRIBUTE_VALUE_INVALID
+        default: nil
+        }
+    }
+
+    /// Whether it removes PKCS #1 v1.5 padding. Anyone who learns whether the padding was valid can decrypt by asking
+    /// often enough (Bleichenbacher), so valid and invalid input must cause the same calls.
+    package var removesPadding: Bool {
+        switch self {
+        case .data(.decrypt, _, let mechanism, _, _), .unwrap(_, let mechanism, _, _):
+            mechanism.type == CKM.RSA_PKCS
+        default: false
+        }
+    }
+
+    /// Identifies the computation on every HSM.
+    /// - Parameter keys: What identifies each of `objects` on every HSM.
+    package func digest(with keys: [[UInt8]]) -> [UInt8]? {
+        var writer = ByteWriter(capacity: 512)
+        for key in keys { writer.write(key) }
+        if var mechanism {
+            if case .object = mechanism.parameter { mechanism.parameter = .none }
+            guard (try? mechanism.encode(into: &writer)) != nil else { return nil }
+        }
+        func write(_ name: String, _ template: [WireAttribute]) {
+            writer.write(name)
+            for type in [CKA.KEY_TYPE, CKA.VALUE_LEN] {
+                if case .bytes(let value)? = template.last(where: { $0.type == type })?.value {
+                    writer.write(type)
+                    writer.write(value)
+                }
+            }
+        }
+        switch self {
+        case .data(let function, _, _, let input, let signature):
+            write("data \(function.rawValue)", [])
+            writer.write(SHA256.hash(input))
+            writer.write(signature)
+        case .streamBegin(_, let function, _, _): write("stream \(function.rawValue)", [])
+        case .derive(_, _, let template): write("derive", template)
+        case .deriveValue(_, _, let template): write("derive and read", template)
+        case .unwrap(_, _, let wrapped, let template):
+            write("unwrap", template)
+            writer.write(wrapped)
+        case .copyObject: write("copy", [])
+        case .wrap: write("wrap", [])
+        case .getAttributes: write("read", [])
+        case .fingerprint: write("fingerprint", [])
+        default: return nil
+        }
+        return SHA256.hash(writer.bytes)
+    }
+}
+
+extension [WireAttribute] {
+    /// Whether it describes a DES key, whose parity bits some tokens set and others leave as derived.
+    package var describesDESKey: Bool {
+        guard case .bytes(let bytes)? = last(where: { $0.type == CKA.KEY_TYPE })?.value else { return false }
+        let type = [ObjectAttribute(CKA.KEY_TYPE, bytes)].number(CKA.KEY_TYPE)
+        return type == CKK.DES2 || type == CKK.DES3
+    }
+}
+
+extension OperationReply.Body {
+    /// What two HSMs must agree on; nil if the HSM does not reveal the key's value.
+    /// - Parameter ofDESKey: A key value is compared without its parity bits.
+    package func digest(ofDESKey: Bool) -> ResultDigest? {
+        switch self {
+        case .bytes(let bytes): return ResultDigest(of: bytes)
+        case .derived(let keys): return keys.digest
+        case .attributes(let results):
+            guard var value = results.first(where: { $0.type == CKA.VALUE })?.value else { return nil }
+            guard ofDESKey else { return ResultDigest(of: value) }
+            value = value.map { $0 | 1 }
+            defer { value.wipe() }
+            return ResultDigest(of: value)
+        case .none, .handles, .number, .packaged: return ResultDigest(of: [])
+        }
+    }
+}

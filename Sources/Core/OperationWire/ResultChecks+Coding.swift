@@ -1,0 +1,46 @@
+import ClusterModel
+
+// The settings for result checks, in forms that older providers and token hosts skip.
+
+extension ResultChecks {
+    /// An entry of the key policy.
+    var attributes: [ObjectAttribute] {
+        [
+            ObjectAttribute(CKA.stateRule, Array(masterKeys.rawValue.utf8)),
+            ObjectAttribute(CKA.VALUE_LEN, number: UInt64(sample)),
+        ]
+    }
+
+    /// A mode that this version does not know counts as the strictest.
+    init(_ attributes: [ObjectAttribute]) {
+        self.init(
+            masterKeys: Mode(rawValue: String(decoding: attributes.value(CKA.stateRule) ?? [], as: UTF8.self))
+                ?? .required,
+            sample: UInt32(clamping: attributes.number(CKA.VALUE_LEN) ?? 0))
+    }
+}
+
+extension Directory.Key {
+    private static let checksNumber: UInt64 = DirectoryLimits.keyNumber - 3
+
+    init(carrying checks: ResultChecks) {
+        self.init(
+            number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
+            length: 0, flags: [.isPrivate],
+            attributes: checks.attributes.map { .init(type: $0.type, value: $0.value) }, replicas: [])
+    }
+
+    /// Nil unless this entry carries the settings.
+    var carriedChecks: ResultChecks? {
+        guard number == Self.checksNumber, replicas.isEmpty else { return nil }
+        return ResultChecks(attributes.map { ObjectAttribute($0.type, $0.value) })
+    }
+
+    /// Whether its results are checked as those of a master key. A CMS in a partition keeps its master keys as
+    /// application keys, so the label counts too.
+    package var isMasterKey: Bool {
+        objectClass == CKO.SECRET_KEY
+            && (number < ApplicationObjectLimits.firstNumber
+                || label.hasPrefix(KeyLabel.prefix) && KeyLabel.read(label) != .other)
+    }
+}

@@ -1,0 +1,24 @@
+import ClusterModel
+
+// The `resultChecks` section of node.yaml.
+
+extension ResultChecks {
+    init(_ root: inout MappingReader) throws(ConfigurationError) {
+        self = .standard
+        guard let value = root.optional("resultChecks") else { return }
+        var section = try MappingReader(
+            value, file: root.file, key: "resultChecks", expected: "'resultChecks: { masterKeys: required }'")
+        if let text = try section.optionalText("masterKeys", example: "required") {
+            guard let mode = Mode(rawValue: text) else {
+                throw section.failure(
+                    "masterKeys", at: nil, "expected off, preferred or required",
+                    "Write 'masterKeys: required'.")
+            }
+            masterKeys = mode
+        }
+        if let number = try section.optionalNumber("sample", in: 0...1_000_000, example: "100") {
+            sample = UInt32(number)
+        }
+        try section.finish()
+    }
+}

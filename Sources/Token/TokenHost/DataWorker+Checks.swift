@@ -1,0 +1,124 @@
+import ClusterModel
+import OperationWire
+import PKCS11
+import RingLink
+
+// The token host's part in comparing results between HSMs. The caller compares. The token host identifies each
+// computation for its receipt, and counts or refuses master key results that the caller does not compare.
+
+/// Identifies a key, or a computation, on every HSM.
+struct Lineage {
+    /// The CKA_ID of the cluster key that it comes from.
+    var key: [UInt8]
+    var isMasterKey: Bool
+    /// Nil if a key that has no lineage is involved.
+    var digest: [UInt8]?
+    /// The key, or the key that the computation creates or reads, is a DES key.
+    var isDESKey = false
+    /// When the HSM began to compute it, by `RingClock`. A key can outlive the fault that made it wrong.
+    var since = RingClock.now()
+
+    func content(of result: ResultDigest, call: [UInt8]?) -> ResultReceipts.Content {
+        ResultReceipts.Content(call: call ?? [], result: result, key: key, since: since)
+    }
+}
+
+extension DataWorker {
+    /// Nil if the operation involves no cluster key and no key that comes from a master key.
+    /// - Parameter needsDigest: False saves the hash.
+    func lineage(of operation: OperationWire.Operation, _ client: DataClient, needsDigest: Bool = true)
+        -> Lineage?
+    {
+        let keys: [Lineage?] = operation.objects.map { reference in
+            guard case .clusterKey(_, let identifier) = reference else {
+                return client.owned(reference)?.lineage
+            }
+            let rules = service.policy?.current.keys[identifier] ?? []
+            return Lineage(
+                key: identifier, isMasterKey: rules.flag(CKA.masterKeyRule) || rules.flag(CKA.checkedRule),
+                digest: identifier)
+        }
+        let known = keys.compactMap(\.self)
+        guard var lineage = known.first(where: \.isMasterKey) ?? known.first else { return nil }
+        let digests = known.compactMap(\.digest)
+        lineage.digest = needsDigest && digests.count == keys.count ? operation.digest(with: digests) : nil
+        switch operation {
+        case .derive(_, _, let template), .deriveValue(_, _, let template), .unwrap(_, _, _, let template):
+            lineage.isDESKey = template.describesDESKey
+        default: break
+        }
+        return lineage
+    }
+
+    /// The lineage that the keys which an operation creates keep. Only secret keys from a master key have one.
+    func lineage(ofKeyMadeBy operation: OperationWire.Operation, _ client: DataClient) -> Lineage? {
+        if case .copyObject(.clusterKey, _) = operation { return nil }
+        if case .unwrap(_, _, _, let template) = operation,
+            template.flattened.number(CKA.CLASS) != CKO.SECRET_KEY
+        {
+            return nil
+        }
+        guard lineage(of: operation, client, needsDigest: false)?.isMasterKey == true else { return nil }
+        return lineage(of: operation, client)
+    }
+
+    /// The master key behind a request whose caller does not compare results; nil if that needs no action.
+    func uncheckedKey(of request: OperationRequest, _ client: DataClient) -> [UInt8]? {
+        guard request.check == nil, (service.policy?.current.resultChecks?.masterKeys ?? .off) != .off,
+            let lineage = lineage(of: request.operation, client, needsDigest: false), lineage.isMasterKey,
+            // The node counts its own.
+            !client.isNode(among: service.nodes)
+        else { return nil }
+        // A master key's attributes are not computed.
+        if case .getAttributes(.clusterKey, _) = request.operation { return nil }
+        return lineage.key
+    }
+
+    /// Counts a master key result that is about to be returned unchecked, or refuses it.
+    func admitUnchecked(_ key: [UInt8], _ client: DataClient) throws(DataRefusal) {
+        guard service.policy?.current.resultChecks?.masterKeys != .required else {
+            throw DataRefusal(.deviceError)
+        }
+        service.receipts.noteUnchecked(key, by: client.caller(among: service.nodes))
+    }
+
+    /// Empty unless the request is compared and has a result.
+    func receipt(for body: OperationReply.Body, of request: OperationRequest, _ client: DataClient) -> [UInt8]
+    {
+        guard request.check != nil, request.operation.givesResult, request.operation.isComparable,
+            let lineage = lineage(of: request.operation, client),
+            let result = body.digest(ofDESKey: lineage.isDESKey)
+        else { return [] }
+        return service.receipts.issue(lineage.content(of: result, call: lineage.digest))
+    }
+
+    /// Identifies the value of a key that may not be readable, by hashing something that it computes.
+    func fingerprint(of reference: ObjectReference, _ client: DataClient) throws -> [UInt8] {
+        guard case .hostObject(let number, service.incarnation) = reference,
+            let owned = client.owned(UInt(number)), owned.handle.isValid
+        else { throw DataRefusal.objectHandle }
+        guard owned.lineage != nil else { throw DataRefusal(.functionNotSupported) }
+        let own = try ownSession()
+        let type = try own.session.attribute(.keyType, of: owned.handle).map { UInt64($0.rawValue) }
+        let (function, mechanism): (DataFunction, UInt64) =
+            switch type {
+            case CKK.AES: (.encrypt, CKM.AES_ECB)
+            case CKK.DES2, CKK.DES3: (.encrypt, CKM.DES3_ECB)
+            default: (.sign, CKM.SHA256_HMAC)
+            }
+        func compute(with key: ObjectHandle) throws -> [UInt8] {
+            let mechanism = try self.mechanism(WireMechanism(mechanism), client)
+            var output = try data(function, key, mechanism, Array("result of a key?".utf8), []) ?? []
+            defer { output.zero() }
+            return SHA256.hash(output)
+        }
+        do {
+            return try compute(with: owned.handle)
+        } catch let error as PKCS11Error where error.returnValue == .keyFunctionNotPermitted {
+            let copy = try own.session.copyObject(
+                owned.handle, changing: Template { $0[function == .sign ? .sign : .encrypt] = true })
+            defer { try? own.session.destroyObject(copy) }
+            return try compute(with: copy)
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import ClusterModel
+import OperationWire
+import RingLink
+import Synchronization
+
+// An application that sees two HSMs disagree must not be able to accuse either of them falsely. With each result that
+// is compared, the token host therefore issues a receipt that only it can verify. The application returns the receipts
+// of a disputed call, and each token host reports what its own HSM has computed.
+
+/// Issues and redeems receipts, and holds the reports until the node collects them.
+final class ResultReceipts: Sendable {
+    /// What a receipt states.
+    struct Content {
+        /// Identifies the computation; empty if its keys cannot be identified across HSMs.
+        var call: [UInt8]
+        var result: ResultDigest
+        /// The CKA_ID of the cluster key that the result comes from.
+        var key: [UInt8]
+        /// When the computation began, by `RingClock`.
+        var since: Int64
+    }
+
+    private struct Unchecked: Hashable {
+        var key: [UInt8]
+        var caller: ApplicationCaller
+    }
+
+    private struct State {
+        /// With the time of each result. The limit applies per caller, so that one cannot displace another's.
+        var reports: [ApplicationCaller?: [ResultReport: Int64]] = [:]
+        var unchecked: [Unchecked: Int] = [:]
+    }
+
+    private static let lifetimeNanoseconds: Int64 = 30_000_000_000
+    private static let reportsPerCaller = 16
+    private static let entries = 256
+    private static let hashBytes = 32
+
+    private let endpoint: EndpointName
+    private let secret = (0..<32).map { _ in UInt8.random(in: 0 ... .max) }
+    private let state = Mutex(State())
+
+    init(endpoint: EndpointName) { self.endpoint = endpoint }
+
+    func issue(_ content: Content) -> [UInt8] {
+        var writer = ByteWriter(capacity: OperationLimits.receiptBytes)
+        writer.write(UInt64(bitPattern: RingClock.now()))
+        writer.write(UInt64(bitPattern: content.since))
+        writer.write(UInt64(content.result.length))
+        for field in [content.call, content.result.hash, content.key] { writer.write(field) }
+        return tag(of: writer.bytes) + writer.bytes
+    }
+
+    /// The inner hash has a fixed length, so the outer one cannot be extended.
+    private func tag(of bytes: [UInt8]) -> [UInt8] { SHA256.hash(secret + SHA256.hash(bytes)) }
+
+    /// False if this process has not issued the receipt, or has issued it too long ago.
+    func redeem(_ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller) -> Bool {
+        let bytes = Array(receipt.dropFirst(Self.hashBytes))
+        // Hashing both sides again hides how much of a forged tag is right.
+        guard tag(of: Array(receipt.prefix(Self.hashBytes))) == tag(of: tag(of: bytes)),
+            let (content, time) = bytes.withUnsafeBytes({ try? Self.read($0) }),
+            RingClock.now() - time < Self.lifetimeNanoseconds
+        else { return false }
+        if !isDisputed {
+            noteUnchecked(content.key, by: caller)
+        } else {
+            let finding: ResultReport.Finding =
+                content.call.isEmpty ? .suspect : .disputed(call: content.call, content.result)
+            note(finding, content.key, by: caller, at: content.since)
+        }
+        return true
+    }
+
+    private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> (Content, Int64) {
+        var reader = ByteReader(bytes)
+        let (time, since, length) = (try reader.uint64(), try reader.uint64(), try reader.uint64())
+        let (call, hash) = (try reader.bytes(limit: hashBytes), try reader.bytes(limit: hashBytes))
+        let content = Content(
+            call: call, result: ResultDigest(length: Int(clamping: length), hash: hash),
+            key: try reader.bytes(limit: OperationLimits.receiptBytes), since: Int64(bitPattern: since))
+        return (content, Int64(bitPattern: time))
+    }
+
+    func note(
+        _ finding: ResultReport.Finding, _ key: [UInt8], by caller: ApplicationCaller?,
+        at time: Int64 = RingClock.now()
+    ) {
+        let report = ResultReport(
+            finding, on: endpoint, key: KeyIdentity(bytes: key)?.operation, caller: caller)
+        state.withLock { state in
+            guard state.reports.count < Self.entries,
+                state.reports[caller]?.count ?? 0 < Self.reportsPerCaller
+            else { return }
+            state.reports[caller, default: [:]][report] = time
+        }
+    }
+
+    func noteUnchecked(_ key: [UInt8], by caller: ApplicationCaller) {
+        state.withLock { state in
+            var entry = Unchecked(key: key, caller: caller)
+            // Beyond the limit, results are counted without their details.
+            if state.unchecked[entry] == nil, state.unchecked.count >= Self.entries {
+                entry = Unchecked(key: [], caller: ApplicationCaller(user: nil, source: nil))
+            }
+            state.unchecked[entry, default: 0] += 1
+        }
+    }
+
+    /// The reports since the last call.
+    func take() -> [ResultReport] {
+        let (taken, now) = (state.withLock { exchange(&$0, with: State()) }, RingClock.now())
+        let reports = taken.reports.values.joined().map { report, time in
+            var report = report
+            report.ageMilliseconds = (now - time) / 1_000_000
+            return report
+        }
+        return reports
+            + taken.unchecked.map { entry, count in
+                ResultReport(
+                    .unchecked(count: count), on: endpoint, key: KeyIdentity(bytes: entry.key)?.operation,
+                    caller: entry.caller)
+            }
+    }
+}

@@ -389,15 +389,15 @@ private struct RingLine: EndpointLine {
 
 extension ManagementError {
     /// Nil unless the failure is that of a result check.
-    init?(ofCheck failure: CallFailure) {
+    init?(_ code: ManagementError.Code, ofCheck failure: CallFailure) {
         switch failure {
         case .disagreement:
             self.init(
-                .operationFailed, detail: "The HSMs returned different results, and no two of them agree.",
+                code, detail: "The HSMs returned different results, and no two of them agree.",
                 whatToDo: "Try again. 'hsmcluster status' shows an HSM that was found faulty.")
         case .unconfirmed:
             self.init(
-                .operationFailed,
+                code,
                 detail: "No second HSM confirmed the result, and resultChecks.masterKeys is 'required'.",
                 whatToDo: "Bring back a second HSM that has the key; see 'hsmcluster status'.")
         default: return nil

@@ -121,12 +121,16 @@ extension ClusterCards {
                 guard case .derived(let operation, let derivation) = page.cards[position].source else {
                     return
                 }
+                let record = page.cards[position].record
+                let card = node.catalog.credentials.type(record.type).map {
+                    CredentialName(type: $0.name, serial: record.serial)
+                }
                 group.addTask {
                     let result = await Result.catching { () async throws(ManagementError) in
                         try Self.check(derivation, algorithm)
                         return try await keyUse.derive(
                             derivation, from: try await keyUse.masterKey(operation, node), reveals: false,
-                            node)
+                            for: card, node)
                     }
                     return (position, result)
                 }

@@ -85,7 +85,7 @@ extension KeyUse {
             case .answer(let reply, _): if let value = payload(reply) { return value }
             case .failed(.crashedHosts, _): throw .crashedHosts
             case .failed(let failure, let why):
-                (reasons, checkFailure) = (why, ManagementError(ofCheck: failure))
+                (reasons, checkFailure) = (why, ManagementError(.derivationFailed, ofCheck: failure))
             }
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better
             // served.

@@ -127,8 +127,7 @@ struct KeyUse: ServicePart {
         let outcome = await handle.calls.perform(
             in: view, eligible: part.eligible, within: patience, check: part.check, part.operation)
         if case .failed(.crashedHosts, _) = outcome { throw .crashedHosts }
-        // Another attempt might reach only the faulty HSM.
-        if case .failed(.disagreement, _) = outcome { _ = try Self.reply(outcome, "derive a key") }
+        if let error = Self.disagreement(in: outcome) { throw error }
         guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
@@ -176,9 +175,7 @@ struct KeyUse: ServicePart {
                         in: view, eligible: group.part.eligible, within: half, check: group.part.check,
                         group.part.operation)
                 }
-                if case .failed(.disagreement, _)? = outcome,
-                    let error = ManagementError(ofCheck: .disagreement)
-                {
+                if let error = outcome.flatMap(Self.disagreement) {
                     for place in group.places { results[place] = .failure(error) }
                 }
                 guard case .answer(let reply, _)? = outcome, case .derived(let keys) = reply.body else {
@@ -206,6 +203,12 @@ struct KeyUse: ServicePart {
     }
 
     // MARK: -
+
+    /// A derivation on which HSMs disagree is not tried in another way, which might reach only the faulty one.
+    private static func disagreement(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
+        guard case .failed(.disagreement, _) = outcome else { return nil }
+        return ManagementError(.derivationFailed, ofCheck: .disagreement)
+    }
 
     private func keyView() throws(ManagementError) -> KeyView {
         guard let view = handle.keyBoard.view else {
@@ -245,7 +248,7 @@ struct KeyUse: ServicePart {
         switch outcome {
         case .answer(let reply, _): return reply
         case .failed(let failure, let reasons):
-            if let error = ManagementError(ofCheck: failure) { throw error }
+            if let error = ManagementError(.operationFailed, ofCheck: failure) { throw error }
             let why = reasons.isEmpty ? "" : " " + reasons.joined(separator: "; ") + "."
             switch failure {
             // All of them are well, and none does it.

@@ -1,0 +1,169 @@
+import ClusterModel
+import Failover
+import Testing
+
+// Calls that need answers from several HSMs, driven in virtual time. Each HSM has two routes.
+
+private struct World {
+    enum Behaviour {
+        case right, hung, down, inferring
+        case wrong(UInt8)
+        /// Wrong for this many calls.
+        case wrongAtFirst(Int)
+    }
+
+    static let right = ResultDigest(of: [0])
+    var hsms: [Behaviour]
+    let router: Router
+    var now = Instant(nanoseconds: 1_000_000_000)
+    /// The HSMs that the last call went to, and how many had it before any had answered.
+    var asked: [Int] = []
+    var askedAtOnce = 0
+
+    init(_ hsms: [Behaviour], firstTurn: UInt64 = 0) {
+        self.hsms = hsms
+        let endpoints = (0..<2 * hsms.count).map { route in
+            var endpoint = RouterEndpoint(name: "route \(route)")
+            endpoint.sameDevice = EndpointSet(route ^ 1)
+            return endpoint
+        }
+        router = Router(endpoints: endpoints, firstTurn: firstTurn)
+    }
+
+    enum Outcome: Equatable {
+        case confirmed(ResultVote.Ballot)
+        case unconfirmed(ResultVote.Ballot)
+        case failed(CallFailure)
+    }
+
+    mutating func call(_ rule: ResultVote.Rule) -> Outcome {
+        var way = RoutedOperation<Int>(router.begin(at: now), by: router, rule: rule)
+        defer { _ = way.finish(at: now) }
+        (asked, askedAtOnce) = ([], 0)
+        while true {
+            switch way.next(at: now) {
+            case .send(let route, _):
+                asked.append(route / 2)
+                way.sent(route, to: route)
+            case .wait(let until):
+                if askedAtOnce == 0 { askedAtOnce = asked.count }
+                let position = way.flights.firstIndex {
+                    if case .hung = hsms[$0.endpoint / 2] { false } else { true }
+                }
+                now = position == nil ? until : now + .milliseconds(1)
+                guard let position else { continue }
+                let route = way.land(position).endpoint
+                if let ballot = answer(of: route / 2) {
+                    way.answered(on: route, ballot, at: now)
+                } else {
+                    way.ended(on: route, .notDelivered, at: now)
+                }
+            case .letGo: break
+            case .accept(let position):
+                let ballot = way.vote.answers[position].ballot
+                return way.vote.confirmed == nil ? .unconfirmed(ballot) : .confirmed(ballot)
+            case .fail(let failure): return .failed(failure)
+            }
+        }
+    }
+
+    private mutating func answer(of hsm: Int) -> ResultVote.Ballot? {
+        switch hsms[hsm] {
+        case .right, .wrongAtFirst(0): return .result(Self.right)
+        case .wrong(let byte): return .result(ResultDigest(of: [byte]))
+        case .wrongAtFirst(let count):
+            hsms[hsm] = .wrongAtFirst(count - 1)
+            return .result(ResultDigest(of: [9]))
+        case .inferring: return .abstention
+        case .down, .hung: return nil
+        }
+    }
+}
+
+@Suite struct ResultVoteTests {
+    private let right = ResultVote.Ballot.result(World.right)
+    private static let turns: Range<UInt64> = 0..<12
+
+    @Test(arguments: turns) func twoDifferentHSMsAreAskedAtOnce(turn: UInt64) {
+        var world = World([.right, .right, .right], firstTurn: turn)
+        #expect(world.call(.compared) == .confirmed(right))
+        #expect(world.askedAtOnce == 2 && Set(world.asked).count == 2 && world.asked.count == 2)
+        #expect(world.call(.first) == .unconfirmed(right) && world.asked.count == 1)
+    }
+
+    @Test(arguments: turns) func outvotedHSMIsNotUsedEvenIfItIsTheLast(turn: UInt64) {
+        var world = World([.wrong(1), .right, .right], firstTurn: turn)
+        var wasAsked = false
+        for _ in 0..<20 {
+            world.now = world.now + .milliseconds(100)
+            #expect(world.call(.compared) == .confirmed(right))
+            #expect(!wasAsked || !world.asked.contains(0))
+            wasAsked = wasAsked || world.asked.contains(0)
+        }
+        world.hsms = [.wrong(1), .down, .down]
+        #expect(wasAsked)
+        guard case .failed = world.call(.compared) else {
+            Issue.record("the outvoted HSM has answered")
+            return
+        }
+    }
+
+    @Test(arguments: turns) func disagreementWithoutMajorityFails(turn: UInt64) {
+        let cases: [[World.Behaviour]] = [
+            [.wrong(1), .right], [.wrong(1), .right, .down], [.wrong(1), .right, .hung],
+            [.wrong(1), .wrong(2), .right],
+        ]
+        for hsms in cases {
+            var world = World(hsms, firstTurn: turn)
+            #expect(world.call(.compared) == .failed(.disagreement))
+        }
+    }
+
+    @Test(arguments: turns) func repetitionDecidesAnIntermittentFaultOfOneOfTwo(turn: UInt64) {
+        var world = World([.wrongAtFirst(1), .right], firstTurn: turn)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: turns) func onlyReachableHSMAnswersUncheckedUnlessCheckIsRequired(turn: UInt64) {
+        for other in [World.Behaviour.down, .hung] {
+            var world = World([.right, other], firstTurn: turn)
+            #expect(world.call(.compared) == .unconfirmed(right))
+            #expect(world.call(.required) == .failed(.unconfirmed))
+        }
+    }
+
+    @Test(arguments: turns) func hungSecondHSMDelaysOnlyTheFirstCall(turn: UInt64) {
+        var world = World([.right, .hung], firstTurn: turn)
+        #expect(world.call(.compared) == .unconfirmed(right))
+        let before = world.now
+        #expect(world.call(.compared) == .unconfirmed(right))
+        #expect(world.now - before == .milliseconds(1))
+        // What is known about its silence expires.
+        world.hsms[1] = .right
+        world.now = world.now + .seconds(4)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: turns) func thirdHSMReplacesAHungOne(turn: UInt64) {
+        var world = World([.hung, .right, .right], firstTurn: turn)
+        #expect(world.call(.required) == .confirmed(right))
+    }
+
+    @Test(arguments: turns) func inferredErrorNeedsASecondHSM(turn: UInt64) {
+        var world = World([.inferring, .right], firstTurn: turn)
+        #expect(world.call(.first) == .unconfirmed(right))
+        world = World([.inferring, .inferring, .inferring], firstTurn: turn)
+        #expect(world.call(.first) == .unconfirmed(.abstention) && Set(world.asked).count == 2)
+        #expect(!world.router.hasEjected)
+    }
+
+    @Test(arguments: turns) func pairedCallAsksTwoHSMsWhateverTheyAnswer(turn: UInt64) {
+        for hsms in [[World.Behaviour.right, .right, .right], [.inferring, .inferring, .inferring]] {
+            var world = World(hsms, firstTurn: turn)
+            let before = world.now
+            _ = world.call(.paired)
+            #expect(
+                world.askedAtOnce == 2 && world.asked.count == 2 && world.now - before == .milliseconds(2))
+        }
+    }
+}

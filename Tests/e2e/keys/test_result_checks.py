@@ -1,0 +1,263 @@
+"""Checks that an HSM which miscalculates or fails gives no application a wrong answer, and leaves service.
+
+A CMS connects over TLS to a partition, and keeps a master key of known value there.
+"""
+
+import os
+import time
+from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
+
+import pytest
+from cryptography.hazmat.primitives import hashes, keywrap
+from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
+from cryptography.hazmat.primitives.ciphers import algorithms
+from cryptography.hazmat.primitives.cmac import CMAC
+
+from e2e.support.commands import wait_for
+from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.faults import corrupt, failing, module_rules, reconfigure
+from e2e.support.session import AES, FIRST_KEY, Session, outcome, software_encrypt
+
+PARTITION = "cms"
+FAULTY, *HEALTHY = "hsm-a", "hsm-b", "hsm-c"
+MASTER_VALUE = bytes(range(32))
+USES = dict.fromkeys(["ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "DERIVE", "WRAP", "UNWRAP"], True)
+HIDDEN = AES | {"TOKEN": False, "VALUE_LEN": 16, "SENSITIVE": True, "EXTRACTABLE": True}
+RSA_KEY = rsa.generate_private_key(65537, 2048)
+
+
+def check_every_call(_, configuration):
+    configuration["resultChecks"] = {"sample": 1}
+
+
+def prepare(cluster):
+    """Returns the slot of the partition."""
+    slot = cluster.add_partition(PARTITION)
+    with cluster.module() as module:
+        session = Session(module, slot, PARTITION)
+        session.create("CMS MK 4099", **AES, **USES, VALUE=MASTER_VALUE)
+        session.create("other", **AES, **USES, VALUE=MASTER_VALUE)
+        session.pair("signer")
+    return slot
+
+
+pytestmark = [
+    pytest.mark.short,
+    pytest.mark.cluster(shared=True, faults=True, change=check_every_call, prepare=prepare),
+]
+
+
+@contextmanager
+def connected(cluster):
+    with cluster.module() as module:
+        session = Session(module, cluster.prepared, PARTITION)
+        yield SimpleNamespace(session=session, master=session.key("CMS MK 4099"), other=session.key("other"))
+
+
+@pytest.fixture
+def cms(cluster):
+    with connected(cluster) as cms:
+        yield cms
+
+
+def software_mac(key, data):
+    mac = CMAC(algorithms.AES(key))
+    mac.update(data)
+    return mac.finalize()
+
+
+def derive_hidden(cms, serial, **template):
+    how = Mechanism("AES_ECB_ENCRYPT_DATA", (serial, len(serial)))
+    return cms.session("C_DeriveKey", how, cms.master, HIDDEN | template, Words())
+
+
+# Each use returns the cluster's result and the right one.
+
+
+def encrypt(cms, data):
+    return cms.session.encrypt(cms.master, data), software_encrypt(MASTER_VALUE, data)
+
+
+def mac(cms, data):
+    return cms.session.use("Sign", "AES_CMAC", cms.master, data), software_mac(MASTER_VALUE, data)
+
+
+def derive_and_read(cms, data):
+    return cms.session.derive(cms.master, data), software_encrypt(MASTER_VALUE, data)
+
+
+def encrypt_with_hidden_key(cms, data):
+    key = derive_hidden(cms, data, ENCRYPT=True)
+    return cms.session.encrypt(key, data), software_encrypt(software_encrypt(MASTER_VALUE, data), data)
+
+
+def wrap_hidden_key_with_rsa(cms, data):
+    numbers = RSA_KEY.public_key().public_numbers()
+    public = {"CLASS": "CKO_PUBLIC_KEY", "KEY_TYPE": "CKK_RSA", "TOKEN": False, "WRAP": True}
+    parts = {"MODULUS": numbers.n.to_bytes(256, "big"), "PUBLIC_EXPONENT": numbers.e.to_bytes(3, "big")}
+    wrapping = cms.session.create("", **public, **parts)
+    key = derive_hidden(cms, data, ENCRYPT=False)
+    wrapped = cms.session("C_WrapKey", Mechanism("RSA_PKCS"), wrapping, key, Buffer(512))
+    return RSA_KEY.decrypt(wrapped, padding.PKCS1v15()), software_encrypt(MASTER_VALUE, data)
+
+
+def encrypt_with_derived_token_key(cms, data):
+    key = derive_hidden(cms, data, TOKEN=True, EXTRACTABLE=False, ENCRYPT=True)
+    return cms.session.encrypt(key, data), software_encrypt(software_encrypt(MASTER_VALUE, data), data)
+
+
+def encrypt_in_parts(cms, data):
+    """A disagreement ends a multi-part operation with an error."""
+    wanted = software_encrypt(MASTER_VALUE, data)
+    cms.session("C_EncryptInit", Mechanism("AES_ECB"), cms.master)
+    parts = []
+    code = outcome(
+        lambda: parts.extend(cms.session("C_EncryptUpdate", half, Buffer(16)) for half in (data[:8], data[8:]))
+    )
+    if code == "DEVICE_ERROR":
+        return b"".join(parts), b""
+    return b"".join(parts) + cms.session("C_EncryptFinal", Buffer(16)), wanted
+
+
+def encrypt_with_other_key(cms, data):
+    return cms.session.encrypt(cms.other, data), software_encrypt(MASTER_VALUE, data)
+
+
+def sign_with_ec_key(cms, data):
+    digest, session = data * 2, cms.session
+    point = session.get(session.key("signer", CLASS="CKO_PUBLIC_KEY"), "EC_POINT")[2:]
+    signature = session.use("Sign", "ECDSA", session.key("signer", CLASS="CKO_PRIVATE_KEY"), digest)
+    encoded = utils.encode_dss_signature(*(int.from_bytes(half, "big") for half in (signature[:32], signature[32:])))
+    public = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point)
+    return public.verify(encoded, digest, ec.ECDSA(utils.Prehashed(hashes.SHA256()))), None
+
+
+def await_fault(cluster, work):
+    """Repeats `work` until the faulty HSM is out of service, and returns its fault."""
+
+    def fault():
+        # The HSMs take turns of 100 ms.
+        end = time.monotonic() + 0.4
+        while time.monotonic() < end:
+            work()
+        return cluster.endpoint(FAULTY).get("fault")
+
+    found = wait_for("the fault", fault)
+    states = {endpoint["name"]: endpoint["state"] for endpoint in cluster.json("endpoints", "list")}
+    assert states == {FAULTY: "faulty"} | dict.fromkeys(HEALTHY, "in service")
+    return found
+
+
+def enable(cluster, *names):
+    for name in names:
+        cluster.cli("endpoints", "enable", name)
+    cluster.await_service()
+
+
+@pytest.mark.parametrize(
+    ("use", "function", "share"),
+    [
+        (encrypt, "C_Encrypt", 20),
+        (mac, "C_Sign", 1000),
+        (derive_and_read, "C_GetAttributeValue", 1000),
+        (encrypt_with_hidden_key, "C_DeriveKey", 300),
+        (wrap_hidden_key_with_rsa, "C_DeriveKey", 1000),
+        (encrypt_with_derived_token_key, "C_DeriveKey", 1000),
+        (encrypt_in_parts, "C_EncryptUpdate", 1000),
+        (encrypt_with_other_key, "C_Encrypt", 1000),
+        (sign_with_ec_key, "C_Sign", 1000),
+    ],
+    ids=lambda value: getattr(value, "__name__", str(value)),
+)
+def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use, function, share):
+    def work():
+        result, wanted = use(cms, os.urandom(16))
+        assert result == wanted
+
+    with corrupt(cluster, FAULTY, [function], share):
+        assert await_fault(cluster, work)["keys"]
+    enable(cluster, FAULTY)
+
+
+def test_fault_record_names_the_cards(cluster):
+    cluster.cli("credentials", "types", "define", "staff", "--family", "minidriver")
+    cluster.cli("credentials", "register", "staff", "0A1B2C3D", "--card-key", "active")
+    body = {"challenge": bytes(8).hex()}
+
+    def respond():
+        status, answer = cluster.call("/v1/credentials/staff/0A1B2C3D/challenges", body)
+        assert status == 200, answer
+        return answer["response"]
+
+    right = respond()
+
+    def work():
+        assert respond() == right
+
+    with corrupt(cluster, FAULTY):
+        fault = await_fault(cluster, work)
+    assert (fault["keys"], fault["cards"]) == ([FIRST_KEY], ["staff/0A1B2C3D"])
+    assert any("computed wrong results" in warning for warning in cluster.json("status")["warnings"])
+    subjects = [record["subject"] for record in cluster.audit() if record["action"] == "endpoint.fault"]
+    assert any("suspect from" in subject and "staff/0A1B2C3D" in subject for subject in subjects)
+    enable(cluster, FAULTY)
+
+
+def test_failed_check_takes_the_hsm_out_of_service(cluster):
+    with corrupt(cluster, FAULTY):
+        assert cluster.cli("endpoints", "check", FAULTY, ok=None).returncode != 0
+        wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
+    enable(cluster, FAULTY)
+
+
+def test_known_answers_decide_between_two_hsms(cluster, cms):
+    cluster.cli("endpoints", "drain", HEALTHY[1])
+    wait_for("the drain", lambda: not cluster.endpoint(HEALTHY[1])["inService"])
+
+    def succeeds():
+        results = []
+        code = outcome(lambda: results.extend(mac(cms, os.urandom(16))))
+        assert code == "DEVICE_ERROR" or results[0] == results[1]
+        return code == "OK" and cluster.endpoint(FAULTY).get("fault")
+
+    with corrupt(cluster, FAULTY, ["C_Sign"]):
+        assert "C_Sign" in wait_for("the fault", succeeds)["reason"]
+    wait_for("a count", lambda: succeeds() and cluster.endpoint(HEALTHY[0])["uncheckedResults"])
+    wait_for("a record", lambda: any(record["action"] == "result.unchecked" for record in cluster.audit()))
+    enable(cluster, FAULTY, HEALTHY[1])
+
+
+def check_correct_input(cms):
+    """Returns the outcomes of calls whose input is correct."""
+    session, data = cms.session, os.urandom(32)
+    encrypted, wrapped = software_encrypt(MASTER_VALUE, data), keywrap.aes_key_wrap(MASTER_VALUE, data)
+    return {
+        outcome(session.verify, "AES_CMAC", cms.other, software_mac(MASTER_VALUE, data), data),
+        outcome(session.use, "Decrypt", "AES_ECB", cms.other, encrypted),
+        outcome(session.unwrap, cms.other, wrapped, TOKEN=False),
+        outcome(session.use, "Decrypt", "AES_ECB", cms.master, encrypted),
+    }
+
+
+@pytest.mark.parametrize("share", [200, 1000])
+def test_device_error_is_no_verdict_on_the_input(cluster, cms, share):
+    with failing(cluster, FAULTY, ["C_Verify", "C_Decrypt", "C_UnwrapKey"], share):
+        end = time.monotonic() + 1.5
+        while time.monotonic() < end:
+            assert check_correct_input(cms) == {"OK"}
+
+
+def test_required_check_refuses_results_of_one_hsm(cluster):
+    reconfigure(cluster, resultChecks={"masterKeys": "required"})
+    with connected(cluster) as cms:
+        uses = [encrypt, mac, derive_and_read, encrypt_with_hidden_key, wrap_hidden_key_with_rsa, encrypt_in_parts]
+        for use in uses:
+            result, wanted = use(cms, os.urandom(16))
+            assert result == wanted != b""
+        with ExitStack() as faults:
+            for name in HEALTHY:
+                faults.enter_context(module_rules(cluster, cluster.routes_to(name), ["operations 0x32"]))
+            assert {outcome(use, cms, os.urandom(16)) for use in uses[:3]} == {"DEVICE_ERROR"}
+            assert outcome(encrypt_with_other_key, cms, bytes(16)) == "OK"
+            assert cluster.error("derive", "--key", FIRST_KEY, "--data", bytes(16).hex()) == "derivation-failed"

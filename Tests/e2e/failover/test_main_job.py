@@ -1,111 +1,53 @@
-"""Two remote CMS front ends import and generate master keys and derive card keys, under one fault at a time.
+"""Two remote CMS front ends create master keys, derive card keys and use known keys in three partitions.
 
-Requires 0 failed uses of a key, 0 wrong results and no label twice. Prints the longest stall per kind of fault as a
-Markdown table, which -s shows.
+Every test requires 0 wrong results and no label twice. Under one fault at a time, no use of a key may fail; -s shows
+the longest stall for each. Under overlapping faults, a use may fail, and a corrupt HSM must leave service in time.
 """
 
 import itertools
-import json
-import random
-import subprocess
 import time
 from collections import Counter
+from contextlib import contextmanager
 
 import pytest
 
-from e2e.failover.front_end import acknowledged_labels
+from e2e.failover.job import EVENTS, PREFORK, Job
 from e2e.failover.verdict import problems, stall_table
-from e2e.support.cluster import TOPOLOGIES
-from e2e.support.commands import PATIENCE_SECONDS, Failure, wait_for
-from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
-from e2e.support.session import FIRST_KEY
+from e2e.support.actions import KEY_ACTIONS
+from e2e.support.cluster import MODULES, TOPOLOGIES
+from e2e.support.commands import Failure
+from e2e.support.faults import applicable
 
-# A load rather than a fault: 60 worker processes connect with one certificate.
-PREFORK = "prefork-workers"
+pytestmark = pytest.mark.stream(3)
 
-
-class Job:
-    def __init__(self, cluster, seed):
-        self.cluster, self.rng = cluster, random.Random(seed)
-        self.periods = [(0, "none")]
-        (cluster.folder / "labels").write_text(FIRST_KEY + "\n")
-        self.busy = [self.start("busy", site=site) for site in sorted(cluster.sites) or [None, None]]
-        self.idle = self.start("idle")
-
-    def start(self, mode, **settings):
-        environment = self.cluster.client(f"front-end-{len(self.cluster.children)}", **settings)
-        return self.cluster.spawn("e2e.failover.front_end", mode, environment=environment, stdin=subprocess.PIPE)
-
-    @staticmethod
-    def finish(front_end, text=None):
-        try:
-            front_end.communicate(text, timeout=PATIENCE_SECONDS)
-        except subprocess.TimeoutExpired:
-            raise Failure("a front end hangs") from None
-        if front_end.returncode != 0:
-            raise Failure(f"a front end exited with {front_end.returncode}")
-
-    def labels(self):
-        return acknowledged_labels(self.cluster.folder)
-
-    def wait_for_keys(self, count):
-        wait_for("a new master key", lambda: len(self.labels()) >= count)
-
-    def serves_alone(self, node):
-        status = self.cluster.try_json("status", node=node) or {"endpoints": []}
-        seen = [one for endpoint in status["endpoints"] for one in endpoint.get("observedBy", [])]
-        return any(one["node"] == node and one["state"] == "in service" for one in seen)
-
-    def endure(self, name):
-        print(f"fault: {name}")
-        self.periods.append((time.monotonic(), name))
-        if name == PREFORK:
-            self.finish(self.start("prefork"))
-            return
-        with FAULTS[name](self.cluster, self.rng):
-            known = len(self.labels())
-            self.finish(self.start("idle"), self.labels()[-1])
-            time.sleep(HOLD_SECONDS)
-            if name in ("site-lost", "leader-without-hsms", "rolling-restart"):
-                self.wait_for_keys(known + 1)
-            if name in ("reboot-without-quorum", "etcd-lost"):
-                node = self.cluster.servers[0]
-                wait_for(f"node {node} to log in without a quorum", lambda: self.serves_alone(node))
-                self.finish(self.start("idle", nodes=[node]), FIRST_KEY)
-        print(self.labels()[-1], file=self.idle.stdin, flush=True)
-        self.cluster.settle()
-
-    def run(self, names, seconds):
-        end = time.monotonic() + seconds
-        self.wait_for_keys(1 + 2 * len(self.busy))
-        self.cluster.settle()
-        for count, name in enumerate(itertools.cycle(names)):
-            if count >= len(names) and time.monotonic() > end:
-                break
-            self.endure(name)
-        for front_end in [*self.busy, self.idle]:
-            self.finish(front_end)
-
-    def events(self):
-        events = [json.loads(line) for line in (self.cluster.folder / "events").read_text().splitlines()]
-        for event in events:
-            event["fault"] = next(name for start, name in reversed(self.periods) if start <= event["end"])
-        return events
+# Overlapping faults have one from each group, in this order: only those of the first need a quorum to begin.
+GROUPS = [
+    ["node-killed", "leader-killed", "leader-paused", "first-node-silent", "site-lost", "token-host-paused"],
+    [
+        *("hsm-restarted", "hsm-silent", "hsm-failing", "hsm-reconnected", "hsm-renumbered"),
+        *("hsm-link-reset", "hsm-link-silent", "node-without-hsms", "token-host-killed"),
+    ],
+    ["client-link-reset", "client-link-silent", "peer-link-reset", "peer-link-silent"],
+]
+ACTIONS = ["drain-and-enable", "refill", *KEY_ACTIONS]
 
 
-def check_job(cluster, faults, seconds, seed):
-    """Every fault happens once, however few the seconds."""
+def checking(mode):
+    """Checks every result of an application key too, because the test accepts no wrong one."""
+    return lambda _, configuration: configuration.update(resultChecks={"masterKeys": mode, "sample": 1})
+
+
+@contextmanager
+def checked_job(cluster, seed, has_backup=True):
     job, interruptions = Job(cluster, seed), []
     try:
-        job.run(applicable(cluster, faults), seconds)
+        with job.running(has_backup):
+            yield job
     except Failure as failure:
+        print(failure)
         interruptions.append(failure)
-    listed = wait_for("the list of master keys", lambda: cluster.try_json("masterkey", "list"))
-    cluster.stop()
-    events = job.events()
-    print(f"\nLongest stalls, topology {cluster.settings.topology}:\n\n{stall_table(events, job.periods)}")
-    found = problems(cluster, events, [key["label"] for key in listed if key["state"] != "failed"])
-    found["interruptions of the job"] = interruptions
+    print(f"\nLongest stalls, topology {cluster.settings.topology}:\n\n{stall_table(job)}")
+    found = problems(job) | {"interruptions of the job": interruptions}
     for name, examples in found.items():
         print(f"{len(examples)} {name}")
         for text, count in Counter(map(str, examples)).most_common(20):
@@ -113,22 +55,63 @@ def check_job(cluster, faults, seconds, seed):
     assert [name for name, examples in found.items() if examples] == []
 
 
+def shuffled(rng, items):
+    """Yields each item once in random order, again and again."""
+    while True:
+        yield from rng.sample(items, len(items))
+
+
 @pytest.mark.short
-@pytest.mark.limit(420)
-@pytest.mark.parametrize(
-    ("topology", "faults"),
-    [("shared", "leader-without-hsms,first-node-silent"), ("attached", "node-killed"), ("two-sites", "site-lost")],
-)
-def test_front_ends_survive(new_cluster, topology, faults, pytestconfig):
-    check_job(new_cluster(faults=True, topology=topology), faults.split(","), 0, pytestconfig.option.seed)
+def test_front_ends_survive(new_cluster, pytestconfig):
+    cluster = new_cluster(faults=True, topology="attached", change=checking("preferred"))
+    with checked_job(cluster, pytestconfig.option.seed, has_backup=False) as job:
+        job.endure("node-killed")
+        job.overlap(["hsm-renumbered", "client-link-reset"], "drain-and-enable")
+        job.miscalculate(["results"], 1000, ["token-host-killed"], "move", faults_first=False)
 
 
 # Each step of the job has its own limit of a few minutes.
 @pytest.mark.long
-@pytest.mark.limit(1800)
+@pytest.mark.limit(2400)
 @pytest.mark.parametrize(
     ("topology", "control_plane"), [*((topology, "builtin") for topology in TOPOLOGIES), ("shared", "etcd")]
 )
 def test_front_ends_survive_every_fault(new_cluster, topology, control_plane, pytestconfig):
     options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology, control_plane=control_plane)
-    check_job(cluster, options.faults or [*FAULTS, PREFORK], options.job_seconds, options.seed)
+    with checked_job(cluster, options.seed) as job:
+        for name in applicable(cluster, options.faults or [*EVENTS, PREFORK]):
+            job.endure(name)
+
+
+# Each topology and each HSM occurs with both settings.
+@pytest.mark.long
+@pytest.mark.limit(None)
+@pytest.mark.parametrize(
+    ("hsm", "topology", "mode"),
+    [
+        (hsm, topology, ("required", "preferred")[(row + column) % 2])
+        for row, hsm in enumerate(MODULES)
+        for column, topology in enumerate(TOPOLOGIES)
+    ],
+)
+def test_overlapping_faults(new_cluster, hsm, topology, mode, pytestconfig):
+    """Every third round has a corrupt HSM, starting with the first."""
+    cluster = new_cluster(faults=True, topology=topology, hsm=hsm, change=checking(mode))
+    with checked_job(cluster, f"{pytestconfig.option.seed} {hsm} {topology}") as job:
+        rng, end = job.rng, time.monotonic() + pytestconfig.option.job_seconds
+        faults = zip(*(shuffled(rng, applicable(cluster, group)) for group in GROUPS), strict=True)
+        actions = shuffled(rng, applicable(cluster, ACTIONS))
+        # An action on an endpoint could return the corrupt HSM to service.
+        key_actions = shuffled(rng, list(KEY_ACTIONS))
+        functions = ["results", "C_Encrypt", *(["C_DeriveKey", "C_GetAttributeValue"] * job.workload.derives)]
+        corruptions = shuffled(rng, list(itertools.product(functions, [1000, 200])))
+        # With `preferred`, the results of the only reachable HSM are used unchecked.
+        orders = itertools.cycle([False, mode == "required"])
+        for count in itertools.count():
+            if count % 3 == 0:
+                function, share = next(corruptions)
+                job.miscalculate([function], share, next(faults), next(key_actions), faults_first=next(orders))
+            else:
+                job.overlap(next(faults), next(actions))
+            if time.monotonic() > end:
+                break

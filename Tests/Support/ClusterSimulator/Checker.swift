@@ -300,6 +300,7 @@ struct Checker {
             // An operator's word: what was known of a removed endpoint, rejections included, is forgotten.
             guard let endpoint = simulation.tokens.firstIndex(where: { $0.name == name }) else { return }
             simulation.tokens[endpoint].forgetTries()
+        case (.hsm(.recordFault(let name, _)), _): simulation.checkFault(of: name)
         case (.activateKey, .key(let key)) where usableAt[key.operation] == nil:
             activated(key, simulation)
         default: break
@@ -339,11 +340,24 @@ struct Checker {
         }
     }
 
-    /// All objects of a usable key are the same key.
+    /// All objects of a usable key are the same key, and have its proof. A corrupt HSM can leave other objects behind,
+    /// which must not count as replicas.
     private func checkSecrets(of key: ManagedKey, _ simulation: Simulation) {
-        guard let identity = key.generated?.identity.bytes else { return }
-        let secrets = Set(simulation.tokens.flatMap { ($0.objects[identity] ?? []).map(\.secret) })
+        guard let generated = key.generated else { return }
+        let corruption = simulation.corruption
+        let secrets = Set(
+            simulation.tokens.flatMap { token in
+                (token.objects[generated.identity.bytes] ?? []).map(\.secret).filter {
+                    key.replicas[token.name]?.isVerified == true || !corruption.wrongSecrets.contains($0)
+                }
+            })
         if secrets.count > 1 { simulation.fail("the replicas of \(key.label) are not the same key") }
+        if !secrets.isDisjoint(with: corruption.wrongSecrets) {
+            simulation.fail("\(key.label) has a wrong value from a corrupt HSM")
+        }
+        if corruption.wrongProbes.contains(generated.proof.probe) {
+            simulation.fail("\(key.label) has a wrong proof from a corrupt HSM")
+        }
     }
 
     mutating func destroyed(_ identity: [UInt8], count: Int, on name: EndpointName, _ simulation: Simulation)

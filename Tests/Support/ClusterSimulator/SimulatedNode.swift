@@ -53,6 +53,7 @@ extension Simulation {
         settings.callDeadline = swarm.callDeadline
         settings.generationDeadline = swarm.generationDeadline
         settings.minimumReplicas = swarm.minimumReplicas
+        if corruption.share > 0 { settings.knownAnswerPeriod = .microseconds(Self.knownAnswerPeriod) }
         if swarm.snapshotEntries > 0 { settings.snapshotEntries = swarm.snapshotEntries }
         settings.snapshotChunkBytes = swarm.snapshotChunkBytes
         settings.snapshotPatience = swarm.snapshotPatience

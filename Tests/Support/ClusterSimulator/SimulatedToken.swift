@@ -328,11 +328,12 @@ extension Simulation {
                 guard object.specification.isExtractable else {
                     return .failure(EndpointFailure(.keyNotExtractable, detail: "not extractable"))
                 }
+                let secret = secretInUse(object.secret, on: endpoint)
                 return .success(
                     .wrapped(
                         WrappedKey(
                             encryptedWrappingKey: destination.modulus,
-                            encryptedKey: ByteOrder.bigEndian(object.secret), usesSHA256: false)))
+                            encryptedKey: ByteOrder.bigEndian(secret), usesSHA256: false)))
             }
         case .importKey(.master(let specification), let wrapped):
             return importKey(specification, wrapped, endpoint, number)
@@ -340,7 +341,7 @@ extension Simulation {
             return find(identity, endpoint, number).flatMap { object in
                 guard let object else { return .failure(.noKey) }
                 let secret = options.bug == .skippedProof ? 0 : object.secret
-                return .success(.proof(Self.proof(of: secret, challenge)))
+                return .success(.proof(returned(Self.proof(of: secret, challenge), by: endpoint)))
             }
         case .claim(let claim, let pinned):
             return .success(.ownership(tokens[endpoint].claim(claim, pinned: pinned)))
@@ -378,7 +379,8 @@ extension Simulation {
         case .diversify(let identity, _, let request, _):
             return find(identity, endpoint, number).flatMap { object in
                 guard let object else { return .failure(.noKey) }
-                let mark = FNV1a.hash(ByteOrder.bigEndian(object.secret) + request.input)
+                let secret = secretInUse(object.secret, on: endpoint)
+                let mark = FNV1a.hash(ByteOrder.bigEndian(secret) + request.input)
                 return .success(
                     .derived(
                         DerivedKey(
@@ -456,6 +458,10 @@ extension Simulation {
         }
         var secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
         if options.bug == .skippedProof, dice.chance(0.05) { secret &+= 1 }
+        secret = secretInUse(secret, on: endpoint)
+        guard !rejectsWrapped(secret) else {
+            return .failure(EndpointFailure(.invalidRequest, detail: "the wrapped key is damaged"))
+        }
         return find(specification.identity, endpoint, number).flatMap { existing in
             guard let existing else {
                 add(specification, secret, endpoint, number)

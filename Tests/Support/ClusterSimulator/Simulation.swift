@@ -72,6 +72,7 @@ package final class Simulation {
     var keyActionDice: Dice
     /// For the order of search results.
     var searchDice: Dice
+    var corruption: Corruption
     var backups: BackupSample
     var applications: [SimulatedApplication] = []
     /// Which request was given which label.
@@ -139,6 +140,8 @@ package final class Simulation {
         swarm.keyActionPause = keyActionDice.pick([0, 0, 0, 0, 300_000, 1_000_000])
         searchDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 10)
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
+        corruption = Corruption(
+            seed: options.seed &* 0xA076_1D64_78BD_642F &+ 11, minimumReplicas: swarm.minimumReplicas)
         self.faultDice = faultDice
         self.raceDice = raceDice
         if let length = options.safetyPhase { swarm.safetyPhase = length.wholeNanoseconds / 1_000 }
@@ -157,6 +160,7 @@ package final class Simulation {
         run(until: swarm.safetyPhase)
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { heal() }
+        if violation == nil { endCorruption() }
         if violation == nil { converge() }
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { judgeHistory() }
@@ -209,6 +213,7 @@ package final class Simulation {
         planApplications()
         planRouteCut()
         planKeyActions()
+        planCorruption()
         plan(after: 1_000_000, "check") { $0.checkRegularly() }
     }
 

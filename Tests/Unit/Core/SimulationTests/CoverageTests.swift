@@ -25,6 +25,13 @@ import Testing
         #expect(wanted.filter { outcomes[$0] == nil } == [])
     }
 
+    @Test func aCorruptHSMLeavesService() {
+        let isTakenOut = (1...300 as ClosedRange<UInt64>).contains { seed in
+            SimulationTests.run(seed).coverage["corrupt HSM out of service"] != nil
+        }
+        #expect(isTakenOut)
+    }
+
     @Test func theSeedsTogetherDoWhatTheyAreMeantTo() {
         // Orphans and requests that outlive their deadline are rare: runs that are known to have them.
         var coverage = SimulationTests.run(8, seconds: 60).coverage

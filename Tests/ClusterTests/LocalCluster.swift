@@ -293,8 +293,10 @@ func withCluster(
         cluster.printLogs()
     }
     do {
-        try await cluster.script("down", [])
-        await release?(cluster)
+        if let release {
+            try await cluster.script("down", [])
+            await release(cluster)
+        }
         try await cluster.script("down", ["--wipe"])
     } catch {
         failure = failure ?? error

@@ -51,7 +51,7 @@ class Settings:
     hsm: str = "softhsm"
     # Lets every link fail (faults.py): proxies carry TCP, and the fault module wraps each node's HSMs.
     faults: bool = False
-    # Whether the fault module makes SoftHSM reuse handles and shuffle search results. Too slow for thousands of keys.
+    # Whether the fault module makes SoftHSM reuse handles and shuffle search results. Too slow for large tokens.
     awkward: bool = True
     # Added to the environment of the fault module.
     module_variables: dict = field(default_factory=dict)

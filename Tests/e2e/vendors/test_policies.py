@@ -308,7 +308,7 @@ def test_single_hsm_generates_under_every_preset(cluster):
 
 
 @pytest.mark.limit(600)
-@hsms(TWO)
+@hsms(TWO, awkward=False)
 def test_adoption_does_not_wait_for_large_token(cluster):
     # The token host must not see the objects before the distance applies.
     cluster.order("hsm-b", "C_FindObjectsInit 0x31")
@@ -347,7 +347,7 @@ def test_overdue_verification_is_reported(cluster):
 
 
 @pytest.mark.limit(600)
-@hsms(TWO | {"hsm-b": "invalidation"})
+@hsms(TWO | {"hsm-b": "invalidation"}, awkward=False)
 def test_label_search_and_loss_on_distant_hsm(cluster):
     with ThreadPoolExecutor() as pool:
         first = cluster.generate()["label"]

@@ -31,6 +31,20 @@ groups:
         annotations:
           summary: "Endpoint {{ $labels.endpoint }} is out of service"
           description: "'hsmcluster endpoints check {{ $labels.endpoint }}' reports the cause."
+      - alert: HSMClusterEndpointFaulty
+        expr: max by (endpoint) (hsmcluster_endpoint_faulty) == 1
+        labels: { severity: page }
+        annotations:
+          summary: "Endpoint {{ $labels.endpoint }} returned wrong results and is out of service"
+          description: "The audit record 'endpoint.fault' gives the suspect period. Repair the HSM before you enable it again."
+      - alert: HSMClusterResultsUnchecked
+        expr: |
+          max by (endpoint) (increase(hsmcluster_unchecked_results_total[15m])) > 0
+            and on () count(count by (endpoint) (hsmcluster_endpoint_in_service)) > 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "No second HSM has confirmed master key results of {{ $labels.endpoint }}"
+          description: "A wrong result would go unnoticed. 'hsmcluster status' shows which HSMs are unavailable."
       - alert: HSMClusterOneEndpointLeft
         expr: sum(max by (endpoint) (hsmcluster_endpoint_in_service)) <= 1
         for: 1m

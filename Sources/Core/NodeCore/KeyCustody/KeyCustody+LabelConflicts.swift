@@ -9,6 +9,8 @@ extension KeyCustody {
     /// Compares the latest scan of an endpoint with the recorded conflicts.
     mutating func checkLabelConflicts(on name: EndpointName) {
         guard catalog.recovery.settings != nil, let scan = endpoints[name]?.scan else { return }
+        // The check values of an HSM that miscalculates prove nothing.
+        guard catalog.endpoints[name]?.fault == nil else { return recovery.checkValues[name] = nil }
         let recorded = catalog.labelConflicts(on: name)
         let unknown = scan.labelled.filter { object in
             KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true

@@ -218,7 +218,9 @@ extension KeyCustody {
 
     private func escrowStep(_ key: ManagedKey, _ identity: KeyIdentity, round: Int) -> MaintenanceStep? {
         guard key.state == .usable || key.state == .pending else { return nil }
-        let sources = key.sources.filter(known.canGiveCopies) + (key.sealed == nil ? [] : [.vault])
+        // Nothing can verify a wrapped copy until it is needed, so an HSM that has miscalculated must not make one.
+        let trusted = key.sources.filter { known.canGiveCopies($0) && catalog.endpoints[$0]?.fault == nil }
+        let sources = trusted + (key.sealed == nil ? [] : [.vault])
         guard let source = sources.rotated(round),
             let recoveryKey = catalog.missingEscrow(of: key).rotated(round / sources.count)
         else { return nil }

@@ -160,7 +160,7 @@ private struct Leader {
     }
 
     @discardableResult
-    private mutating func commit(_ command: CatalogCommand) throws -> CatalogOutcome {
+    mutating func commit(_ command: CatalogCommand) throws -> CatalogOutcome {
         var outcome = CatalogOutcome.done
         for case .committed(let entry) in log.take(.propose(try CBOREncoder.encode(command), token: 0)) {
             guard case .command(let bytes) = entry.payload else { continue }
@@ -363,6 +363,22 @@ private struct Leader {
         #expect(leader.known.catalog.keys[operation]?.isDeleted == true)
         try leader.run(.seconds(4))
         #expect(leader.known.catalog.keys[operation]?.isDestroyed == true)
+    }
+
+    @Test(arguments: [true, false])
+    func aDrainedHSMWrapsKeysForRecoveryUnlessItIsFaulty(isFaulty: Bool) throws {
+        var leader = try Leader()
+        try leader.establish()
+        let made = try #require(key(try leader.generate(1)))
+        let fault = EndpointFault(reason: "wrong", suspectSince: nil, detectedAt: 0, keys: [], cards: [])
+        for name in Leader.names {
+            try leader.commit(isFaulty ? .hsm(.recordFault(name, fault)) : .drainEndpoint(name))
+        }
+        let modulus = [UInt8](repeating: 0xFF, count: 256)
+        try leader.change(
+            .enrolRecoveryKey(name: "vault", TransportPublicKey(modulus: modulus, publicExponent: [1, 0, 1])))
+        try leader.run(.seconds(2))
+        #expect(leader.known.catalog.awaitsEscrow(made) == isFaulty)
     }
 
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {

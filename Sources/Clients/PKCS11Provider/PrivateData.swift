@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 
 // Private data objects. The catalog and the directory hold CKA_VALUE only in encrypted form; token hosts encrypt and
@@ -24,6 +25,7 @@ extension Library {
         while network.now().nanoseconds < end {
             let done = try perform(session: session, in: view, sources: []) { _ in .sealData(value) }
             if case .bytes(let sealed) = done.reply.body {
+                try confirm(sealed: sealed, on: done.endpoint, session: session, in: view)
                 return attributes.filter { !replaced.contains($0.type) }
                     + [ObjectAttribute(CKA.sealedValue, sealed)]
             }
@@ -31,6 +33,20 @@ extension Library {
             network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
         }
         throw .device
+    }
+
+    /// Has a second HSM open a sealed value, if one is reachable. Nobody could read what a faulty HSM has sealed.
+    private func confirm(sealed: [UInt8], on route: Int, session: UInt64, in view: DirectoryView)
+        throws(Refusal)
+    {
+        do throws(Refusal) {
+            _ = try perform(
+                session: session, in: view, sources: [], excluding: view.router.device(at: route),
+                check: CallCheck(isOptional: true)
+            ) { _ in .openData(sealed) }
+        } catch {
+            if error.code == CKR_ENCRYPTED_DATA_INVALID { throw .device }
+        }
     }
 
     /// The private data objects that match a search by CKA_VALUE, which the directory cannot answer.

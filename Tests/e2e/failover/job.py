@@ -1,5 +1,6 @@
 """Runs the front ends of the main job, and injects faults and operator actions meanwhile."""
 
+import itertools
 import json
 import random
 import subprocess
@@ -38,6 +39,8 @@ class Job:
         self.periods = [Period(0, "none")]
         # The seconds from the first wrong master key result of each corrupt HSM until it left service.
         self.detections = []
+        # The HSMs take turns, because a front end avoids one for a minute after it has been outvoted.
+        self.corruptible = itertools.cycle(self.rng.sample(cluster.endpoints, len(cluster.endpoints)))
         self.workload = Workload.create(cluster)
         self.busy, self.idle = [], None
 
@@ -157,7 +160,7 @@ class Job:
         The other faults begin after its removal, or with `faults_first` before its first wrong result. There may then
         be no majority to outvote it and no quorum to remove it, so the time to its removal is not measured.
         """
-        cluster, name = self.cluster, self.rng.choice(self.cluster.endpoints)
+        cluster, name = self.cluster, next(self.corruptible)
         parts = [f"{name} corrupts {share / 1000:.0%} of {', '.join(functions)}", *faults, action]
         self.begin(" + ".join(parts), may_fail=True, may_isolate=faults_first)
         with self.operating(action):

@@ -61,7 +61,8 @@ def unconfirmed(cluster, cards):
 def unchecked(job, events):
     """The events in which a corrupt HSM returned a result that the cluster does not promise to check.
 
-    These are the results of generated session keys, and those of application keys while no second HSM is reachable.
+    These are the results of generated session keys, and those of application keys in a multi-part operation or while
+    no second HSM is reachable.
     """
     cluster = job.cluster
     times = sorted(one.time for endpoint in cluster.endpoints for one in cluster.corruptions(endpoint))
@@ -71,7 +72,9 @@ def unchecked(job, events):
             return False
         if event["kind"] == "archival":
             return True
-        return not event["label"].startswith(MASTER_PREFIX) and any(one.may_isolate for one in periods_of(job, event))
+        if event["label"].startswith(MASTER_PREFIX):
+            return False
+        return event["way"] == "encrypt_in_parts" or any(period.may_isolate for period in periods_of(job, event))
 
     return list(filter(is_unchecked, events))
 

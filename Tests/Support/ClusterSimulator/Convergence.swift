@@ -55,6 +55,7 @@ extension Simulation {
         }
         for endpoint in tokens.indices { bringBack(endpoint) }
         restoreRoutes()
+        repairCorruption()
     }
 
     func converge() {
@@ -76,6 +77,7 @@ extension Simulation {
             finalRequests(core, by: start + bound + 60_000_000)
             finalTransfer(core, by: start + bound + 120_000_000)
             checkAvailability(core)
+            checkCorruptionIsDetected()
             return endWithPartialConnectivity()
         }
         guard violation == nil else { return }

@@ -3,8 +3,8 @@ import KeyCatalog
 import NodeCore
 
 // In some seeds, one HSM starts to miscalculate: it returns wrong proofs, wrapped keys and derived keys, and unwraps
-// wrong keys. No wrong replica may count, no other HSM may be blamed, and the HSM must leave service if the fault
-// lasts. An operator then repairs it.
+// wrong keys. No wrong replica may count, and no other HSM may be blamed. An operator repairs it when the other faults
+// stop. If the fault returns and lasts, the HSM must leave service.
 
 /// The corrupt HSM of a run, and what it has produced.
 struct Corruption {
@@ -79,10 +79,8 @@ extension Simulation {
         if corruption.endpoint.map({ tokens[$0].name }) != name { fail("the healthy \(name) was blamed") }
     }
 
-    /// Runs after the other faults have stopped.
-    func endCorruption() {
+    func repairCorruption() {
         guard let endpoint = corruption.endpoint else { return }
-        if corruption.share == 1 { awaitFault(of: tokens[endpoint].name) }
         note("\(tokens[endpoint].name) is repaired")
         corruption.isRepaired = true
         // The cluster never replaces an object that has a key's identity and another value, so the operator does.
@@ -94,25 +92,30 @@ extension Simulation {
         }
     }
 
-    /// Time counts while the leader can test the HSM. Simulated tokens have no test vectors, so that needs a replica
-    /// of the current master key.
-    private func awaitFault(of name: EndpointName) {
-        let start = now
-        var testableSince = now
-        while violation == nil, checker.catalog.endpoints[name]?.fault == nil {
-            let catalog = checker.catalog
-            let key = catalog.activeKeyStore?.activeKey.flatMap { catalog.keys[$0] }
-            let isTestable =
-                key?.replicas[name]?.isVerified == true && catalog.endpoints[name]?.isInService == true
-                && !isHeldBack && nodes.contains { $0.node.map { $0.isLeader && $0.isReady(name) } ?? false }
-            if !isTestable {
-                guard now - start < Self.knownAnswerPeriod else { return }
-                testableSince = now
+    /// Makes the HSM corrupt again once the cluster has converged, and expects a known-answer test to find it.
+    ///
+    /// Simulated tokens have no test vectors, so the test needs a replica of the current master key, which an HSM
+    /// cannot receive while it is corrupt. The leader must also know that every member understands the result.
+    func checkCorruptionIsDetected() {
+        let members = nodes.indices.filter(isMember)
+        guard violation == nil, let endpoint = corruption.endpoint, let member = members.first,
+            members.allSatisfy({ nodes[$0].node != nil }),
+            let key = checker.catalog.activeKeyStore?.activeKey
+        else { return }
+        let name = tokens[endpoint].name
+        guard checker.catalog.keys[key]?.replicas[name]?.isVerified == true else { return }
+        func wait(for what: String, _ isDone: (EndpointRecord) -> Bool) {
+            let end = now + 4 * Self.knownAnswerPeriod
+            while violation == nil, checker.catalog.endpoints[name].map(isDone) != true {
+                guard now < end else { return fail("liveness: still waiting for \(name) to \(what)") }
+                run(until: now + 500_000)
             }
-            guard now - testableSince < 3 * Self.knownAnswerPeriod else {
-                return fail("liveness: the corrupt \(name) stays in service")
-            }
-            run(until: now + 500_000)
         }
+        note("\(name) miscalculates again")
+        (corruption.share, corruption.isRepaired) = (1, false)
+        wait(for: "leave service") { $0.fault != nil && !$0.isInService }
+        repairCorruption()
+        expect(of: member, by: now + 30_000_000) { _ in .enableEndpoint(endpoint) }
+        wait(for: "return to service") { $0.isInService }
     }
 }

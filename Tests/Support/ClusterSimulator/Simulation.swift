@@ -160,7 +160,6 @@ package final class Simulation {
         run(until: swarm.safetyPhase)
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { heal() }
-        if violation == nil { endCorruption() }
         if violation == nil { converge() }
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { judgeHistory() }

@@ -214,7 +214,11 @@ extension Node {
             let former = before[record.name]
             let isAdded = record.addedBy != former?.addedBy
             guard isAdded || record.withdrawal != former?.withdrawal else { continue }
-            if ![.trial, .tried].contains(record.withdrawal) {
+            if record.fault != nil {
+                notice(
+                    .warning, "endpoint \(record.name) is out of service for wrong results",
+                    ["endpoint": "\(record.name)"])
+            } else if ![.trial, .tried].contains(record.withdrawal) {
                 let what = isAdded ? "added" : record.withdrawal?.rawValue ?? "enabled"
                 notice(
                     .info, "endpoint \(record.name): \(what) by an operator", ["endpoint": "\(record.name)"])

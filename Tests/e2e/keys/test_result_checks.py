@@ -149,9 +149,15 @@ def await_fault(cluster, work):
     return found
 
 
-def enable(cluster, *names):
-    for name in names:
+def enable(cluster, *others):
+    """Returns the faulty HSM, and waits for its known-answer test, which would otherwise meet the next fault."""
+    passed_at = cluster.endpoint(FAULTY).get("knownAnswerTestPassedAt")
+    if passed_at:
+        # Times are given in seconds.
+        wait_for("the next second", lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) > passed_at)
+    for name in FAULTY, *others:
         cluster.cli("endpoints", "enable", name)
+    wait_for("a passed test", lambda: cluster.endpoint(FAULTY).get("knownAnswerTestPassedAt") != passed_at)
     cluster.await_service()
 
 
@@ -177,7 +183,7 @@ def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use,
 
     with corrupt(cluster, FAULTY, [function], share):
         assert await_fault(cluster, work)["keys"]
-    enable(cluster, FAULTY)
+    enable(cluster)
 
 
 def test_fault_record_names_the_cards(cluster):
@@ -201,14 +207,14 @@ def test_fault_record_names_the_cards(cluster):
     assert any("computed wrong results" in warning for warning in cluster.json("status")["warnings"])
     subjects = [record["subject"] for record in cluster.audit() if record["action"] == "endpoint.fault"]
     assert any("suspect from" in subject and "staff/0A1B2C3D" in subject for subject in subjects)
-    enable(cluster, FAULTY)
+    enable(cluster)
 
 
 def test_failed_check_takes_the_hsm_out_of_service(cluster):
     with corrupt(cluster, FAULTY):
         assert cluster.cli("endpoints", "check", FAULTY, ok=None).returncode != 0
         wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
-    enable(cluster, FAULTY)
+    enable(cluster)
 
 
 def test_known_answers_decide_between_two_hsms(cluster, cms):
@@ -225,7 +231,7 @@ def test_known_answers_decide_between_two_hsms(cluster, cms):
         assert "C_Sign" in wait_for("the fault", succeeds)["reason"]
     wait_for("a count", lambda: succeeds() and cluster.endpoint(HEALTHY[0])["uncheckedResults"])
     wait_for("a record", lambda: any(record["action"] == "result.unchecked" for record in cluster.audit()))
-    enable(cluster, FAULTY, HEALTHY[1])
+    enable(cluster, HEALTHY[1])
 
 
 def check_correct_input(cms):
@@ -260,4 +266,5 @@ def test_required_check_refuses_results_of_one_hsm(cluster):
                 faults.enter_context(module_rules(cluster, cluster.routes_to(name), ["operations 0x32"]))
             assert {outcome(use, cms, os.urandom(16)) for use in uses[:3]} == {"DEVICE_ERROR"}
             assert outcome(encrypt_with_other_key, cms, bytes(16)) == "OK"
-            assert cluster.error("derive", "--key", FIRST_KEY, "--data", bytes(16).hex()) == "derivation-failed"
+            options = "--master", FIRST_KEY, "--method", "ecb-encrypt-data", "--input", bytes(16).hex(), "--bits", 128
+            assert cluster.error("diversify", *options) == "derivation-failed"

@@ -65,7 +65,9 @@ extension KeyCustody {
         var (application, order) = (application, objectOrder(requestID, asking))
         // An older node would not store it.
         if order.owner == nil { application.isLocalCopy = nil }
-        if needsSingleReplica(application, asking) {
+        if asking.owner != nil,
+            catalog.needsSingleReplica(application, in: asking.partition, minimum: settings.minimumReplicas)
+        {
             application.isSingleReplica = true
             (order.minimumReplicas, order.repairSources) = (1, 0)
         }
@@ -102,18 +104,6 @@ extension KeyCustody {
             return answer(ticket, .refused(.overloaded))
         }
         submit(command(application, order), for: ticket)
-    }
-
-    /// Whether too few HSMs can replicate the key, and its partition accepts that.
-    private func needsSingleReplica(_ key: ApplicationKey, _ asking: Asking) -> Bool {
-        guard asking.owner != nil, catalog.partitions[asking.partition]?.allowsSingleReplica == true,
-            key.isImported != true, let kind = key.kind
-        else { return false }
-        let able = catalog.endpointsAble(toHold: key, settings.minimumReplicas)
-        let shape = KeyShape(kind, isMasterKey: false, isImported: false)
-        return able.count < min(settings.minimumReplicas, catalog.presentEndpoints.count)
-            || catalog.policyObstacle(
-                to: shape, minimum: settings.minimumReplicas, among: catalog.presentEndpoints) != nil
     }
 
     func objectOrder(_ requestID: RequestID, _ asking: Asking) -> ObjectOrder {

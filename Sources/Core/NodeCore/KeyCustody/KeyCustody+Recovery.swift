@@ -110,7 +110,10 @@ extension KeyCustody {
     private mutating func queueDueKeys() {
         // The verification time changes every minute and must not reset the backoff.
         var records = catalog.endpoints
-        for name in records.keys { records[name]?.verification = nil }
+        for name in records.keys {
+            records[name]?.verification = nil
+            records[name]?.resultChecks = nil
+        }
         let inputs = (
             records, known.allEndpointNames.filter(known.isReachable), catalog.recovery.recoveryKeys
         )

@@ -19,6 +19,8 @@ struct ResultWork: Sendable {
         /// The next test also includes the test vectors, and uses the key of the disputed result.
         var isSuspect = false
         var disputedKey: OperationID?
+        /// The next test is the first since an operator has returned the HSM, and includes the test vectors.
+        var wasRepaired = false
         /// The catalog has had a fault on record since the endpoint was last enabled.
         var wasFaulty = false
         var testStartedAt: Instant?
@@ -149,7 +151,9 @@ extension KeyCustody {
             for call in results.disputes.keys {
                 results.disputes[call]?.results.removeAll { $0.endpoint == name }
             }
-            suspect(name, with: nil)
+            results.endpoints[name]?.isSuspect = false
+            results.endpoints[name]?.wasRepaired = true
+            results.endpoints[name]?.testDue = moment.now
         case .removeEndpoint(let name, _) where catalog.endpoints[name]?.takesPart != true:
             results.endpoints[name] = nil
         default: break
@@ -187,13 +191,14 @@ extension KeyCustody {
             state.callsInFlight += 1
             call(name, key.proving(identity), for: .knownAnswer(name, key.operation))
         }
-        if key == nil || state.isSuspect, servesHSMRequests(name) {
+        if key == nil || state.isSuspect || state.wasRepaired, servesHSMRequests(name) {
             state.callsInFlight += 1
             call(name, .hsm(.testVectors), for: .knownAnswer(name, nil))
         }
         (state.testStartedAt, state.testDue) = (moment.now, moment.now + settings.knownAnswerPeriod)
         // A test that a dispute has caused may pass although the fault is intermittent, and so clears nothing.
         (state.isTestInconclusive, state.isSuspect, state.disputedKey) = (state.isSuspect, false, nil)
+        state.wasRepaired = false
         results.endpoints[name] = state
     }
 

@@ -175,8 +175,17 @@ extension ProviderTests {
             #expect(copy(1, [WireAttribute(1, bytes: [0])]) == CKR_ACTION_PROHIBITED)
         }
 
-        @Test func aRepeatedCallGoesOnWithTheRequestWhoseEndStayedUnknown() throws {
+        /// With another label, the key was renamed meanwhile and is no longer what the application asks for.
+        @Test(arguments: [("CMS MK 4101", 1), ("renamed", 2)])
+        func aRepeatedCallGoesOnWithTheRequestWhoseEndStayedUnknown(label: String, requests: Int) throws {
             let application = try Application()
+            application.network.change { directory in
+                directory.keys.append(
+                    Directory.Key(
+                        number: number, objectClass: 4, keyType: 0x1F, label: label, identifier: [],
+                        length: 32,
+                        flags: [.isPrivate], replicas: [.init(endpoint: 0, identifier: [7, 0])]))
+            }
             let stub = ClusterStub(application.network, pendings: 0, outcome: .done([number]))
             let template = [
                 WireAttribute(1, bytes: [1]), WireAttribute(3, bytes: Array("CMS MK 4101".utf8)),
@@ -192,10 +201,10 @@ extension ProviderTests {
             #expect(generate() == CKR_DEVICE_ERROR)
             for host in application.network.hosts { host.behave(.well) }
             #expect(generate() == CKR_OK)
-            #expect(stub.ids.count == 1)
+            #expect(stub.ids.count == requests)
             // It has ended: the next one is another.
             #expect(generate() == CKR_OK)
-            #expect(stub.ids.count == 2)
+            #expect(stub.ids.count == requests + 1)
         }
 
         @Test func checkValuesAreReadAndSearchedBy() throws {

@@ -125,7 +125,7 @@ extension KeyCustody {
             cards: state.cards)
         state.fault = fault
         results.endpoints[name] = state
-        notice(.warning, "endpoint \(name) computes wrong results: \(fault.summary)", ["endpoint": "\(name)"])
+        notice(.alarm, "endpoint \(name) computes wrong results: \(fault.summary)", ["endpoint": "\(name)"])
     }
 
     private func resultState(of name: EndpointName) -> ResultWork.Endpoint {

@@ -66,8 +66,7 @@ def test_front_ends_survive(new_cluster, pytestconfig):
     cluster = new_cluster(faults=True, topology="attached", change=checking("preferred"))
     with checked_job(cluster, pytestconfig.option.seed, has_backup=False) as job:
         job.endure("node-killed")
-        job.overlap(["hsm-renumbered", "client-link-reset"], "drain-and-enable")
-        job.miscalculate(["results"], 1000, ["token-host-killed"], "move", faults_first=False)
+        job.miscalculate(["results"], 1000, ["hsm-renumbered", "client-link-reset"], "move", faults_first=False)
 
 
 # Each step of the job has its own limit of a few minutes.

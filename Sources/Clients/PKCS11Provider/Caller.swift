@@ -47,14 +47,13 @@ extension Library {
             eligible = eligible.intersection(view.endpoints(with: mechanism.mechanism.type))
             guard !eligible.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
         }
-        let placeholders = [ObjectReference](
-            repeating: .hostObject(handle: 0, incarnation: 0), count: sources.count)
         let chosen: CallCheck
         if let check {
             chosen = check
         } else {
             chosen = try self.check(
-                for: operation(placeholders), sources, among: &eligible, session: session, in: view)
+                for: operation(ObjectReference.placeholders(sources.count)), sources, among: &eligible,
+                session: session, in: view)
         }
         let placed = view.placed(sources)
         // A preference for many routes is narrowed to those that have the keys.

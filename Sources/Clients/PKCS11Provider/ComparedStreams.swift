@@ -36,11 +36,13 @@ extension Library {
         }
         let firstError = run(&operation, avoiding: second)
         // The first stream has not begun anywhere, or its input is invalid.
-        if let firstError, operation.lastStep == nil || firstError != .device && !step.isEnd {
+        if let firstError,
+            operation.lastStep == nil || firstError != .device && !firstError.isAboutLength && !step.isEnd
+        {
             abandon(second, session)
             throw firstError
         }
-        if firstError == .device { operation.lastStep = nil }
+        if firstError == .device || firstError?.isAboutLength == true { operation.lastStep = nil }
         let secondError = run(&second, avoiding: operation)
         switch (firstError, secondError) {
         case (nil, nil):

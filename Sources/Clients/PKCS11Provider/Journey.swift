@@ -61,6 +61,7 @@ struct Journey {
             eligible: eligible, rounds: isBound ? 1 : nil, at: library.network.now())
         call.preferred = placed
         way = RoutedOperation(call, by: view.router, rule: check.rule)
+        way.distrustsOutvoted = check.canProveFault
         if check.isOptional { way.makeOptional(at: library.network.now()) }
     }
 
@@ -363,8 +364,9 @@ struct Journey {
         if let reply, origin == .module, classification.failureClass == .badRequest,
             reply.isInferred || check.rule != .first
         {
-            let isStated = !reply.isInferred && reply.returnValue == check.valueForBadInput
-            return vote(isStated ? .invalidInput : .abstention, with: reply, on: endpoint)
+            let stated: ResultVote.Ballot =
+                reply.returnValue == check.valueForBadInput ? .invalidInput : .abstention
+            return vote(reply.isInferred ? .inference : stated, with: reply, on: endpoint)
         }
         if classification.failureClass == .gone { forgetPlacements(on: endpoint) }
         ended(endpoint, .failure(classification))

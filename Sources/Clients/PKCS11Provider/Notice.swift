@@ -41,7 +41,7 @@ enum Notice {
         guard !hasSaidUnconfirmed.exchange(true, ordering: .relaxed) else { return }
         failure(
             "a master key result was refused because no second HSM confirmed it, and resultChecks.masterKeys is "
-                + "'required'. See 'hsmcluster status'.")
+                + "'required'. Two HSMs in service must have the key and the mechanism.")
     }
 
     static func crashedHosts() {

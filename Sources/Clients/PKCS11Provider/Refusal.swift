@@ -18,6 +18,8 @@ struct Refusal: Error, Hashable {
         isInferred = reply.isInferred
     }
 
+    var isAboutLength: Bool { code == CKR_DATA_LEN_RANGE || code == CKR_ENCRYPTED_DATA_LEN_RANGE }
+
     static let arguments = Refusal(CKR_ARGUMENTS_BAD)
     static let parameter = Refusal(CKR_MECHANISM_PARAM_INVALID)
     static let notInitialized = Refusal(CKR_CRYPTOKI_NOT_INITIALIZED)

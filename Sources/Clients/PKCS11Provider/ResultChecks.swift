@@ -15,6 +15,7 @@ struct CallCheck {
     var isOptional = false
     var valueForBadInput: UInt64?
     var isOfDESKey = false
+    var canProveFault = true
 }
 
 extension DirectoryView {
@@ -60,6 +61,7 @@ extension Library {
         in view: DirectoryView
     ) throws(Refusal) -> CallCheck {
         var check = CallCheck(valueForBadInput: operation.valueForBadInput)
+        check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
         guard let settings = view.directory.resultChecks, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
         var isComparable = operation.isComparable
@@ -108,7 +110,7 @@ extension Library {
         do throws(Refusal) {
             done = try perform(
                 session: session, in: view, sources: [key], preferring: eligible,
-                check: CallCheck(rule: view.masterKeyRule)
+                check: CallCheck(rule: view.masterKeyRule, canProveFault: key.canProveFault)
             ) { .fingerprint($0[0]) }
         } catch {
             // Some HSMs do not let a key compute anything that its template has not asked for.
@@ -139,5 +141,22 @@ extension Library {
 }
 
 extension KeySource {
+    /// False if invalid input to an unwrap may have given the key another value on each HSM.
+    fileprivate var canProveFault: Bool {
+        guard case .session(let object) = self else { return true }
+        let recipe = object.recipe.withLock { $0 }
+        if case .unwrap = recipe, recipe.operation(ObjectReference.placeholders(2))?.canProveFault == false {
+            return false
+        }
+        return recipe.sources.allSatisfy { $0.canProveFault }
+    }
+
     var isSessionKey: Bool { if case .session = self { true } else { false } }
+}
+
+extension ObjectReference {
+    /// For building an operation that is only examined.
+    static func placeholders(_ count: Int) -> [ObjectReference] {
+        Array(repeating: .hostObject(handle: 0, incarnation: 0), count: count)
+    }
 }

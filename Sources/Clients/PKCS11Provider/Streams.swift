@@ -82,9 +82,13 @@ extension Library {
         var lost = EndpointSet()
         // The stream that has given the application its output so far, once that is lost.
         var previous: Stream?
+        // The rejection of a piece by an HSM, while another is tried.
+        var rejection: Refusal?
         while true {
             let isNew = operation.stream == nil
-            if isNew { try begin(&operation, excluding: lost, with: [], &state, session) }
+            do throws(Refusal) {
+                if isNew { try begin(&operation, excluding: lost, with: [], &state, session) }
+            } catch { throw rejection ?? error }
             guard let stream = operation.stream else { throw .device }
             let refusal: Refusal
             do throws(Refusal) {
@@ -107,6 +111,12 @@ extension Library {
                 guard operation.kept != nil else { throw .device }
                 continue
             }
+            if refusal.isAboutLength, operation.kept != nil {
+                // Some tokens accept only whole blocks in each piece.
+                (rejection, operation.stream) = (refusal, nil)
+                lost = lost.union(stream.view.router.device(at: stream.endpoint))
+                continue
+            }
             // Wrong input is wrong everywhere.
             let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
                 .failureClass
@@ -119,7 +129,7 @@ extension Library {
         }
         abandon(operation, session)
         operation.stream = nil
-        throw Refusal(CKR_FUNCTION_FAILED)
+        throw rejection ?? Refusal(CKR_FUNCTION_FAILED)
     }
 
     /// Sends one request of a stream: to its endpoint only, and once, since a piece that was lost on the way

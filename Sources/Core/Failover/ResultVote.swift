@@ -35,6 +35,14 @@ package struct ResultVote: Sendable {
         case invalidInput
         /// An error that another HSM may not have. It is returned only if no HSM has a result.
         case abstention
+        /// An abstention that blames the input for a device error. It can confirm `invalidInput`.
+        case inference
+
+        var abstains: Bool { self == .abstention || self == .inference }
+
+        fileprivate func isConfirmed(by other: Ballot) -> Bool {
+            !abstains && (other == self || self == .invalidInput && other == .inference)
+        }
     }
 
     package struct Answer: Hashable, Sendable {
@@ -58,15 +66,14 @@ package struct ResultVote: Sendable {
     package var confirmed: Int? {
         guard rule.compares else { return nil }
         return answers.firstIndex { one in
-            one.ballot != .abstention
-                && answers.contains { $0.ballot == one.ballot && $0.device != one.device }
+            answers.contains { one.ballot.isConfirmed(by: $0.ballot) && $0.device != one.device }
         }
     }
 
     /// Whether two answers differ.
     package var isDisputed: Bool {
         guard rule.compares, let best else { return false }
-        return answers.contains { $0.ballot != .abstention && $0.ballot != answers[best].ballot }
+        return answers.contains { !$0.ballot.abstains && $0.ballot != answers[best].ballot }
     }
 
     /// The routes whose results a majority has shown to be wrong.
@@ -84,7 +91,7 @@ package struct ResultVote: Sendable {
             ?? answers.firstIndex { $0.ballot == .invalidInput } ?? answers.indices.first
     }
 
-    var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot == .abstention } }
+    var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot.abstains } }
 
     /// How many more HSMs must answer at least.
     var missing: Int {

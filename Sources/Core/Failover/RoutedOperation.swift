@@ -25,6 +25,8 @@ package struct RoutedOperation<Flight> {
     /// What is on its way: at most one at each endpoint.
     package private(set) var flights: [(endpoint: Int, flight: Flight)] = []
     package private(set) var vote: ResultVote
+    /// False if the input can make a correct HSM differ from the others.
+    package var distrustsOutvoted = true
     private let router: Router
     private var call: RoutedCall
     /// The HSMs that disagreed have been asked a second time.
@@ -85,7 +87,9 @@ package struct RoutedOperation<Flight> {
             return nil
         }
         guard vote.hasOnlyAbstentions else {
-            return vote.rule == .required ? .fail(.unconfirmed) : .accept(best)
+            // An error needs no confirmation.
+            return vote.rule == .required && vote.answers[best].ballot != .invalidInput
+                ? .fail(.unconfirmed) : .accept(best)
         }
         // The HSM that has not answered in time may have a result.
         if case .deadlineExceeded = failure { return .fail(failure) }
@@ -100,10 +104,13 @@ package struct RoutedOperation<Flight> {
 
     /// Records an HSM's answer, which `next` then weighs against the others.
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
-        ended(on: endpoint, ballot == .abstention ? .unsuitable : .success, at: now)
+        ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
         call.width = vote.missing
-        guard call.width > 0 else { return router.board.distrust(vote.outvoted, at: now) }
+        guard call.width > 0 else {
+            if distrustsOutvoted { router.board.distrust(vote.outvoted, at: now) }
+            return
+        }
         call.excluded = call.excluded.union(router.device(at: endpoint))
         if vote.rule != .required || vote.isDisputed || vote.hasOnlyAbstentions { makeOptional(at: now) }
     }

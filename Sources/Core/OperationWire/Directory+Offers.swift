@@ -52,3 +52,10 @@ extension Directory.Key {
         return offers
     }
 }
+
+extension MechanismDescription {
+    /// A derivation that a token performs without listing it. The flag is CKF_DERIVE.
+    package init(unlistedDerivation type: UInt64) {
+        self.init(type: type, minimumKeySize: 0, maximumKeySize: 0, flags: 0x80000)
+    }
+}

@@ -14,6 +14,14 @@ extension WireMechanism {
 
     package var isDeterministic: Bool { Self.deterministic.contains { $0.contains(type) } }
 
+    /// Whether it removes padding. Some tokens return arbitrary data for invalid padding.
+    fileprivate var isPadded: Bool {
+        [
+            CKM.AES_CBC_PAD, CKM.DES3_CBC_PAD, CKM.RSA_PKCS, CKM.RSA_PKCS_OAEP, CKM.AES_KEY_WRAP_PAD,
+            CKM.AES_KEY_WRAP_PKCS7,
+        ].contains(type)
+    }
+
     /// Another party's public value is part of the input.
     fileprivate var hasPublicValue: Bool {
         type == CKM.DH_PKCS_DERIVE || type == CKM.ECDH1_DERIVE || type == CKM.ECDH1_COFACTOR_DERIVE
@@ -46,6 +54,16 @@ extension Operation {
         }
     }
 
+    /// Whether a result that differs from those of other HSMs shows a fault, whatever the input.
+    package var canProveFault: Bool {
+        switch self {
+        case .data(.decrypt, _, let mechanism, _, _), .streamBegin(_, .decrypt, _, let mechanism),
+            .unwrap(_, let mechanism, _, _):
+            !mechanism.isPadded
+        default: true
+        }
+    }
+
     /// The return value for invalid input; nil if the operation has no input that another party chooses.
     package var valueForBadInput: UInt64? {
         switch self {
@@ -69,9 +87,10 @@ extension Operation {
         }
     }
 
-    /// Identifies the computation on every HSM.
+    /// Identifies the computation on every HSM; nil if its results are no evidence of a fault.
     /// - Parameter keys: What identifies each of `objects` on every HSM.
     package func digest(with keys: [[UInt8]]) -> [UInt8]? {
+        guard canProveFault else { return nil }
         var writer = ByteWriter(capacity: 512)
         for key in keys { writer.write(key) }
         if var mechanism {

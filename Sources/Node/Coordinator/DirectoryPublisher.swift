@@ -207,7 +207,16 @@ extension DirectoryPublisher {
 
         let inService = Set(node.catalog.endpointsInService)
         func listed(by name: EndpointName) -> [MechanismDescription]? {
-            node.mechanisms(of: name)?.filter { !StatefulSignatures.mechanisms.contains($0.type) }
+            guard var listed = node.mechanisms(of: name) else { return nil }
+            listed.removeAll { StatefulSignatures.mechanisms.contains($0.type) }
+            // NSS has passed the trial of this derivation without listing it, and can check the results of others.
+            let derivation = CKM.AES_ECB_ENCRYPT_DATA
+            if node.catalog.endpoints[name]?.profile?.level == .derives,
+                !listed.contains(where: { $0.type == derivation })
+            {
+                listed.append(MechanismDescription(unlistedDerivation: derivation))
+            }
+            return listed
         }
         var directory = Directory(
             epoch: 0, clusterName: configuration.cluster, tokenLabel: label(configuration.cluster),

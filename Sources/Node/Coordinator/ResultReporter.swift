@@ -52,7 +52,7 @@ final class ResultReporter: Sendable {
             \.self)
         var event = AuditEvent(
             .rejection, actor: report.caller?.actor ?? origin?.actor ?? "node", action: "result.disputed",
-            subject: subject.joined(separator: ", "), outcome: "failed: results differ",
+            subject: subject.joined(separator: ", "), outcome: "results differ",
             source: report.caller?.source ?? origin?.source)
         if case .unchecked(let count) = report.finding {
             (event.kind, event.action, event.outcome, event.count) = (

@@ -234,6 +234,21 @@ def test_known_answers_decide_between_two_hsms(cluster, cms):
     enable(cluster, HEALTHY[1])
 
 
+def test_unpadded_data_is_no_evidence_against_an_hsm(cluster, cms):
+    """Some tokens return arbitrary data for invalid padding, which an application can choose."""
+    how, plain = Mechanism("AES_CBC_PAD", bytes(16)), os.urandom(20)
+    cms.session("C_EncryptInit", how, cms.master)
+    encrypted = cms.session("C_Encrypt", plain, Buffer(32))
+
+    def work():
+        cms.session("C_DecryptInit", how, cms.master)
+        assert cms.session("C_Decrypt", encrypted, Buffer(32)) == plain
+
+    with corrupt(cluster, FAULTY, ["C_Decrypt"]):
+        assert "known-answer test of C_Decrypt" in await_fault(cluster, work)["reason"]
+    enable(cluster)
+
+
 def check_correct_input(cms):
     """Returns the outcomes of calls whose input is correct."""
     session, data = cms.session, os.urandom(32)

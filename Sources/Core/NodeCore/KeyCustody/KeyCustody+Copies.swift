@@ -167,6 +167,7 @@ extension KeyCustody {
             recordReplica(copyKey, generated, generated.proof, isExtractable: copy.isExtractable)
             return
         case (.proving, .success(.proof)), (.proving, .success(.objectProof)):
+            for name in [copyKey.endpoint, copy.source].compactMap(\.self) { suspect(name, with: nil) }
             fail(
                 &copy, copyKey,
                 EndpointFailure(.keyMismatch, detail: "the copy on \(copyKey.endpoint) is not the same key"))

@@ -19,8 +19,8 @@ struct ResultWork: Sendable {
         /// The next test also includes the test vectors, and uses the key of the disputed result.
         var isSuspect = false
         var disputedKey: OperationID?
-        /// The next test is the first since an operator has returned the HSM, and includes the test vectors.
-        var wasRepaired = false
+        /// The next test includes the test vectors, because the HSM was repaired or has computed unchecked results.
+        var needsFullTest = false
         /// The catalog has had a fault on record since the endpoint was last enabled.
         var wasFaulty = false
         var testStartedAt: Instant?
@@ -69,7 +69,12 @@ extension KeyCustody {
         if let card = report.card { state.cards.addBounded(card) }
         results.endpoints[name] = state
         switch report.finding {
-        case .unchecked: break
+        case .unchecked:
+            // Nothing else would notice a fault soon. The only HSM of a cluster is left to the routine tests.
+            guard catalog.presentEndpoints.count > 1 else { break }
+            results.endpoints[name]?.needsFullTest = true
+            results.endpoints[name]?.testDue = min(
+                state.testDue, state.testStartedAt.map { $0 + Self.testPause } ?? moment.now)
         case .wrong(let reason): noteFault(of: name, reason)
         case .suspect: suspect(name, with: report.key)
         case .disputed(let call, let digest): weigh(digest, from: name, in: call, key: report.key)
@@ -109,7 +114,7 @@ extension KeyCustody {
         }
     }
 
-    private mutating func suspect(_ name: EndpointName, with key: OperationID?) {
+    mutating func suspect(_ name: EndpointName, with key: OperationID?) {
         var state = resultState(of: name)
         (state.isSuspect, state.disputedKey) = (true, key)
         state.testDue = min(state.testDue, state.testStartedAt.map { $0 + Self.testPause } ?? moment.now)
@@ -152,7 +157,7 @@ extension KeyCustody {
                 results.disputes[call]?.results.removeAll { $0.endpoint == name }
             }
             results.endpoints[name]?.isSuspect = false
-            results.endpoints[name]?.wasRepaired = true
+            results.endpoints[name]?.needsFullTest = true
             results.endpoints[name]?.testDue = moment.now
         case .removeEndpoint(let name, _) where catalog.endpoints[name]?.takesPart != true:
             results.endpoints[name] = nil
@@ -191,14 +196,14 @@ extension KeyCustody {
             state.callsInFlight += 1
             call(name, key.proving(identity), for: .knownAnswer(name, key.operation))
         }
-        if key == nil || state.isSuspect || state.wasRepaired, servesHSMRequests(name) {
+        if key == nil || state.isSuspect || state.needsFullTest, servesHSMRequests(name) {
             state.callsInFlight += 1
             call(name, .hsm(.testVectors), for: .knownAnswer(name, nil))
         }
         (state.testStartedAt, state.testDue) = (moment.now, moment.now + settings.knownAnswerPeriod)
         // A test that a dispute has caused may pass although the fault is intermittent, and so clears nothing.
         (state.isTestInconclusive, state.isSuspect, state.disputedKey) = (state.isSuspect, false, nil)
-        state.wasRepaired = false
+        state.needsFullTest = false
         results.endpoints[name] = state
     }
 

@@ -355,7 +355,7 @@ private struct RingLine: EndpointLine {
     }
 
     func ballot(of reply: OperationReply) -> ResultVote.Ballot {
-        guard reply.returnValue == CKR.OK else { return reply.isInferred ? .abstention : .invalidInput }
+        guard reply.returnValue == CKR.OK else { return reply.isInferred ? .inference : .invalidInput }
         return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
     }
 

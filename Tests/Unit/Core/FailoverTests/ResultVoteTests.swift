@@ -6,7 +6,7 @@ import Testing
 
 private struct World {
     enum Behaviour {
-        case right, hung, down, inferring
+        case right, hung, down, inferring, rejecting
         case wrong(UInt8)
         /// Wrong for this many calls.
         case wrongAtFirst(Int)
@@ -74,7 +74,8 @@ private struct World {
         case .wrongAtFirst(let count):
             hsms[hsm] = .wrongAtFirst(count - 1)
             return .result(ResultDigest(of: [9]))
-        case .inferring: return .abstention
+        case .inferring: return .inference
+        case .rejecting: return .invalidInput
         case .down, .hung: return nil
         }
     }
@@ -153,8 +154,15 @@ private struct World {
         var world = World([.inferring, .right], firstTurn: turn)
         #expect(world.call(.first) == .unconfirmed(right))
         world = World([.inferring, .inferring, .inferring], firstTurn: turn)
-        #expect(world.call(.first) == .unconfirmed(.abstention) && Set(world.asked).count == 2)
+        #expect(world.call(.first) == .unconfirmed(.inference) && Set(world.asked).count == 2)
         #expect(!world.router.hasEjected)
+    }
+
+    @Test(arguments: turns) func invalidInputIsReportedEvenIfChecksAreRequired(turn: UInt64) {
+        var world = World([.rejecting, .inferring, .right], firstTurn: turn)
+        #expect(world.call(.required) == .confirmed(.invalidInput))
+        world = World([.rejecting, .down], firstTurn: turn)
+        #expect(world.call(.required) == .unconfirmed(.invalidInput))
     }
 
     @Test(arguments: turns) func pairedCallAsksTwoHSMsWhateverTheyAnswer(turn: UInt64) {

@@ -78,6 +78,12 @@ import Testing
         #expect(catalog.endpoints[a]?.resultChecks?.testPassedAt != nil)
     }
 
+    @Test func uncheckedResultCausesATest() throws {
+        try corrupt(a)
+        ask(.reportResults([ResultReport(.unchecked(count: 1), on: a, key: key.operation, card: "staff/0B")]))
+        #expect(catalog.endpoints[a]?.fault?.cards == ["staff/0B"])
+    }
+
     @Test func uncheckedResultsAreAddedUp() {
         for count in [3, 4] { ask(.reportResults([ResultReport(.unchecked(count: count), on: a, key: nil)])) }
         #expect(catalog.endpoints[a]?.resultChecks?.uncheckedResults == 7)

@@ -13,7 +13,7 @@ ALLOWED = {
         r"C_(\w+Recover(Init)?|[GS]etOperationState|(\w+Encrypt|Decrypt\w+)Update) .* CKR_FUNCTION_NOT_SUPPORTED -> "
         r"CKR_(OPERATION_NOT_INITIALIZED|KEY_HANDLE_INVALID|SAVED_STATE_INVALID)"
     ],
-    "Bad ciphertext is CKR_ENCRYPTED_DATA_INVALID or CKR_WRAPPED_KEY_INVALID, never CKR_GENERAL_ERROR.": [
+    "Bad ciphertext is CKR_ENCRYPTED_DATA_INVALID or CKR_WRAPPED_KEY_INVALID, once it is confirmed.": [
         r"C_Decrypt(Final)? .* (short|corrupt).* CKR_GENERAL_ERROR -> CKR_ENCRYPTED_DATA_INVALID",
         r"C_UnwrapKey .* corrupt\] CKR_GENERAL_ERROR -> CKR_WRAPPED_KEY_INVALID",
     ],

@@ -67,13 +67,11 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     /// The first confirmed backup, or else the newest. One node may be cut off from a quorum that the others have.
-    private func download() async throws -> Download? {
+    private func download() async throws -> Download {
         var access = try options.resolved()
-        var first: Backup?
-        try await options.perform(access: access) { client throws(ManagementClientError) in
-            first = try await client.backup()
+        let first = try await options.perform(access: access) { client throws(ManagementClientError) in
+            try await client.backup()
         }
-        guard let first else { return nil }
         var best = try options.reading { () throws(CommandFailure) in try Download(first) }
         for node in access.nodes.count > 1 ? access.nodes : [] where !best.isConfirmed {
             access.nodes = [node]
@@ -95,7 +93,7 @@ struct BackupCommand: AsyncParsableCommand {
         }
         let file = isFolder.boolValue ? "\(target)/\(Self.prefix)\(Self.now)\(Self.suffix)" : target
         try options.reading { () throws(CommandFailure) in try WholeFile.check(file, besides: "") }
-        guard let download = try await download() else { return }
+        let download = try await download()
         let (backup, manifest) = (download.backup, download.manifest)
         try options.reading { () throws(CommandFailure) in
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)

@@ -31,19 +31,14 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
         try options.confirm(
             yes, "Higher labels than \(label.printable) will be given to new master keys.",
             "Has no key ever had a higher label?")
-        var status = RecoveryStatus()
-        try await options.perform { client throws(ManagementClientError) in
-            status = try await client.call(
+        let status = try await options.perform { client throws(ManagementClientError) in
+            try await client.call(
                 API.reserveLabels, body: ReserveLabels(highestLabel: label), requestID: request.idOrNew)
         }
         if let problem = status.labelProblem {
             return try options.fail(
                 .recovery("The labels are reserved, but others may be lost too.", whatToDo: problem))
         }
-        if options.output == .json {
-            Output.json(status)
-        } else {
-            print("reserved through \(label.printable)")
-        }
+        options.present(status) { _ in "reserved through \(label.printable)" }
     }
 }

@@ -105,7 +105,9 @@ import TokenHostLink
     /// or it was dropped once more, took the key for missing.
     @Test func keysAreNeverMissingWhileAllSessionsAreDroppedAgainAndAgain() async throws {
         let endpoint = try TestEndpoint()
-        let configuration = try endpoint.configuration()
+        var configuration = try endpoint.configuration()
+        // Otherwise SoftHSM frees a session while another thread uses it, and crashes.
+        configuration.environment.append(.init(name: "FAULTY_MODULE_REUSES_HANDLES", value: "1"))
         try await endpoint.supervise(configuration) { host in
             try await host.serving()
             #expect(await host.call(.logIn) == .success(.done))
@@ -144,6 +146,7 @@ import TokenHostLink
                 try await Task.sleep(for: .milliseconds(10))
             }
             let given = answers.withLock { $0 }
+            #expect(host.crashes.all.isEmpty, "\(endpoint.log)")
             #expect(given[Number.keyHandleInvalid] == nil, "\(given)")
             #expect((given[Number.ok] ?? 0) > 1_000, "\(given)")
         }

@@ -5,7 +5,6 @@ import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import partial
 
 import pytest
 
@@ -108,7 +107,7 @@ def test_paused_leader(cluster, operator):
     with ThreadPoolExecutor() as pool:
         first = pool.submit(operator.generate, leader)
         wait_for("the intent", lambda: any(key["state"] == "pending" for key in operator.ask("status")["masterKeys"]))
-        with paused(partial(cluster.processes, leader)):
+        with paused(cluster, leader):
             for file in files:
                 file.unlink()
             operator.generate(3 - leader)

@@ -19,7 +19,7 @@ from typing import NamedTuple
 import yaml
 
 from e2e.support import cache
-from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, run, wait_for
+from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, locked, run, send, wait_for
 from e2e.support.cryptoki import OS_LOCKING, SOFTHSM, Module
 from e2e.support.proxy import HOST, Proxy
 from e2e.support.session import PASSWORD, Session
@@ -317,6 +317,16 @@ class Cluster(ExitStack):
                 if name in (b"hsmclusterd", b"hsmtokend") and any(word.startswith(prefix) for word in arguments):
                     found.append((name, int(path.name)))
         return [process for _, process in sorted(found)]
+
+    def interrupt(self, number, processes):
+        """Sends a signal while no process writes to an opencryptoki token.
+
+        These tokens run in the calling process and rewrite their files in place, so a signal could destroy them.
+        """
+        with ExitStack() as locks:
+            for path in sorted(self.folder.glob("opencryptoki/run/lock/opencryptoki/*/LCK..*")):
+                locks.enter_context(locked(path))
+            send(number, processes)
 
     # The management API
 

@@ -40,7 +40,7 @@ def together(faults):
 
 @contextmanager
 def powered_off(cluster, nodes):
-    send(SIGKILL, [process for node in nodes for process in cluster.processes(node)])
+    cluster.interrupt(SIGKILL, [process for node in nodes for process in cluster.processes(node)])
     for node in nodes:
         cluster.script("kill", "node", node)
     yield
@@ -49,12 +49,12 @@ def powered_off(cluster, nodes):
 
 
 @contextmanager
-def paused(find):
-    send(SIGSTOP, find())
+def paused(cluster, node, below=""):
+    cluster.interrupt(SIGSTOP, cluster.processes(node, below))
     try:
         yield
     finally:
-        send(SIGCONT, find())
+        send(SIGCONT, cluster.processes(node, below))
 
 
 @contextmanager
@@ -130,13 +130,13 @@ def leader_killed(cluster, _):
 
 
 def first_node_silent(cluster, _):
-    return paused(partial(cluster.processes, cluster.servers[0]))
+    return paused(cluster, cluster.servers[0])
 
 
 @contextmanager
 def nodes_paused_briefly(cluster, _):
     for node in cluster.servers:
-        with paused(partial(cluster.processes, node)):
+        with paused(cluster, node):
             time.sleep(0.6)
         cluster.settle()
     yield
@@ -155,7 +155,7 @@ def follower_rolled_back(cluster, rng):
     leader = cluster.leader()
     node = rng.choice([node for node in cluster.nodes if node != leader])
     state, snapshot = cluster.folder / f"node-{node}", cluster.folder / "snapshot"
-    with paused(partial(cluster.processes, node)):
+    with paused(cluster, node):
         shutil.copytree(state, snapshot, ignore=lambda folder, names: [n for n in names if Path(folder, n).is_socket()])
     comment = ("masterkey", "comment", "CMS MK 4099", f"after snapshot {rng.getrandbits(32)}")
     wait_for("a write that the snapshot lacks", lambda: cluster.try_json(*comment))
@@ -182,13 +182,13 @@ def reboot_without_quorum(cluster, _):
 @contextmanager
 def token_host_killed(cluster, rng):
     node, endpoint = rng.choice(cluster.routes)
-    send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+    cluster.interrupt(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
     yield
 
 
 def token_host_paused(cluster, rng):
     node, endpoint = rng.choice(cluster.routes)
-    return paused(partial(cluster.processes, node, f"endpoints/{endpoint}/"))
+    return paused(cluster, node, f"endpoints/{endpoint}/")
 
 
 @contextmanager
@@ -198,7 +198,7 @@ def hsm_restarted(cluster, rng):
     with routes_cut(cluster, routes, silent=False):
         # SoftHSM keeps sessions in the calling process, so this loses them as a power cut does.
         for node, _ in routes:
-            send(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
+            cluster.interrupt(SIGKILL, cluster.processes(node, f"endpoints/{endpoint}/"))
         yield
 
 
@@ -303,7 +303,7 @@ def etcd_migration(cluster, _):
 
 
 def leader_paused(cluster, _):
-    return paused(partial(cluster.processes, cluster.leader()))
+    return paused(cluster, cluster.leader())
 
 
 FAULTS = {

@@ -10,6 +10,8 @@ package struct AccessOrder: Hashable, Sendable, Codable {
     package var origin: RequestOrigin?
     /// Seconds since 1970, by the clock of the node that took the request.
     package var at: Int64
+    /// Set once all members support it; older entries must replay with their original result.
+    package var keepsExpiredTokens: Bool?
     package init(_ command: AccessCommand, origin: RequestOrigin?, at: Int64) {
         self.command = command
         self.origin = origin

@@ -16,7 +16,7 @@ extension Catalog {
                 access.rules.isClosed = true
                 access.rules.enrolment = .init(hash: hash, node: node, expiresAt: end)
             case .enrol(let hash, let name, let token, let requestID):
-                try enrol(hash, name, token, requestID, order.at, &changes)
+                try enrol(hash, name, token, requestID, order, &changes)
             case .createAccount(let name, let roles):
                 let roles = Set(roles).sorted()
                 if let existing = access.accounts[name] {
@@ -38,7 +38,7 @@ extension Catalog {
                 try demandAdministrator(besides: account)
                 access.remove(name)
                 changes.append(RowChange(table: Table.accounts, key: name, value: nil))
-            case .addToken(let name, let token): try add(token, to: name, order.at, &changes)
+            case .addToken(let name, let token): try add(token, to: name, order, &changes)
             case .revokeToken(let name, let id):
                 var account = try account(name)
                 guard account.tokens.contains(where: { $0.id == id }) else { throw .tokenUnknown(id) }
@@ -61,7 +61,7 @@ extension Catalog {
                 guard let (account, former) = access.owner(ofToken: hash), order.at < former.expiresAt,
                     former.id == token.id
                 else { throw .tokenSpent }
-                try add(token, to: account.name, order.at, &changes)
+                try add(token, to: account.name, order, &changes)
             case .revokeCertificate(let certificate):
                 let known = rules.revocations ?? []
                 guard !known.contains(where: { $0.certificate == certificate }) else { return .done }
@@ -133,10 +133,18 @@ extension Catalog {
     }
 
     private mutating func add(
-        _ token: AccountToken, to name: String, _ at: Int64, _ changes: inout [RowChange]
+        _ token: AccountToken, to name: String, _ order: AccessOrder, _ changes: inout [RowChange]
     ) throws(AccessRefusal) {
         var account = try account(name)
-        account.tokens.removeAll { $0.id == token.id || $0.expiresAt <= at }
+        account.tokens.removeAll { $0.id == token.id }
+        var expired = account.tokens.filter { $0.expiresAt <= order.at }.sorted {
+            $0.expiresAt < $1.expiresAt
+        }
+        // The clock may be ahead, so a token is discarded only to make room.
+        if order.keepsExpiredTokens == true {
+            expired = account.tokens.count < CatalogLimits.accountTokens ? [] : Array(expired.prefix(1))
+        }
+        account.tokens.removeAll(where: expired.contains)
         guard account.tokens.count < CatalogLimits.accountTokens, access.owners[token.hash] ?? name == name
         else {
             throw .tokenUnknown(token.id)
@@ -146,21 +154,21 @@ extension Catalog {
     }
 
     private mutating func enrol(
-        _ hash: [UInt8], _ name: String, _ token: AccountToken, _ requestID: RequestID, _ at: Int64,
+        _ hash: [UInt8], _ name: String, _ token: AccountToken, _ requestID: RequestID, _ order: AccessOrder,
         _ changes: inout [RowChange]
     ) throws(AccessRefusal) {
-        guard let enrolment = access.rules.enrolment, enrolment.hash == hash, at < enrolment.expiresAt,
+        guard let enrolment = access.rules.enrolment, enrolment.hash == hash, order.at < enrolment.expiresAt,
             enrolment.usedBy ?? requestID == requestID, AccountName.isFit(name),
             enrolment.usedBy != nil || !access.hasAdministrator
         else { throw .enrolmentRefused }
         access.rules.enrolment?.usedBy = requestID
         if access.accounts[name]?.roles.contains(.administrator) != true {
             var account =
-                access.accounts[name] ?? Account(name: name, roles: [], createdAt: at, tokens: [])
+                access.accounts[name] ?? Account(name: name, roles: [], createdAt: order.at, tokens: [])
             account.roles = Set(account.roles + [.administrator]).sorted()
             store(account, &changes)
         }
-        try add(token, to: name, at, &changes)
+        try add(token, to: name, order, &changes)
     }
 
 }

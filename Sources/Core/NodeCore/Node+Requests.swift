@@ -153,7 +153,11 @@ extension Node {
             // The note in the audit has it.
             origin?.asked = nil
             origin?.digest = nil
-            propose(.access(AccessOrder(command, origin: origin, at: askedAt)), for: .client(ticket))
+            var order = AccessOrder(command, origin: origin, at: askedAt)
+            if membersSupportSafeguards {
+                order.keepsExpiredTokens = true
+            }
+            propose(.access(order), for: .client(ticket))
         case .credentials(let order, _): propose(.credentials(order), for: .client(ticket))
         case .retryLogin(let name):
             propose(.clearRejection(name), for: .client(ticket))

@@ -262,9 +262,11 @@ struct ClusterAccess: AccessControl, ServicePart {
 
 extension AccountInfo {
     fileprivate init(_ account: Account) {
+        // An expired token is listed until the account gets another one.
+        let cutoff = min(Clock.wallClockSeconds, account.tokens.map(\.createdAt).max() ?? 0)
         self.init(
             name: account.name, roles: account.roles, createdAt: account.createdAt,
-            tokens: account.tokens.map {
+            tokens: account.tokens.filter { $0.expiresAt > cutoff }.map {
                 TokenInfo(id: $0.id, comment: $0.comment, createdAt: $0.createdAt, expiresAt: $0.expiresAt)
             })
         suspendedBy = account.suspendedBy

@@ -116,6 +116,23 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
         #expect(desk.catalog.access.owner(ofToken: token(2).hash) == nil)
     }
 
+    @Test(arguments: [true, nil])
+    func aClockThatIsAheadDiscardsATokenOnlyToMakeRoom(keepsExpiredTokens: Bool?) {
+        var desk = Desk()
+        _ = desk.access(.createAccount(name: "anna", roles: [.custodian]))
+        func add(_ number: UInt8) -> [String]? {
+            let command = AccessCommand.addToken(name: "anna", token(number, until: 1_000 - Int64(number)))
+            var order = AccessOrder(command, origin: nil, at: desk.now)
+            order.keepsExpiredTokens = keepsExpiredTokens
+            #expect(desk.apply(.access(order)) == .done)
+            return desk.catalog.access.accounts["anna"]?.tokens.map(\.id)
+        }
+        let kept = (1...17).map(add).suffix(2)
+        let all = (1...15).map { "t\($0)" }
+        let expected = keepsExpiredTokens == true ? [all + ["t16"], all + ["t17"]] : [["t16"], ["t17"]]
+        #expect(Array(kept) == expected)
+    }
+
     @Test func somebodyStaysAnAdministrator() {
         var desk = Desk()
         _ = desk.access(.createAccount(name: "anna", roles: [.administrator]))

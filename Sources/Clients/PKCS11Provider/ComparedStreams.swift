@@ -3,8 +3,8 @@ internal import ClusterModel
 internal import Failover
 internal import OperationWire
 
-// A multi-part operation with a master key runs as two streams on different HSMs. Output is released when both have
-// produced it, because HSMs differ in how much they hold back until the next step.
+// A multi-part operation with a master key, or in the sample, runs as two streams on different HSMs. Output is released
+// when both have produced it, because HSMs differ in how much they hold back until the next step.
 
 /// One step of a multi-part operation.
 enum StreamStep {
@@ -70,20 +70,27 @@ extension Library {
     }
 
     private func prepareComparison(of operation: inout ActiveOperation, in view: DirectoryView) {
-        guard view.masterKeyRule != .first, let key = operation.key, view.comesFromMasterKey(key),
-            operation.mechanism.mechanism.isDeterministic,
+        guard let key = operation.key, operation.mechanism.mechanism.isDeterministic,
             view.router.deviceCount(view.able(key).intersection(view.usable)) > 1
         else { return }
+        if view.masterKeyRule == .first || !view.comesFromMasterKey(key) {
+            guard samples(operation.sources, in: view) else { return }
+            operation.isSampled = true
+        }
         var second = operation
         (operation.role, second.role) = (.original, .repetition)
-        second.isOptional = view.masterKeyRule != .required
+        second.isOptional = operation.isSampled || view.masterKeyRule != .required
         operation.comparison = [second]
     }
 
     /// Only one stream is left.
     private func continueUnchecked(_ operation: inout ActiveOperation) throws(Refusal) -> [UInt8] {
-        guard let last = operation.lastStep, last.view.masterKeyRule != .required else { throw .unconfirmed }
-        report(unchecked: last.receipt, on: last.route, of: last.view)
+        if !operation.isSampled {
+            guard let last = operation.lastStep, last.view.masterKeyRule != .required else {
+                throw .unconfirmed
+            }
+            report(unchecked: last.receipt, on: last.route, of: last.view)
+        }
         (operation.avoidedHSMs, operation.isOptional) = ([], false)
         defer { operation.unreleased = [] }
         return operation.unreleased

@@ -62,7 +62,7 @@ extension Library {
     ) throws(Refusal) -> CallCheck {
         var check = CallCheck(valueForBadInput: operation.valueForBadInput)
         check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
-        guard let settings = view.directory.resultChecks, let key = sources.first else { return check }
+        guard view.directory.resultChecks != nil, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
         var isComparable = operation.isComparable
         // Tokens encode private keys differently.
@@ -77,9 +77,7 @@ extension Library {
             guard hasSecond else { return check }
             if operation.removesPadding {
                 check.rule = .paired
-            } else if isComparable, operation.givesResult, case .token = key,
-                settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue)
-            {
+            } else if isComparable, operation.givesResult, samples(sources, in: view) {
                 check.rule = .sampled
             }
             return check
@@ -98,6 +96,12 @@ extension Library {
             }
         }
         return check
+    }
+
+    /// Counts a computation that needs no check, and returns whether it belongs to the sample.
+    func samples(_ sources: [KeySource], in view: DirectoryView) -> Bool {
+        view.directory.resultChecks?.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue) == true
+            && sources.allSatisfy { $0.isSameOnEveryHSM }
     }
 
     /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.
@@ -149,6 +153,18 @@ extension KeySource {
             return false
         }
         return recipe.sources.allSatisfy { $0.canProveFault }
+    }
+
+    /// False if correct HSMs may give a session key different values.
+    fileprivate var isSameOnEveryHSM: Bool {
+        guard case .session(let object) = self else { return true }
+        let recipe = object.recipe.withLock { $0 }
+        if recipe.mechanism != nil, let creation = recipe.operation(ObjectReference.placeholders(2)),
+            !creation.isComparable || !creation.canProveFault
+        {
+            return false
+        }
+        return recipe.sources.allSatisfy { $0.isSameOnEveryHSM }
     }
 
     var isSessionKey: Bool { if case .session = self { true } else { false } }

@@ -70,6 +70,8 @@ struct ActiveOperation {
     /// The HSMs of the streams that this one is compared with.
     var avoidedHSMs: [String] = []
     var isOptional = false
+    /// It is compared only as part of the sample, so one stream is enough.
+    var isSampled = false
     /// Output that the other stream has not confirmed yet.
     var unreleased: [UInt8] = []
 

@@ -8,7 +8,7 @@ import RingLink
 
 /// Identifies a key, or a computation, on every HSM.
 struct Lineage {
-    /// The CKA_ID of the cluster key that it comes from.
+    /// The CKA_ID of the cluster key that it comes from; empty if that is not known.
     var key: [UInt8]
     var isMasterKey: Bool
     /// Nil if a key that has no lineage is involved.
@@ -24,7 +24,7 @@ struct Lineage {
 }
 
 extension DataWorker {
-    /// Nil if the operation involves no cluster key and no key that comes from a master key.
+    /// Nil if the operation involves no key.
     /// - Parameter needsDigest: False saves the hash.
     func lineage(of operation: OperationWire.Operation, _ client: DataClient, needsDigest: Bool = true)
         -> Lineage?
@@ -39,7 +39,9 @@ extension DataWorker {
                 digest: identifier)
         }
         let known = keys.compactMap(\.self)
-        guard var lineage = known.first(where: \.isMasterKey) ?? known.first else { return nil }
+        guard !keys.isEmpty else { return nil }
+        var lineage =
+            known.first(where: \.isMasterKey) ?? known.first ?? Lineage(key: [], isMasterKey: false)
         let digests = known.compactMap(\.digest)
         lineage.digest = needsDigest && digests.count == keys.count ? operation.digest(with: digests) : nil
         switch operation {

@@ -33,7 +33,7 @@ ACTIONS = ["drain-and-enable", "refill", *KEY_ACTIONS]
 
 
 def checking(mode):
-    """Also checks every single-part result of an application key, because the test accepts no wrong one."""
+    """Also checks every result of other keys, because the test accepts no wrong one."""
     return lambda _, configuration: configuration.update(resultChecks={"masterKeys": mode, "sample": 1})
 
 

@@ -61,8 +61,8 @@ def unconfirmed(cluster, cards):
 def unchecked(job, events):
     """The events in which a corrupt HSM returned a result that the cluster does not promise to check.
 
-    These are the results of generated session keys, and those of application keys in a multi-part operation or while
-    no second HSM is reachable.
+    These results have no second HSM: those of a session key that the corrupt HSM has generated and wrapped wrongly,
+    and those of application keys while the other HSMs are unreachable.
     """
     cluster = job.cluster
     times = sorted(one.time for endpoint in cluster.endpoints for one in cluster.corruptions(endpoint))
@@ -74,7 +74,7 @@ def unchecked(job, events):
             return True
         if event["label"].startswith(MASTER_PREFIX):
             return False
-        return event["way"] == "encrypt_in_parts" or any(period.may_isolate for period in periods_of(job, event))
+        return any(period.may_isolate for period in periods_of(job, event))
 
     return list(filter(is_unchecked, events))
 
@@ -109,7 +109,7 @@ def problems(job):
         "uses of known keys": finished["known key"],
     } | ({"archivals": finished["archival"]} if job.workload.macs_and_wraps else {})
     print(", ".join(f"{count} {name}" for name, count in work.items()))
-    print(f"{len(excused)} wrong results of session and application keys that are not checked")
+    print(f"{len(excused)} wrong results of session and application keys without a second HSM")
     print(f"seconds until a corrupt HSM left service: {[round(seconds, 1) for seconds in job.detections]}")
 
     failed, tolerated = [], Counter()

@@ -107,10 +107,10 @@ def encrypt_with_derived_token_key(cms, data):
     return cms.session.encrypt(key, data), software_encrypt(software_encrypt(MASTER_VALUE, data), data)
 
 
-def encrypt_in_parts(cms, data):
+def encrypt_in_parts(cms, data, key=None):
     """A disagreement ends a multi-part operation with an error."""
     wanted = software_encrypt(MASTER_VALUE, data)
-    cms.session("C_EncryptInit", Mechanism("AES_ECB"), cms.master)
+    cms.session("C_EncryptInit", Mechanism("AES_ECB"), key or cms.master)
     parts = []
     code = outcome(
         lambda: parts.extend(cms.session("C_EncryptUpdate", half, Buffer(16)) for half in (data[:8], data[8:]))
@@ -122,6 +122,15 @@ def encrypt_in_parts(cms, data):
 
 def encrypt_with_other_key(cms, data):
     return cms.session.encrypt(cms.other, data), software_encrypt(MASTER_VALUE, data)
+
+
+def encrypt_in_parts_with_other_key(cms, data):
+    return encrypt_in_parts(cms, data, cms.other)
+
+
+def encrypt_with_session_key(cms, data):
+    key = cms.session.create("", **AES, TOKEN=False, ENCRYPT=True, VALUE=MASTER_VALUE)
+    return cms.session.encrypt(key, data), software_encrypt(MASTER_VALUE, data)
 
 
 def sign_with_ec_key(cms, data):
@@ -172,6 +181,8 @@ def enable(cluster, *others):
         (encrypt_with_derived_token_key, "C_DeriveKey", 1000),
         (encrypt_in_parts, "C_EncryptUpdate", 1000),
         (encrypt_with_other_key, "C_Encrypt", 1000),
+        (encrypt_in_parts_with_other_key, "C_EncryptUpdate", 1000),
+        (encrypt_with_session_key, "C_Encrypt", 1000),
         (sign_with_ec_key, "C_Sign", 1000),
     ],
     ids=lambda value: getattr(value, "__name__", str(value)),
@@ -182,7 +193,7 @@ def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use,
         assert result == wanted
 
     with corrupt(cluster, FAULTY, [function], share):
-        assert await_fault(cluster, work)["keys"]
+        assert bool(await_fault(cluster, work)["keys"]) == (use != encrypt_with_session_key)
     enable(cluster)
 
 
@@ -280,6 +291,7 @@ def test_required_check_refuses_results_of_one_hsm(cluster):
             for name in HEALTHY:
                 faults.enter_context(module_rules(cluster, cluster.routes_to(name), ["operations 0x32"]))
             assert {outcome(use, cms, os.urandom(16)) for use in uses[:3]} == {"DEVICE_ERROR"}
-            assert outcome(encrypt_with_other_key, cms, bytes(16)) == "OK"
+            for use in encrypt_with_other_key, encrypt_in_parts_with_other_key, encrypt_with_session_key:
+                assert use(cms, bytes(16))[0] == software_encrypt(MASTER_VALUE, bytes(16))
             options = "--master", FIRST_KEY, "--method", "ecb-encrypt-data", "--input", bytes(16).hex(), "--bits", 128
             assert cluster.error("diversify", *options) == "derivation-failed"

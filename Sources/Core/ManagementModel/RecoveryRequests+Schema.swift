@@ -15,7 +15,8 @@ extension RecoverKeys: DocumentedType {
 
 extension ReserveLabels: DocumentedType {
     package static let schema: [SchemaNote] = [
-        .member("highestLabel", "The highest label that was ever given to a master key.")
+        .member("highestLabel", "The highest label that was ever given to a master key."),
+        .member("partition", "The partition of the labels, if not the default one."),
     ]
 }
 

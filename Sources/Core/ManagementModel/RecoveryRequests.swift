@@ -73,11 +73,13 @@ package struct RecoverKeys: CheckedBody {
 package struct ReserveLabels: CheckedBody {
     /// The highest label that was ever given to a master key.
     package var highestLabel: String
+    package var partition: String?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case highestLabel }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case highestLabel, partition }
 
-    package init(highestLabel: String) {
+    package init(highestLabel: String, partition: String? = nil) {
         self.highestLabel = highestLabel
+        self.partition = partition
     }
 
     package func validate() throws(ManagementError) {

@@ -24,7 +24,44 @@ from e2e.recovery.installation import (
 from e2e.support.cluster import Cluster
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Words
-from e2e.support.session import FIRST_KEY
+from e2e.support.session import FIRST_KEY, Session, outcome
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1)
+def test_a_lost_label_in_a_partition_gets_no_second_key(cluster):
+    kept, lost, following = "CMS MK 4099", "CMS MK 4100", "CMS MK 4101"
+    slot = cluster.add_partition("cms")
+    with cluster.module() as module:
+        session = Session(module, slot, "cms")
+        session.aes(kept)
+        cluster.json("backup", "old.backup")
+        card = session.encrypt(session.aes(lost))
+
+    restore(cluster, cluster.folder / "old.backup")
+    await_ownership(cluster, "read-only")
+    recovered = wait_for("the recovery", lambda: cluster.try_json("masterkey", "recover", "--yes"))["recovered"]
+    cluster.json("endpoints", "take-over", "--all", "--yes")
+    await_endpoints(cluster, "in service", HSMS)
+    assert warns(cluster, "reserve-labels LABEL --partition cms")
+    with cluster.module() as module:
+        session = Session(module, slot, "cms")
+        other = session.aes("other")
+
+        def rename(key):
+            session("C_SetAttributeValue", key, {"LABEL": lost.encode()})
+
+        attempts = {outcome(session.aes, lost), outcome(session.aes, following), outcome(rename, other)}
+        assert attempts == {"ACTION_PROHIBITED"}
+        cluster.json("masterkey", "reserve-labels", lost, "--partition", "cms", "--yes")
+        assert not warns(cluster, "reserve-labels")
+        assert {outcome(session.aes, lost), outcome(rename, other)} == {"ATTRIBUTE_VALUE_INVALID"}
+        session.aes(following)
+
+        (name,) = (label for label in recovered if label.startswith("HSMCluster key"))
+        cluster.json("keys", "move", name, "--to", "cms", "--yes")
+        rename(session.key(name))
+        assert session.encrypt(session.key(lost)) == card
 
 
 @pytest.mark.long

@@ -14,7 +14,7 @@ extension ManagedKey {
 
     /// Whether it is an application's secret key with the label of a master key. A deleted key keeps its label for as
     /// long as it can be undeleted.
-    fileprivate var hasMasterLabel: Bool {
+    var hasMasterLabel: Bool {
         (occupiesQuota || state == .usable && isDeleted)
             && application.map { $0.kind?.isPair == false && KeyLabel.names($0.template) } == true
     }

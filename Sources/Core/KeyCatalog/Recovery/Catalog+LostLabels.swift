@@ -12,6 +12,11 @@ package struct LostLabels: Hashable, Sendable, Codable {
     /// Keys of a software key store leave no trace on the HSMs, so only an operator can account for them.
     package var mayIncludeSoftwareKeys = false
     package var reserved = ReservedLabels()
+    /// Application keys may have been lost. The HSMs do not record their labels or partitions, so only an operator can
+    /// tell which of them were the master keys of a CMS outside slot 1.
+    var mayIncludeApplicationKeys = false
+    /// What operators have stated for other slots, by the slot's number.
+    var partitions: [String: PartitionLabels] = [:]
 }
 
 /// Label numbers that no new key may have, in each of the two ranges of `KeyLabel.Reading`.
@@ -91,12 +96,16 @@ extension Catalog {
         updateLostLabels(&changes) {
             $0.unsearchedTokens = tokens
             $0.mayIncludeSoftwareKeys = $0.mayIncludeSoftwareKeys || mayIncludeSoftwareKeys
+            $0.doubtPartitions()
         }
     }
 
-    mutating func finishLabelSearch(_ found: ReservedLabels, _ changes: inout [RowChange]) {
+    mutating func finishLabelSearch(
+        _ found: ReservedLabels, foundApplicationKeys: Bool, _ changes: inout [RowChange]
+    ) {
         updateLostLabels(&changes) {
             $0.unsearchedTokens = nil
+            if foundApplicationKeys { $0.mayIncludeApplicationKeys = true }
             $0.reserved.highestGenerated = max($0.reserved.highestGenerated, found.highestGenerated)
             $0.reserved.nextCopied = max($0.reserved.nextCopied, found.nextCopied)
         }
@@ -112,7 +121,12 @@ extension Catalog {
             let next = max(counters.nextCopiedNumber ?? 0, reserved.nextCopied)
             reserved.nextCopied = min(next + UInt64(count), KeyLabel.firstBeyondCopied)
         }
-        updateLostLabels(&changes) { $0 = LostLabels(reserved: reserved) }
+        updateLostLabels(&changes) {
+            $0.mayIncludeApplicationKeys =
+                $0.mayIncludeApplicationKeys || $0.unsearchedTokens != nil || count > 0
+            ($0.reserved, $0.unsearchedTokens, $0.mayIncludeSoftwareKeys) = (reserved, nil, false)
+            $0.doubtPartitions()
+        }
     }
 
     /// An operator states the highest label that was ever used.
@@ -140,12 +154,13 @@ extension Catalog {
             $0.reserved.include(reading)
             if isCopied { $0.mayIncludeSoftwareKeys = false }
             // A label in the range of software keys says nothing about a cluster that also uses the other range.
-            if !isCopied || higher.isEmpty { $0.unsearchedTokens = nil }
+            if !isCopied || higher.isEmpty, $0.unsearchedTokens.take() != nil {
+                $0.mayIncludeApplicationKeys = true
+            }
         }
     }
 
-    private mutating func updateLostLabels(_ changes: inout [RowChange], _ change: (inout LostLabels) -> Void)
-    {
+    mutating func updateLostLabels(_ changes: inout [RowChange], _ change: (inout LostLabels) -> Void) {
         updateSettings(&changes) { settings in
             var labels = settings.lostLabels ?? LostLabels()
             change(&labels)

@@ -33,6 +33,9 @@ extension ManagedKey {
         if isInternal { requestID = .replaced(operation, isStorageKey: application?.kind?.isPair == false) }
     }
 
+    /// Whether this application key has returned to the catalog. Only then is its label on the HSMs recorded.
+    package var wasRecovered: Bool { application != nil && labelText != nil }
+
     /// Adds a replica that was found on an HSM. Returns false if its proof differs from that of the others.
     package mutating func addFound(
         _ identity: KeyIdentity, on name: EndpointName, _ proof: KeyProof, isExtractable: Bool, at time: Int64
@@ -83,6 +86,10 @@ extension Catalog {
         recovery.cause?.reason = "found on the HSMs"
         try readmit(&key, known: known, wasFound: true)
         try admit(key, known: known, becomesCurrent: true, &changes)
+        // The search that is still in progress will no longer find this key unknown.
+        if known == nil, needsLabelSearch, key.application?.kind?.isPair == false, !key.isInternal {
+            updateLostLabels(&changes) { $0.mayIncludeApplicationKeys = true }
+        }
     }
 
     mutating func reinstate(_ saved: ManagedKey, term: Term, _ changes: inout [RowChange])

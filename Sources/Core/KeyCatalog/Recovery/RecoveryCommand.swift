@@ -13,7 +13,7 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     /// `noteRecovery`, which also blocks new master keys until the lost labels are known.
     case noteRecoveryAndLostLabels
     /// Every HSM has been searched for the labels that a rollback has lost.
-    case finishLabelSearch(ReservedLabels)
+    case finishLabelSearch(ReservedLabels, foundApplicationKeys: Bool = false)
     /// The master key labels under which an endpoint holds a key other than the cluster's.
     case recordLabelConflicts(EndpointName, [String])
     /// The new value of `RecoverySettings.elapsedSeconds`.
@@ -47,8 +47,8 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case recordRestored(KeyIdentity, EndpointName, KeyProof, isExtractable: Bool)
     /// Every HSM has been searched for keys that the rollback lost.
     case markReconciled
-    /// States the highest label that was ever given to a master key.
-    case reserveLabels(through: String)
+    /// States the highest label that was ever given to a master key in a partition.
+    case reserveLabels(through: String, partition: String = Partition.defaultName)
 
     package static let version: UInt64 = 11
     /// The version that added lost labels, label conflicts and measured deletion delays.
@@ -113,7 +113,8 @@ extension Catalog {
                 "quarantined keys" + (other.map { ", including those of cluster '\($0)'" } ?? "")
             )
         case .markReconciled: return ("cluster.reconciled", "")
-        case .reserveLabels(let label): return ("labels.reserve", "through \(label.quoted)")
+        case .reserveLabels(let label, let partition):
+            return ("labels.reserve", "through \(label.quoted) in partition \(partition.quoted)")
         case .recordLabelConflicts(let name, let labels):
             return ("labels.conflict", "\(name): \(labels.isEmpty ? "none" : Self.summary(labels))")
         case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
@@ -169,8 +170,10 @@ extension Catalog {
         case .establish, .beginRecovery: break
         case .noteRecovery: noteRecovery(at: time, term: term, searchesLabels: false, &changes)
         case .noteRecoveryAndLostLabels: noteRecovery(at: time, term: term, searchesLabels: true, &changes)
-        case .finishLabelSearch(let found): finishLabelSearch(found, &changes)
-        case .reserveLabels(let label): try reserveLabels(through: label, &changes)
+        case .finishLabelSearch(let found, let foundApplicationKeys):
+            finishLabelSearch(found, foundApplicationKeys: foundApplicationKeys, &changes)
+        case .reserveLabels(let label, let partition):
+            try reserveLabels(through: label, in: partition, &changes)
         case .recordLabelConflicts(let name, let labels): recordLabelConflicts(labels, on: name, &changes)
         case .recordElapsed(let seconds): recordElapsed(seconds, &changes)
         case .recordOwnership(let name, let serialNumber, let ownership):

@@ -15,7 +15,10 @@ extension KeyCustody {
             else { continue }
             found.include(KeyLabel.read(object.label, catalog.counters.numbering))
         }
-        proposeRecovery("label search", .finishLabelSearch(found))
+        let foundApplicationKeys = names.contains { name in
+            endpoints[name]?.scan?.objects.contains(where: isLostApplicationKey) == true
+        }
+        proposeRecovery("label search", .finishLabelSearch(found, foundApplicationKeys: foundApplicationKeys))
     }
 
     /// Whether the search is likely to end without an operator.
@@ -31,6 +34,13 @@ extension KeyCustody {
         else { return false }
         answer(ticket, .refused(.catalog(.recovery(refusal))))
         return true
+    }
+
+    private func isLostApplicationKey(_ object: KeyObject) -> Bool {
+        guard object.label.hasPrefix(ObjectLabel.prefix), let identity = KeyIdentity(bytes: object.identity),
+            !identity.operation.isReserved
+        else { return false }
+        return catalog.keys[identity.operation]?.isQuarantined ?? true
     }
 
     private var endpointsToSearch: [EndpointName] {

@@ -23,9 +23,11 @@ extension KeyCustody {
             .destroy(let number) where catalog.denies(CKA.DESTROYABLE, ofObject: number):
             answer(asking.ticket, .refused(.catalog(.objectRefused(.readOnly))))
         // Whoever renames a key to a master key's label would get round the numbering.
-        case .change(let number, let attributes)
-        where asking.partition == Partition.defaultSlot && KeyLabel.names(attributes) && isSecretKey(number):
-            answer(asking.ticket, .refused(.catalog(.objectRefused(.masterLabel))))
+        case .change(let number, let attributes) where KeyLabel.names(attributes):
+            guard let refusal = refusal(toRename: number, attributes, in: asking.partition) else {
+                fallthrough
+            }
+            answer(asking.ticket, .refused(.catalog(refusal)))
         case .create, .change, .destroy, .keep:
             submit(.object(request, objectOrder(requestID, asking)), for: asking.ticket)
         }
@@ -47,8 +49,19 @@ extension KeyCustody {
                 template: application.template))
     }
 
-    private func isSecretKey(_ number: UInt64) -> Bool {
-        catalog.keys.values.contains { $0.number == number && $0.application?.kind?.isPair == false }
+    private func refusal(toRename number: UInt64, _ attributes: [ObjectAttribute], in slot: SlotNumber)
+        -> CatalogRefusal?
+    {
+        guard
+            let key = catalog.keys.values.first(where: {
+                $0.number == number && $0.application?.kind?.isPair == false
+            })
+        else { return nil }
+        guard slot != Partition.defaultSlot else { return .objectRefused(.masterLabel) }
+        // This is how a recovered key gets its label back.
+        guard !key.wasRecovered, key.application?.template.value(CKA.LABEL) != attributes.value(CKA.LABEL)
+        else { return nil }
+        return catalog.lostLabelRefusal(for: attributes, in: slot)
     }
 
     /// Has the log make an application's own key, or goes on waiting for it.
@@ -61,6 +74,11 @@ extension KeyCustody {
             key.partition == asking.partition
         {
             return awaitKey(key, for: ticket)
+        }
+        if application.kind?.isPair == false,
+            let refusal = catalog.lostLabelRefusal(for: application.template, in: asking.partition)
+        {
+            return answer(ticket, .refused(.catalog(refusal)))
         }
         var (application, order) = (application, objectOrder(requestID, asking))
         // An older node would not store it.

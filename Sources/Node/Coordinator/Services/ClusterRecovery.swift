@@ -35,7 +35,10 @@ struct ClusterRecovery: ServicePart {
         }
         change(API.takeOverEndpoints) { try await takeOver(names($0), $1) }
         change(API.refillEndpoints) { try await refill(names($0), $1) }
-        change(API.reserveLabels) { try await submit(.reserveLabels(through: $0.highestLabel), $1) }
+        change(API.reserveLabels) {
+            let partition = $0.partition ?? Partition.defaultName
+            try await submit(.reserveLabels(through: $0.highestLabel, partition: partition), $1)
+        }
         change(API.setLifecyclePolicy) {
             try await submit(
                 .setPolicy(

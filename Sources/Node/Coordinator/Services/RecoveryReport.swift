@@ -89,11 +89,12 @@ struct RecoveryReport {
         }
     }
 
-    /// Why the active key store cannot create master keys after a rollback.
+    /// Why the active key store or a partition cannot create master keys after a rollback.
     private var labelProblem: String? {
-        catalog.lostLabelsRefusal(isSoftware: catalog.activeKeyStore?.isSoftware == true).map {
-            "\($0.detail) \($0.advice)"
-        }
+        let refusal =
+            catalog.lostLabelsRefusal(isSoftware: catalog.activeKeyStore?.isSoftware == true)
+            ?? catalog.partitionLabelsRefusal
+        return refusal.map { "\($0.detail) \($0.advice)" }
     }
 
     private var excluded: [ExcludedKey] {

@@ -11,15 +11,20 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
         abstract: "Give the highest master key label that was ever used. Cannot be undone.",
         discussion: """
             After a restore or a recovery from quorum loss, no master key can be created until every HSM has been \
-            searched for newer labels. Use this command if an HSM is lost, or with a software key store. No new key \
-            gets this label or a lower one. If in doubt, give a higher label.
+            searched for newer labels. Use this command if an HSM is lost, with a software key store, or for a CMS \
+            in a partition. No new key gets this label or a lower one. If in doubt, give a higher label. If no label \
+            was used, give "CMS MK 4098".
 
-            Example:
+            Examples:
               hsmcluster masterkey reserve-labels "CMS MK 4110"
+              hsmcluster masterkey reserve-labels "CMS MK 4102" --partition second-cms
             """)
 
     @Argument(help: "The highest label that was ever used.")
     var label: String
+
+    @Option(help: ArgumentHelp("The partition of the labels, if not the default one.", valueName: "name"))
+    var partition: String?
 
     @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
     var yes = false
@@ -33,7 +38,8 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
             "Has no key ever had a higher label?")
         let status = try await options.perform { client throws(ManagementClientError) in
             try await client.call(
-                API.reserveLabels, body: ReserveLabels(highestLabel: label), requestID: request.idOrNew)
+                API.reserveLabels, body: ReserveLabels(highestLabel: label, partition: partition),
+                requestID: request.idOrNew)
         }
         if let problem = status.labelProblem {
             return try options.fail(

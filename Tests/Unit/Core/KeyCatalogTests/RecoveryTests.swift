@@ -146,6 +146,39 @@ import Testing
         #expect(ledger.catalog.reservedLabels.nextCopied == 4)
     }
 
+    @Test func onlyAnOperatorAccountsForThePartitionLabelsOfLostApplicationKeys() throws {
+        var old = cluster()
+        old.apply(
+            .partitions(.create(name: "cms", tokenLabel: "cms", PartitionSettings()), identifier(50)))
+        let slot = try #require(old.catalog.partitions.named("cms")?.slot)
+        addKey(1, in: slot, label: "CMS MK 4100", to: &old)
+        func free(_ ledger: Ledger) -> [String] {
+            ["web", "CMS MK 00", "CMS MK 4109", "CMS MK 4110", "CMS MK 4111"].filter {
+                ledger.catalog.lostLabelRefusal(for: [ObjectAttribute(CKA.LABEL, Array($0.utf8))], in: slot)
+                    == nil
+            }
+        }
+        var ledger = try restored(old)
+        #expect(free(ledger) == ["web"])
+        ledger.accepts(.finishLabelSearch(ReservedLabels(), foundApplicationKeys: false))
+        #expect(free(ledger).count == 5 && ledger.catalog.partitionLabelsRefusal == nil)
+
+        #expect(free(try restored(old, skipping: 3)) == ["web"])
+        ledger = try restored(old)
+        ledger.accepts(.reserveLabels(through: "CMS MK 4200"))
+        #expect(free(ledger) == ["web"])
+
+        ledger = try restored(old)
+        ledger.accepts(.finishLabelSearch(ReservedLabels(), foundApplicationKeys: true))
+        #expect(ledger.catalog.partitionLabelsRefusal?.advice.contains("--partition cms") == true)
+        let statements = [("CMS MK 4110", "other"), ("CMS MK 4099", "cms"), ("CMS MK 07", "cms")]
+        #expect(statements.filter { ledger.accepts(.reserveLabels(through: $0, partition: $1)) }.isEmpty)
+        ledger.accepts(.reserveLabels(through: "CMS MK 4110", partition: "cms"))
+        #expect(free(ledger) == ["web", "CMS MK 00", "CMS MK 4111"])
+        #expect(ledger.catalog.reservedLabels == ReservedLabels())
+        #expect(free(try restored(ledger)) == ["web"])
+    }
+
     @Test func anOlderEntryForARecoveryBlocksNoLabels() {
         for (command, blocks): (RecoveryCommand, Bool) in [
             (.noteRecovery, false), (.noteRecoveryAndLostLabels, true),

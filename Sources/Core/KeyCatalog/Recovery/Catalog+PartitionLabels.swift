@@ -1,0 +1,90 @@
+import ClusterModel
+
+// Outside slot 1, the master keys of a CMS are application keys, and their labels exist only in the catalog. If a
+// rollback may have lost application keys, a partition gets no new master key until an operator has given its highest
+// label. Like those for slot 1, these rules are applied by the leader before it proposes a key.
+
+/// What operators have stated about the master key labels of one partition.
+struct PartitionLabels: Hashable, Sendable, Codable {
+    var reserved = ReservedLabels()
+    /// Whether the last statement is newer than the last rollback.
+    var isCurrent = false
+}
+
+extension LostLabels {
+    mutating func doubtPartitions() {
+        for slot in partitions.keys { partitions[slot]?.isCurrent = false }
+    }
+}
+
+extension KeyLabel {
+    /// A partition has no numbering of its own. Read as hexadecimal, decimal labels keep their order too.
+    fileprivate static func position(of label: String) -> Reading { read(label, .hexadecimal) }
+}
+
+extension Catalog {
+    /// Why no master key may be created in a partition other than the default one; nil if one may.
+    private func lostLabelsRefusal(in slot: SlotNumber) -> RecoveryRefusal? {
+        let lost = recovery.settings?.lostLabels ?? LostLabels()
+        guard
+            hasUnnotedRecovery
+                || lost.partitions["\(slot)"]?.isCurrent != true
+                    && (lost.mayIncludeApplicationKeys || needsLabelSearch)
+        else { return nil }
+        let name = partitions.name(of: slot)
+        return RecoveryRefusal(
+            kind: .conflict,
+            detail: "No master key can be created in partition \(name): the rollback may have lost labels.",
+            advice: "Give the highest label that was ever used there with "
+                + "'hsmcluster masterkey reserve-labels LABEL --partition \(name)'.")
+    }
+
+    /// The same for the first such partition that is known to have master keys.
+    package var partitionLabelsRefusal: RecoveryRefusal? {
+        Set(partitionMasterKeys.map(\.partition)).sorted().lazy.compactMap(lostLabelsRefusal(in:)).first
+    }
+
+    /// Why a secret key outside slot 1 must not get the label in this template; nil if it may.
+    package func lostLabelRefusal(for template: [ObjectAttribute], in slot: SlotNumber) -> CatalogRefusal? {
+        guard slot != Partition.defaultSlot, KeyLabel.names(template) else { return nil }
+        if let refusal = lostLabelsRefusal(in: slot) { return .recovery(refusal) }
+        let label = String(decoding: template.value(CKA.LABEL) ?? [], as: UTF8.self)
+        let reserved = recovery.settings?.lostLabels?.partitions["\(slot)"]?.reserved
+        return reserved?.contains(KeyLabel.position(of: label)) == true ? .labelTaken(label) : nil
+    }
+
+    /// An operator states the highest label that was ever used in a partition.
+    mutating func reserveLabels(through label: String, in name: String, _ changes: inout [RowChange])
+        throws(CatalogRefusal)
+    {
+        guard let slot = partitions.named(name)?.slot else { throw .partition(.unknown(cut(name))) }
+        guard slot != Partition.defaultSlot else { return try reserveLabels(through: label, &changes) }
+        let position = KeyLabel.position(of: label)
+        guard position != .other else { throw .outOfBounds("\(cut(label)) is not a master key label") }
+        let former = recovery.settings?.lostLabels?.partitions["\(slot)"] ?? PartitionLabels()
+        // A repeated request may find keys that were created after the first one.
+        if !former.isCurrent {
+            for key in partitionMasterKeys where key.partition == slot {
+                switch (KeyLabel.position(of: key.applicationLabel), position) {
+                case (.generated(let known), .generated(let given)) where known <= given: break
+                case (.copied(let known), .copied(let given)) where known <= given: break
+                case (.copied, .generated): break
+                default:
+                    throw .rule(
+                        .conflict, "\(key.applicationLabel) is higher than \(label).",
+                        "Give the highest label."
+                    )
+                }
+            }
+        }
+        var stated = PartitionLabels(reserved: former.reserved, isCurrent: true)
+        stated.reserved.include(position)
+        updateLostLabels(&changes) { $0.partitions["\(slot)"] = stated }
+    }
+
+    private var partitionMasterKeys: [ManagedKey] {
+        keyIndex.masterLabels.sorted().compactMap { keys[$0] }.filter {
+            $0.hasMasterLabel && $0.partition > Partition.defaultSlot
+        }
+    }
+}

@@ -191,5 +191,7 @@ class Job:
         wrong = [one for one in self.cluster.corruptions(name) if self.periods[-1].start < one.time < removed]
         if not wrong:
             raise Failure(f"{name} left service without a wrong result")
-        masters = [one for one in wrong if one.label.startswith((MASTER_PREFIX, CARD_KEY))]
+        # The label of C_WrapKey is that of a key that is being replicated, and the destination rejects the result.
+        computed = [one for one in wrong if one.function != "C_WrapKey"]
+        masters = [one for one in computed if one.label.startswith((MASTER_PREFIX, CARD_KEY))]
         self.detections.append(removed - (masters or wrong[-1:])[0].time)

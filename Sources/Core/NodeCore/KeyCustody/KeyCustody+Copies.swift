@@ -172,6 +172,12 @@ extension KeyCustody {
                 &copy, copyKey,
                 EndpointFailure(.keyMismatch, detail: "the copy on \(copyKey.endpoint) is not the same key"))
         case (_, .failure(let failure)):
+            // The source may have wrapped the key wrongly.
+            if copy.stage == .importing, copy.failure == nil, failure.returnValue != nil,
+                !failure.isPolicyRefusal, let source = copy.source
+            {
+                suspect(source, with: nil)
+            }
             fail(&copy, copyKey, failure)
         case (_, .success):
             fail(

@@ -45,6 +45,9 @@ private struct Leader {
     var wallClock: Int64 = 0
     /// Objects that the catalog does not know, with their check values.
     var unknown: [EndpointName: [KeyObject: String]] = [:]
+    /// Whether keys are wrapped wrongly, and the endpoints that have done so.
+    var wrapsWrongly = false
+    var wrongSources: Set<EndpointName> = []
     var zeroized: Set<EndpointName> = []
     var replies: [Ticket: ClientReply] = [:]
     /// What stands where: a key's value by its identity.
@@ -216,7 +219,12 @@ private struct Leader {
         case .generate(.master(let key)):
             tokens[name]?[key.identity] = 42
             return .success(.made(adopted: false))
+        case .hsm(.testVectors):
+            return .success(.hsm(.wrongFunctions(wrongSources.contains(name) ? ["C_Encrypt"] : [])))
+        case .importKey where wrapsWrongly:
+            return .failure(EndpointFailure(.returnValue, returnValue: CKR.WRAPPED_KEY_INVALID, detail: ""))
         case .exportKey(.master(let identity, _), _):
+            if wrapsWrongly { wrongSources.insert(name) }
             let value = tokens[name]?[identity] ?? 0
             return .success(
                 .wrapped(
@@ -253,6 +261,15 @@ private struct Leader {
         let made = try #require(key(leader.replies[ticket]))
         #expect(made.state == .usable && made.verifiedEndpoints == Leader.names)
         #expect(leader.tokens.values.allSatisfy { $0.count == 1 })
+    }
+
+    @Test func aSourceWhoseWrappedKeyIsRejectedIsTested() throws {
+        var leader = try Leader(hasLargeTokens: true)
+        (leader.custody.recordsResults, leader.wrapsWrongly) = (true, true)
+        _ = try leader.ask(generation, 1)
+        try leader.run(.seconds(3))
+        let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
+        #expect(!faulty.isEmpty && Set(faulty) == leader.wrongSources)
     }
 
     @Test func aKeyIsUsableOnceItsMinimumOfCopiesIsProved() throws {

@@ -59,7 +59,7 @@ def test_a_lost_label_in_a_partition_gets_no_second_key(cluster):
         session.aes(following)
 
         (name,) = (label for label in recovered if label.startswith("HSMCluster key"))
-        cluster.json("keys", "move", name, "--to", "cms", "--yes")
+        cluster.json("keys", "move", name, "--to", "cms")
         rename(session.key(name))
         assert session.encrypt(session.key(lost)) == card
 

@@ -10,9 +10,11 @@ import ClusterModel
 import PKCS11
 
 extension TokenOperator {
+    private static let wrapTrialPause = Duration.seconds(10)
+
     /// What wraps and unwraps in this way; nil when the token has nothing.
     func mechanism(for wrap: KeyWrap) throws -> Mechanism? {
-        if let known = wrapMechanisms[wrap] { return known }
+        if let known = wrapMechanisms[wrap], wrapTrialsDue[wrap].map({ .now < $0 }) ?? true { return known }
         let listed = try token.mechanisms()
         let found = try wrap.numbers.first { number in
             guard listed.contains(number) else { return false }
@@ -21,6 +23,8 @@ extension TokenOperator {
         }
         let mechanism = found.map(wrap.mechanism)
         wrapMechanisms[wrap] = .some(mechanism)
+        let hasFailed = found == nil && wrap.numbers.contains(where: listed.contains)
+        wrapTrialsDue[wrap] = hasFailed ? .now + Self.wrapTrialPause : nil
         return mechanism
     }
 

@@ -21,6 +21,8 @@ package final class TokenOperator {
     private var lastDetails: (mechanisms: [MechanismType], details: [MechanismDescription])?
     /// What wraps a key in each way, as far as it was asked for; nil for what the token cannot do.
     var wrapMechanisms: [KeyWrap: Mechanism?] = [:]
+    /// When an entry that records a failed trial expires. The HSM may only have been faulty at that time.
+    var wrapTrialsDue: [KeyWrap: ContinuousClock.Instant] = [:]
     /// Wraps session keys; generated on first use.
     var intermediateKey: IntermediateKey?
 

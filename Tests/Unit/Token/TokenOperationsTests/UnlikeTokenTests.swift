@@ -16,6 +16,17 @@ import Testing
         return bench
     }
 
+    @Test func aFailedWrapTrialIsRepeatedLater() throws {
+        let bench = try Bench()
+        let endpoint = bench.endpoint
+        defer { withExtendedLifetime(bench) {} }
+        endpoint.wrapMechanisms = [.padded: nil]
+        endpoint.wrapTrialsDue = [.padded: .now + .seconds(600)]
+        #expect(try endpoint.mechanism(for: .padded) == nil)
+        endpoint.wrapTrialsDue = [.padded: .now]
+        #expect(try endpoint.mechanism(for: .padded) != nil && endpoint.wrapTrialsDue.isEmpty)
+    }
+
     @Test(arguments: KeyAlgorithm.allCases)
     func aMasterKeyProvesItselfAlikeWhereItEncryptsInsteadOfDeriving(_ algorithm: KeyAlgorithm) throws {
         let (deriving, encrypting) = (try Bench(), try encryptingBench())

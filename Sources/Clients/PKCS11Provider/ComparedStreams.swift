@@ -85,10 +85,11 @@ extension Library {
 
     /// Only one stream is left.
     private func continueUnchecked(_ operation: inout ActiveOperation) throws(Refusal) -> [UInt8] {
-        if !operation.isSampled {
-            guard let last = operation.lastStep, last.view.masterKeyRule != .required else {
-                throw .unconfirmed
-            }
+        guard let last = operation.lastStep else { throw .unconfirmed }
+        if operation.isSampled {
+            try admitUnconfirmed(operation.sources, last.receipt, from: last.route, of: last.view)
+        } else {
+            guard last.view.masterKeyRule != .required else { throw .unconfirmed }
             report(unchecked: last.receipt, on: last.route, of: last.view)
         }
         (operation.avoidedHSMs, operation.isOptional) = ([], false)

@@ -115,6 +115,9 @@ struct Journey {
             guard way.vote.confirmed != nil else { continue }
             if answer.ballot == answers[position].ballot { done.confirmedBy.insert(answer.route) }
         }
+        if check.rule == .sampled, done.confirmedBy.isEmpty {
+            try library.admitUnconfirmed(sources, reply.receipt, from: done.endpoint, of: view)
+        }
         if check.rule == .compared, done.confirmedBy.isEmpty {
             library.report(unchecked: reply.receipt, on: done.endpoint, of: view)
         }
@@ -325,6 +328,13 @@ struct Journey {
         case .placement where CK_RV(clamping: reply.returnValue) == CKR_FUNCTION_NOT_SUPPORTED:
             // This HSM cannot restore the key, for example because it was added later. The others still can.
             unsuitable = unsuitable ?? .device
+            ended(endpoint, .unsuitable)
+        case .placement(let object)
+        where reply.origin == .tokenHost && CK_RV(clamping: reply.returnValue) == CKR_ENCRYPTED_DATA_INVALID
+            && object.recipe.withLock({ $0.sources.isEmpty }):
+            // The package is not the application's input.
+            object.isPackageDisputed.store(true, ordering: .relaxed)
+            unsuitable = .device
             ended(endpoint, .unsuitable)
         case .placement(let object)
         where reply.origin == .tokenHost && CK_RV(clamping: reply.returnValue) == CKR_KEY_HANDLE_INVALID

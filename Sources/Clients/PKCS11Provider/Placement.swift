@@ -48,6 +48,7 @@ extension Library {
         guard let reference = reply.body.objects.first else { throw .device }
         let name = view.endpoints[endpoint].name
         object.placements.withLock { $0[name] = reference }
+        object.isPackageDisputed.store(false, ordering: .relaxed)
     }
 
     /// Places a key on one token host and waits for that, for requests that are not routed.

@@ -138,6 +138,16 @@ extension Library {
         }
     }
 
+    /// Rejects a sampled result that no second HSM has confirmed, if none could decrypt the package of its key. A fault
+    /// that damages packages would otherwise prevent its own detection.
+    func admitUnconfirmed(
+        _ sources: [KeySource], _ receipt: [UInt8], from route: Int, of view: DirectoryView
+    ) throws(Refusal) {
+        guard sources.contains(where: { $0.isPackageDisputed }) else { return }
+        report(dispute: [(route, receipt)], of: view)
+        throw .device
+    }
+
     func report(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) {
         guard !receipt.isEmpty else { return }
         tell(.reportResult(receipt: receipt, isDisputed: false), session: 0, to: route, of: view)
@@ -165,6 +175,12 @@ extension KeySource {
             return false
         }
         return recipe.sources.allSatisfy { $0.isSameOnEveryHSM }
+    }
+
+    fileprivate var isPackageDisputed: Bool {
+        guard case .session(let object) = self else { return false }
+        return object.isPackageDisputed.load(ordering: .relaxed)
+            || object.recipe.withLock { $0.sources }.contains { $0.isPackageDisputed }
     }
 
     var isSessionKey: Bool { if case .session = self { true } else { false } }

@@ -109,6 +109,9 @@ final class SessionObject: Sendable {
     let value = Mutex<[UInt8]?>(nil)
     /// Set when a source of the recipe is destroyed and cannot be recreated.
     let hasLostSource = Atomic(false)
+    /// Set while the last HSM that was given its package could not decrypt it. That HSM or the one that generated the
+    /// key has miscalculated.
+    let isPackageDisputed = Atomic(false)
 
     init(handle: UInt64, owner: UInt64, recipe: Recipe) {
         self.handle = handle

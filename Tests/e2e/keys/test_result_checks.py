@@ -197,6 +197,21 @@ def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use,
     enable(cluster)
 
 
+def test_hsm_that_damages_the_packages_of_its_session_keys_leaves_service(cluster, cms):
+    def work():
+        key, results = cms.session.aes(TOKEN=False, SENSITIVE=False, EXTRACTABLE=True), []
+        code = outcome(lambda: results.extend([cms.session.encrypt(key), cms.session.get(key, "VALUE")]))
+        assert code == "DEVICE_ERROR" or code == "OK" and results[0] == software_encrypt(results[1])
+        cms.session("C_DestroyObject", key)
+
+    # This creates the storage key, whose proofs would reveal the fault.
+    work()
+    cluster.settle()
+    with corrupt(cluster, FAULTY, ["C_Encrypt"]):
+        await_fault(cluster, work)
+    enable(cluster)
+
+
 def test_fault_record_names_the_cards(cluster):
     cluster.cli("credentials", "types", "define", "staff", "--family", "minidriver")
     cluster.cli("credentials", "register", "staff", "0A1B2C3D", "--card-key", "active")

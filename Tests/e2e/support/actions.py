@@ -58,9 +58,10 @@ def refill(cluster, rng):
 @contextmanager
 def move(cluster, _):
     home, other = PARTITIONS
-    insist(cluster, "keys", "move", MOVED, "--partition", home, "--to", other)
+    # Without --partition, because a repeated command finds the key in the new partition.
+    insist(cluster, "keys", "move", MOVED, "--to", other)
     yield
-    insist(cluster, "keys", "move", MOVED, "--partition", other, "--to", home)
+    insist(cluster, "keys", "move", MOVED, "--to", home)
 
 
 @contextmanager

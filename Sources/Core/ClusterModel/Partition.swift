@@ -23,6 +23,8 @@ package struct Partition: Hashable, Sendable, Codable {
 
     package static let defaultSlot: SlotNumber = 1
     package static let defaultName = "default"
+    /// What an operator gives as the highest master key label of a partition that never had one.
+    package static let noMasterKeyLabel = "none"
     /// Holds recovered keys whose partition is unknown. It has no users.
     package static let unassignedSlot: SlotNumber = 0
 }

@@ -15,7 +15,9 @@ extension RecoverKeys: DocumentedType {
 
 extension ReserveLabels: DocumentedType {
     package static let schema: [SchemaNote] = [
-        .member("highestLabel", "The highest label that was ever given to a master key."),
+        .member(
+            "highestLabel",
+            "The highest label that was ever given to a master key. A partition can have `none`."),
         .member("partition", "The partition of the labels, if not the default one."),
     ]
 }

@@ -83,6 +83,7 @@ package struct ReserveLabels: CheckedBody {
     }
 
     package func validate() throws(ManagementError) {
+        if highestLabel == Partition.noMasterKeyLabel, partition != nil { return }
         guard KeyLabel.read(highestLabel) != .other, DecoratedLabel.plain(highestLabel) == highestLabel else {
             throw .invalid(
                 "'\(highestLabel.quotable)' is not a master key label", "Give a label such as 'CMS MK 4110'.")

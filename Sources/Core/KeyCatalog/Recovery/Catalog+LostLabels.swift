@@ -52,6 +52,14 @@ extension EndpointRecord {
 extension Catalog {
     package var reservedLabels: ReservedLabels { recovery.settings?.lostLabels?.reserved ?? ReservedLabels() }
 
+    /// Whether a new key in slot 1 must not get this label. A CMS imports the same key under a low label again, so a
+    /// reservation in the generated range keeps only generated keys from the low range.
+    package func isReserved(_ label: String, forImport: Bool) -> Bool {
+        let reading = KeyLabel.read(label, counters.numbering)
+        if case .copied = reading, !forImport, reservedLabels.highestGenerated > 0 { return true }
+        return reservedLabels.contains(reading)
+    }
+
     /// Whether the HSMs have yet to be searched for labels that a rollback has lost.
     package var needsLabelSearch: Bool { recovery.settings?.lostLabels?.unsearchedTokens != nil }
 

@@ -6,7 +6,8 @@ import ClusterModel
 
 /// What operators have stated about the master key labels of one partition.
 struct PartitionLabels: Hashable, Sendable, Codable {
-    var reserved = ReservedLabels()
+    /// The highest reserved number, from `KeyLabel.position`.
+    var highest: UInt64?
     /// Whether the last statement is newer than the last rollback.
     var isCurrent = false
 }
@@ -19,7 +20,12 @@ extension LostLabels {
 
 extension KeyLabel {
     /// A partition has no numbering of its own. Read as hexadecimal, decimal labels keep their order too.
-    fileprivate static func position(of label: String) -> Reading { read(label, .hexadecimal) }
+    fileprivate static func position(of label: String) -> UInt64? {
+        switch read(label, .hexadecimal) {
+        case .copied(let number), .generated(let number): number
+        case .ambiguous, .other: nil
+        }
+    }
 }
 
 extension Catalog {
@@ -34,7 +40,8 @@ extension Catalog {
         let name = partitions.name(of: slot)
         return RecoveryRefusal(
             kind: .conflict,
-            detail: "No master key can be created in partition \(name): the rollback may have lost labels.",
+            detail: "No master key can be created in partition \(name): the rollback may have lost labels, "
+                + "and reserve-labels has not been run for it.",
             advice: "Give the highest label that was ever used there with "
                 + "'hsmcluster masterkey reserve-labels LABEL --partition \(name)'.")
     }
@@ -49,8 +56,8 @@ extension Catalog {
         guard slot != Partition.defaultSlot, KeyLabel.names(template) else { return nil }
         if let refusal = lostLabelsRefusal(in: slot) { return .recovery(refusal) }
         let label = String(decoding: template.value(CKA.LABEL) ?? [], as: UTF8.self)
-        let reserved = recovery.settings?.lostLabels?.partitions["\(slot)"]?.reserved
-        return reserved?.contains(KeyLabel.position(of: label)) == true ? .labelTaken(label) : nil
+        guard let highest = recovery.settings?.lostLabels?.partitions["\(slot)"]?.highest else { return nil }
+        return KeyLabel.position(of: label).map { $0 <= highest } == true ? .labelTaken(label) : nil
     }
 
     /// An operator states the highest label that was ever used in a partition.
@@ -60,25 +67,21 @@ extension Catalog {
         guard let slot = partitions.named(name)?.slot else { throw .partition(.unknown(cut(name))) }
         guard slot != Partition.defaultSlot else { return try reserveLabels(through: label, &changes) }
         let position = KeyLabel.position(of: label)
-        guard position != .other else { throw .outOfBounds("\(cut(label)) is not a master key label") }
-        let former = recovery.settings?.lostLabels?.partitions["\(slot)"] ?? PartitionLabels()
-        // A repeated request may find keys that were created after the first one.
-        if !former.isCurrent {
-            for key in partitionMasterKeys where key.partition == slot {
-                switch (KeyLabel.position(of: key.applicationLabel), position) {
-                case (.generated(let known), .generated(let given)) where known <= given: break
-                case (.copied(let known), .copied(let given)) where known <= given: break
-                case (.copied, .generated): break
-                default:
-                    throw .rule(
-                        .conflict, "\(key.applicationLabel) is higher than \(label).",
-                        "Give the highest label."
-                    )
-                }
-            }
+        guard position != nil || label == Partition.noMasterKeyLabel else {
+            throw .outOfBounds("\(cut(label)) is not a master key label")
         }
-        var stated = PartitionLabels(reserved: former.reserved, isCurrent: true)
-        stated.reserved.include(position)
+        let former = recovery.settings?.lostLabels?.partitions["\(slot)"]
+        let higher = partitionMasterKeys.last { key in
+            key.partition == slot
+                && position.map { KeyLabel.position(of: key.applicationLabel) ?? 0 > $0 } ?? true
+        }
+        // A repeated request may find keys that were created after the first one.
+        if let higher, former?.isCurrent != true {
+            throw .rule(
+                .conflict, "Partition \(name) has \(higher.applicationLabel).", "Give the highest label.")
+        }
+        let stated = PartitionLabels(
+            highest: [former?.highest, position].compactMap(\.self).max(), isCurrent: true)
         updateLostLabels(&changes) { $0.partitions["\(slot)"] = stated }
     }
 

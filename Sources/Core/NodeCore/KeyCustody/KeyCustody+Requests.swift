@@ -112,8 +112,7 @@ extension KeyCustody {
             return true
         }
         if let label = request.label,
-            isLabelSeen(label)
-                || catalog.reservedLabels.contains(KeyLabel.read(label, catalog.counters.numbering))
+            isLabelSeen(label) || catalog.isReserved(label, forImport: item.importedCheckValue != nil)
         {
             answer(ticket, .refused(.catalog(.labelTaken(label))))
             return true

@@ -12,8 +12,8 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
         discussion: """
             After a restore or a recovery from quorum loss, no master key can be created until every HSM has been \
             searched for newer labels. Use this command if an HSM is lost, with a software key store, or for a CMS \
-            in a partition. No new key gets this label or a lower one. If in doubt, give a higher label. If no label \
-            was used, give "CMS MK 4098".
+            in a partition. No new key gets this label or a lower one. If in doubt, give a higher label. For a \
+            partition that never had a master key, give "none".
 
             Examples:
               hsmcluster masterkey reserve-labels "CMS MK 4110"

@@ -134,6 +134,8 @@ import Testing
         ledger.accepts(.reserveLabels(through: "CMS MK 4110"))
         #expect(ledger.catalog.lostLabelsRefusal(isSoftware: false) == nil)
         #expect(ledger.catalog.reservedLabels.highestGenerated == 4_110)
+        #expect(
+            [false, true].map { ledger.catalog.isReserved("CMS MK 11", forImport: $0) } == [true, false])
     }
 
     @Test func aSearchOfTheHSMsDoesNotAccountForSoftwareKeys() throws {
@@ -171,10 +173,18 @@ import Testing
         ledger = try restored(old)
         ledger.accepts(.finishLabelSearch(ReservedLabels(), foundApplicationKeys: true))
         #expect(ledger.catalog.partitionLabelsRefusal?.advice.contains("--partition cms") == true)
-        let statements = [("CMS MK 4110", "other"), ("CMS MK 4099", "cms"), ("CMS MK 07", "cms")]
+        let statements = [
+            ("CMS MK 4110", "other"), ("CMS MK 4099", "cms"), ("CMS MK 07", "cms"), ("none", "cms"),
+        ]
         #expect(statements.filter { ledger.accepts(.reserveLabels(through: $0, partition: $1)) }.isEmpty)
         ledger.accepts(.reserveLabels(through: "CMS MK 4110", partition: "cms"))
-        #expect(free(ledger) == ["web", "CMS MK 00", "CMS MK 4111"])
+        #expect(free(ledger) == ["web", "CMS MK 4111"])
+        ledger.apply(
+            .partitions(.create(name: "new", tokenLabel: "new", PartitionSettings()), identifier(51)))
+        let first = [ObjectAttribute(CKA.LABEL, Array("CMS MK 00".utf8))]
+        #expect(ledger.catalog.lostLabelRefusal(for: first, in: slot + 1) != nil)
+        ledger.accepts(.reserveLabels(through: "none", partition: "new"))
+        #expect(ledger.catalog.lostLabelRefusal(for: first, in: slot + 1) == nil)
         #expect(ledger.catalog.reservedLabels == ReservedLabels())
         #expect(free(try restored(ledger)) == ["web"])
     }

@@ -39,7 +39,7 @@ extension Simulation {
 
     // MARK: Wrong results
 
-    private func miscalculates(_ endpoint: Int) -> Bool {
+    func miscalculates(_ endpoint: Int) -> Bool {
         guard corruption.endpoint == endpoint, !corruption.isRepaired,
             corruption.dice.chance(corruption.share)
         else { return false }
@@ -94,7 +94,7 @@ extension Simulation {
 
     /// Makes the HSM corrupt again once the cluster has converged, and expects a known-answer test to find it.
     ///
-    /// Simulated tokens have no test vectors, so the test needs a replica of the current master key, which an HSM
+    /// The routine test needs a replica of the current master key, which an HSM
     /// cannot receive while it is corrupt. The leader must also know that every member understands the result.
     func checkCorruptionIsDetected() {
         let members = nodes.indices.filter(isMember)

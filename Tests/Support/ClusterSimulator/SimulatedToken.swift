@@ -19,6 +19,8 @@ struct SimulatedToken {
     let name: EndpointName
     let number: Int
     var objects: [[UInt8]: [Object]] = [:]
+    /// If all token hosts share them.
+    var handles = HandleTable()
     var pin = 1
     var wrongTries = 0
     /// Tries whose end the asking node never learned, since an operator last acted.
@@ -66,6 +68,7 @@ struct SimulatedHost {
     var acceptedPIN: Int?
     var rejectedPINs: [Int] = []
     var outstanding: [CallID: EndpointCall] = [:]
+    var inventory = SimulatedInventory()
 
     var pinState: PINState {
         if rejectedPINs.contains(pin) { return .rejected }
@@ -96,11 +99,12 @@ extension Simulation {
         } else if token.isAway || host.isCutOff {
             state = .failed(.tokenAway)
         } else {
-            let description = TokenDescription(
+            var description = TokenDescription(
                 label: token.name.rawValue, serialNumber: token.serialNumber, manufacturer: "simulated",
                 model: "simulated", mechanisms: [], isLoggedIn: host.isLoggedIn,
                 // A token host finds it out by trying, and the other token fails at everything.
                 profile: token.isReplaced ? nil : token.profile)
+            if handles.isModelled { description.servesHSMRequests = true }
             let pin = options.bug == .uncheckedPIN ? .accepted : host.pinState
             state = .serving(description, pin: pin)
         }
@@ -116,6 +120,7 @@ extension Simulation {
     func interrupt(_ number: Int, _ endpoint: Int, _ failure: EndpointFailure) {
         nodes[number].hosts[endpoint].epoch += 1
         nodes[number].hosts[endpoint].isLoggedIn = false
+        nodes[number].hosts[endpoint].inventory = SimulatedInventory()
         let lost = nodes[number].hosts[endpoint].outstanding
         nodes[number].hosts[endpoint].outstanding = [:]
         announce(number, endpoint)
@@ -287,6 +292,9 @@ extension Simulation {
         if tokens[endpoint].isReplaced {
             // Another token, and an empty one.
             if case .scan = request { return .success(.objects([])) }
+            if case .hsm(.inventory(let query)) = request {
+                return perform(.inventory(query), on: endpoint, by: number)
+            }
             return .failure(.deviceError)
         }
         switch request {
@@ -299,15 +307,11 @@ extension Simulation {
                 where object.hiddenUntil <= now || object.maker == number {
                     let label = object.specification.label
                     guard label.hasPrefix(prefix) || label.hasPrefix(ObjectLabel.prefix) else { continue }
-                    found.append(
-                        KeyObject(
-                            label: label, identity: identity,
-                            algorithm: object.specification.algorithm, isSensitive: true,
-                            isExtractable: object.specification.isExtractable))
+                    found.append(object.listed)
                 }
             }
             // PKCS#11 promises no order.
-            for position in found.indices { found.swapAt(position, searchDice.below(position + 1)) }
+            searchDice.shuffle(&found)
             return .success(.objects(found))
         case .transportKey:
             guard tokens[endpoint].profile?.level != .keeps else {
@@ -402,8 +406,8 @@ extension Simulation {
                                 encryptedWrappingKey: destination.modulus,
                                 encryptedKey: ByteOrder.bigEndian(secret), usesSHA256: false)
                         })))
-        case .vault, .examine, .adoptKey, .importWrapped, .signObject, .packageObject, .hsm,
-            .packageForgotten:
+        case .hsm(let request): return perform(request, on: endpoint, by: number)
+        case .vault, .examine, .adoptKey, .importWrapped, .signObject, .packageObject, .packageForgotten:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         case .generate(.application(let object)):
             return performLoggedIn(.generate(.master(object.simulated)), on: endpoint, by: number, isLate)

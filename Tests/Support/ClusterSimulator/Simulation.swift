@@ -73,6 +73,7 @@ package final class Simulation {
     /// For the order of search results.
     var searchDice: Dice
     var corruption: Corruption
+    var handles: HandleBehavior
     var backups: BackupSample
     var applications: [SimulatedApplication] = []
     /// Which request was given which label.
@@ -142,6 +143,7 @@ package final class Simulation {
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
         corruption = Corruption(
             seed: options.seed &* 0xA076_1D64_78BD_642F &+ 11, minimumReplicas: swarm.minimumReplicas)
+        handles = HandleBehavior(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 12)
         self.faultDice = faultDice
         self.raceDice = raceDice
         if let length = options.safetyPhase { swarm.safetyPhase = length.wholeNanoseconds / 1_000 }

@@ -48,7 +48,8 @@ import Testing
             "key activated", "leader elected", "log compacted", "snapshot installed",
             "start finishes an installation", "transfer: done", "operator corrects PIN", "orphan",
             "read: catalog", "retry login: done", "single routes", "disk rolled back",
-            "move key: done", "delete key: done", "undelete key: done",
+            "move key: done", "delete key: done", "undelete key: done", "handles renumbered",
+            "stale handle read",
         ]
         #expect(wanted.filter { coverage[$0] == nil } == [])
     }

@@ -45,7 +45,9 @@ extension Simulation {
             !nodes[leader].isPaused, nodes[leader].hosts[found.endpoint].isLoggedIn,
             !tokens[found.endpoint].isReplaced, found.visibleAt <= now
         else { return nil }
-        return leader
+        // An object behind a reused handle, or beyond the page, is seen only when the token host has read it.
+        let read = nodes[leader].hosts[found.endpoint].inventory.entries.values
+        return !handles.isModelled || read.contains { $0.object.identity == found.identity } ? leader : nil
     }
 }
 
@@ -59,5 +61,6 @@ struct OrphanWait {
 /// An object that is an orphan, and from when on every node sees it.
 struct FoundOrphan {
     var endpoint: Int
+    var identity: [UInt8]
     var visibleAt: VirtualTime
 }

@@ -504,7 +504,7 @@ struct Checker {
                 let rowKey = Orphan.rowKey(token.name, identity)
                 found[rowKey] = orphanSince[rowKey] ?? simulation.now
                 orphans[rowKey] = FoundOrphan(
-                    endpoint: token.number,
+                    endpoint: token.number, identity: bytes,
                     visibleAt: token.objects[bytes]?.map(\.hiddenUntil).max() ?? 0)
                 if orphanSince[rowKey] == nil { simulation.count("orphan") }
             }

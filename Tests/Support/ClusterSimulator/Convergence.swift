@@ -121,7 +121,10 @@ extension Simulation {
                 else {
                     return "\(key.label) has no verified replica on \(token.name)"
                 }
-                guard token.objects[identity]?.count == 1 else {
+                // The cluster leaves equal objects of an application key in place.
+                let objects = token.objects[identity] ?? []
+                guard objects.count == 1 || key.application != nil && Set(objects.map(\.secret)).count == 1
+                else {
                     return "\(key.label) stands on \(token.name) several times"
                 }
             }

@@ -15,6 +15,8 @@ COLUMNS = {
     "new master key": CREATIONS,
 }
 DETECTION_SECONDS = 10
+# How long a sampled result waits for a second HSM.
+HEDGE_SECONDS = 0.3
 
 
 def periods_of(job, event):
@@ -62,7 +64,7 @@ def unchecked(job, events):
     """The events in which a corrupt HSM returned a result that the cluster does not promise to check.
 
     These results have no second HSM: those of a session key that the corrupt HSM has generated and wrapped wrongly,
-    and those of application keys while the other HSMs are unreachable.
+    and those of application keys while the other HSMs are unreachable or late.
     """
     cluster = job.cluster
     times = sorted(one.time for endpoint in cluster.endpoints for one in cluster.corruptions(endpoint))
@@ -74,7 +76,8 @@ def unchecked(job, events):
             return True
         if event["label"].startswith(MASTER_PREFIX):
             return False
-        return any(period.may_isolate for period in periods_of(job, event))
+        is_late = event["end"] - event["start"] >= HEDGE_SECONDS
+        return is_late or any(period.may_isolate for period in periods_of(job, event))
 
     return list(filter(is_unchecked, events))
 

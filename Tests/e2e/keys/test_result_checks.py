@@ -29,6 +29,8 @@ RSA_KEY = rsa.generate_private_key(65537, 2048)
 
 def check_every_call(_, configuration):
     configuration["resultChecks"] = {"sample": 1}
+    # A sampled result is returned unchecked if the second HSM takes longer than the hedge time.
+    configuration["routing"] = {"hedge": "2s", "deadline": "10s"}
 
 
 def prepare(cluster):
@@ -296,7 +298,7 @@ def test_device_error_is_no_verdict_on_the_input(cluster, cms, share):
 
 
 def test_required_check_refuses_results_of_one_hsm(cluster):
-    reconfigure(cluster, resultChecks={"masterKeys": "required"})
+    reconfigure(cluster, resultChecks={"masterKeys": "required"}, routing={})
     with connected(cluster) as cms:
         uses = [encrypt, mac, derive_and_read, encrypt_with_hidden_key, wrap_hidden_key_with_rsa, encrypt_in_parts]
         for use in uses:

@@ -16,9 +16,9 @@ struct HandleBehavior {
     /// The share of scans that follow a reconnect which the module has hidden.
     var renumbering: Double
 
-    init(seed: UInt64) {
+    init(seed: UInt64, isModelled: Bool) {
         dice = Dice(seed: seed)
-        isModelled = dice.chance(0.25)
+        self.isModelled = isModelled
         isShared = dice.chance(0.5)
         pageSize = dice.pick([1, 3, 256])
         renumbering = dice.pick([0, 0.1])
@@ -84,7 +84,7 @@ extension Simulation {
             })
         if isFaulty, handles.dice.chance(handles.renumbering) {
             count("handles renumbered")
-            handles.dice.shuffle(&table.names)
+            handles.dice.permute(&table.names)
         }
         if handles.isShared {
             tokens[endpoint].handles = table
@@ -118,7 +118,7 @@ extension Simulation {
             object.map { query.labels.contains($0.label) || query.identities.contains($0.identity) } == true
         }
         var order = present.keys.sorted()
-        handles.dice.shuffle(&order)
+        handles.dice.permute(&order)
         for handle in order where isWanted(present[handle]) || isWanted(known.entries[handle]?.object) {
             read(handle)
         }
@@ -147,7 +147,7 @@ extension SimulatedToken.Object {
 }
 
 extension Dice {
-    mutating func shuffle<Element>(_ elements: inout [Element]) {
+    mutating func permute<Element>(_ elements: inout [Element]) {
         for position in elements.indices { elements.swapAt(position, below(position + 1)) }
     }
 }

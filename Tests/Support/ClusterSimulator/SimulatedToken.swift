@@ -311,7 +311,7 @@ extension Simulation {
                 }
             }
             // PKCS#11 promises no order.
-            searchDice.shuffle(&found)
+            searchDice.permute(&found)
             return .success(.objects(found))
         case .transportKey:
             guard tokens[endpoint].profile?.level != .keeps else {

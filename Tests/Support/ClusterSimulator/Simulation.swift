@@ -143,7 +143,8 @@ package final class Simulation {
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
         corruption = Corruption(
             seed: options.seed &* 0xA076_1D64_78BD_642F &+ 11, minimumReplicas: swarm.minimumReplicas)
-        handles = HandleBehavior(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 12)
+        handles = HandleBehavior(
+            seed: options.seed &* 0xA076_1D64_78BD_642F &+ 12, isModelled: options.seed % 4 == 3)
         self.faultDice = faultDice
         self.raceDice = raceDice
         if let length = options.safetyPhase { swarm.safetyPhase = length.wholeNanoseconds / 1_000 }

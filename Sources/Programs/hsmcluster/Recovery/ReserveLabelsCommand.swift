@@ -33,9 +33,11 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
     @OptionGroup var options: GlobalOptions
 
     func run() async throws {
+        let isNone = label == Partition.noMasterKeyLabel
         try options.confirm(
-            yes, "Higher labels than \(label.printable) will be given to new master keys.",
-            "Has no key ever had a higher label?")
+            yes,
+            "\(isNone ? "All labels" : "Labels above \(label.printable)") can be given to new master keys.",
+            "Has no key ever had such a label?")
         let status = try await options.perform { client throws(ManagementClientError) in
             try await client.call(
                 API.reserveLabels, body: ReserveLabels(highestLabel: label, partition: partition),
@@ -45,6 +47,7 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
             return try options.fail(
                 .recovery("The labels are reserved, but others may be lost too.", whatToDo: problem))
         }
-        options.present(status) { _ in "reserved through \(label.printable)" }
+        options.present(status) { _ in isNone ? "no label is reserved" : "reserved through \(label.printable)"
+        }
     }
 }

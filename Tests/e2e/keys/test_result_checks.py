@@ -169,7 +169,8 @@ def enable(cluster, *others):
     for name in FAULTY, *others:
         cluster.cli("endpoints", "enable", name)
     wait_for("a passed test", lambda: cluster.endpoint(FAULTY).get("knownAnswerTestPassedAt") != passed_at)
-    cluster.await_service()
+    # A copy that the HSM has missed would also meet the next fault.
+    cluster.settle()
 
 
 @pytest.mark.parametrize(
@@ -195,8 +196,13 @@ def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use,
         assert result == wanted
 
     with corrupt(cluster, FAULTY, [function], share):
-        assert bool(await_fault(cluster, work)["keys"]) == (use != encrypt_with_session_key)
+        fault = await_fault(cluster, work)
     enable(cluster)
+    if use != encrypt_with_session_key:
+        assert fault["keys"]
+    else:
+        # A session key has no name. If its package was damaged, a known-answer test with the master key may come first.
+        assert fault["keys"] == ([FIRST_KEY] if "recorded proof" in fault["reason"] else [])
 
 
 def test_hsm_that_damages_the_packages_of_its_session_keys_leaves_service(cluster, cms):

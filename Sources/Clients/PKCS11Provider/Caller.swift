@@ -38,14 +38,20 @@ extension Library {
         operation: ([ObjectReference]) -> Operation
     ) throws(Refusal) -> Performed {
         finishLogout()
-        var eligible = view.usable.subtracting(excluded)
-        for source in sources { eligible = eligible.intersection(view.able(source)) }
-        if let only { eligible = eligible.intersection(EndpointSet(only)) }
-        // A key without a replica in service, or a generated session key whose endpoint is gone.
-        guard !eligible.isEmpty else { throw sources.isEmpty || view.usable.isEmpty ? .device : .keyHandle }
-        if let mechanism {
-            eligible = eligible.intersection(view.endpoints(with: mechanism.mechanism.type))
-            guard !eligible.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
+        let wanted = only.map { EndpointSet($0) } ?? EndpointSet(first: view.routes.count)
+        let available = wanted.intersection(view.usable).subtracting(excluded)
+        let offering = mechanism.map { view.endpoints(with: $0.mechanism.type) } ?? .all
+        let holding = sources.reduce(available) { $0.intersection(view.able($1)) }
+        var eligible = holding.intersection(offering)
+        guard !eligible.isEmpty else {
+            // An outage says nothing about the key or the mechanism.
+            let unavailable = sources.reduce(wanted.subtracting(available).intersection(offering)) {
+                $0.intersection(view.able($1, among: .all))
+            }
+            guard unavailable.isEmpty, !view.usable.isEmpty else { throw .device }
+            guard holding.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
+            // A key without a replica, or a generated session key whose endpoint is gone.
+            throw sources.isEmpty ? .device : .keyHandle
         }
         let chosen: CallCheck
         if let check {
@@ -152,8 +158,9 @@ extension DirectoryView {
         return placed ?? EndpointSet()
     }
 
-    /// The endpoints on which a key stands or can be made.
-    func able(_ source: KeySource) -> EndpointSet {
+    /// The endpoints on which a key exists or can be created.
+    /// - Parameter candidates: Where a session key may be created; nil for the routes in service.
+    func able(_ source: KeySource, among candidates: EndpointSet? = nil) -> EndpointSet {
         switch source {
         case .token(let number): return holders(of: number)
         case .session(let object):
@@ -161,11 +168,13 @@ extension DirectoryView {
             var able = EndpointSet()
             if case .generated = recipe {
             } else {
-                able = usable
+                able = candidates ?? usable
                 if let mechanism = recipe.mechanism {
                     able = able.intersection(endpoints(with: mechanism.mechanism.type))
                 }
-                for source in recipe.sources { able = able.intersection(self.able(source)) }
+                for source in recipe.sources {
+                    able = able.intersection(self.able(source, among: candidates))
+                }
             }
             let placed = object.placements.withLock { $0 }
             for position in usable where placed[endpoints[position].name] != nil { able.insert(position) }

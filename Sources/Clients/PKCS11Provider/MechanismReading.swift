@@ -20,9 +20,12 @@ private let unreadable: [ClosedRange<UInt64>] = [
 ]
 
 extension DirectoryView {
-    /// What can be used here.
+    /// The mechanisms that can be used now, or all of them while no HSM is in service.
     var usableMechanisms: [MechanismDescription] {
-        directory.allMechanisms.filter { mechanism in !unreadable.contains { $0.contains(mechanism.type) } }
+        directory.allMechanisms.filter { mechanism in
+            !unreadable.contains { $0.contains(mechanism.type) }
+                && (usable.isEmpty || !endpoints(with: mechanism.type).intersection(usable).isEmpty)
+        }
     }
 }
 

@@ -241,11 +241,9 @@ extension DirectoryPublisher {
             mechanisms: mechanisms(
                 endpoints.filter { inService.contains($0.name) }
                     .compactMap { listed(by: $0.name) }),
+            // An HSM that is out of service keeps its mechanisms, so that calls for them fail as unavailable.
             offers: offers(
-                endpoints.map { endpoint in
-                    guard inService.contains(endpoint.name) else { return [] }
-                    return listed(by: endpoint.name)
-                }),
+                endpoints.map { listed(by: $0.name) ?? (inService.contains($0.name) ? nil : []) }),
             keys: [])
         directory.resultChecks = configuration.resultChecks
         return directory

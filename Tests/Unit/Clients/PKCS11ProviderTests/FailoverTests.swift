@@ -206,6 +206,20 @@ extension ProviderTests {
             #expect(after[2] >= before[2] + 6)
         }
 
+        @Test func aKeyWhoseHSMsAreOutOfServiceIsUnavailable() throws {
+            let application = try Application()
+            func failure() -> CK_RV? {
+                #expect(throws: Application.Failed.self) { try application.mac([1]) }?.value
+            }
+            application.network.change { directory in
+                directory.endpoints[0].service = .out
+                directory.keys[0].replicas.removeAll { $0.endpoint != 0 }
+            }
+            #expect(failure() == CKR_DEVICE_ERROR)
+            application.network.change { $0.keys[0].replicas = [] }
+            #expect(failure() == CKR_KEY_HANDLE_INVALID)
+        }
+
         @Test func anOperationGoesWhereItsMechanismIs() throws {
             let application = try Application()
             let mechanism = MechanismDescription(
@@ -218,7 +232,7 @@ extension ProviderTests {
             // What only others have is listed no more.
             var info = CK_MECHANISM_INFO()
             #expect(cGetMechanismInfo(1, 0x1085, &info) == CKR_MECHANISM_INVALID)
-            // Nobody in service has it: that is final.
+            // No HSM has it: that is final.
             application.network.change { $0.offers[0].endpoints = [] }
             #expect(application.signInit() == CKR_OK)
             var (data, signature, length): ([UInt8], [UInt8], CK_ULONG) = (

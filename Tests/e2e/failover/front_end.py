@@ -17,7 +17,7 @@ import random
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -221,6 +221,9 @@ class FrontEnd:
         self.connect_to_partitions()
         with ThreadPoolExecutor(3) as pool:
             tasks = [pool.submit(task) for task in (self.issue_cards, self.create_master_keys, self.use_known_keys)]
+            # Prints an exception at once. The job would otherwise time out without showing it.
+            for task in tasks:
+                task.add_done_callback(Future.result)
             sys.stdin.read()
             self.stop.set()
         for task in tasks:

@@ -327,6 +327,8 @@ class Cluster(ExitStack):
             for path in sorted(self.folder.glob("opencryptoki/run/lock/opencryptoki/*/LCK..*")):
                 locks.enter_context(locked(path))
             send(number, processes)
+            # A signal takes effect later. A process that stopped with a lock would block the token for all others.
+            wait_for("the signal to take effect", lambda: not any(map(is_running, processes)))
 
     # The management API
 
@@ -541,6 +543,16 @@ class Cluster(ExitStack):
             "FAULTY_MODULE_CONTROL": str(self.folder / f"{name}.control"),
             "FAULTY_MODULE_LOG": str(self.folder / f"{name}.calls"),
         }
+
+
+def is_running(process):
+    """False once all threads of a process have stopped or ended."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        states = [
+            path.read_text().rpartition(")")[2].split()[0] for path in Path(f"/proc/{process}/task").glob("*/stat")
+        ]
+        return not set(states) <= set("TZX")
+    return Path(f"/proc/{process}").exists()
 
 
 def port_of(address):

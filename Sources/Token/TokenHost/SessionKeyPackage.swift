@@ -43,7 +43,13 @@ struct SessionKeyPackage: Codable {
 extension DataWorker {
     /// Restores a session object from its package.
     func restore(_ sealed: [UInt8], session: UInt64, _ client: DataClient) throws -> OperationReply.Body {
-        let content = try unsealPackage(sealed)
+        let content: SessionKeyPackage
+        do {
+            content = try unsealPackage(sealed)
+        } catch let refusal as DataRefusal where refusal == .keyHandle {
+            // This HSM lacks the storage key, as after a refill. That says nothing about the session key.
+            throw DataRefusal(.functionNotSupported)
+        }
         if content.user != nil, content.partition ?? Partition.defaultSlot != client.partition {
             throw DataRefusal(client.role == nil ? .userNotLoggedIn : .keyFunctionNotPermitted)
         }

@@ -12,7 +12,7 @@ import PKCS11
 extension TokenOperator {
     /// Makes the key or pair; true when it stood there already.
     func generateObject(_ specification: ObjectSpecification) throws -> Bool {
-        if try adoptObject(specification) != nil { return true }
+        if try adoptObject(specification, mayBeUnwrapped: false) != nil { return true }
         let key = specification.key
         let mechanism = Mechanism(MechanismType(rawValue: UInt(key.mechanism)))
         guard try specification.kind().isPair else {
@@ -138,14 +138,20 @@ extension TokenOperator {
         return try found.first { try session.attribute(.extractable, of: $0) == true } ?? first
     }
 
-    private func adoptObject(_ specification: ObjectSpecification) throws -> ObjectHandle? {
+    private func adoptObject(_ specification: ObjectSpecification, mayBeUnwrapped: Bool = true) throws
+        -> ObjectHandle?
+    {
         guard try !objects(specification).isEmpty else { return nil }
         let key = try existingObject(specification)
         let attributes = try session.attributes(of: key, ObjectLimits.described)
-        guard attributes[.sensitive] == true, attributes[.keyType] == (try specification.keyType()) else {
+        let isUnfinished = mayBeUnwrapped && attributes[.sensitive] == false
+        guard attributes[.sensitive] == true || isUnfinished,
+            attributes[.keyType] == (try specification.keyType())
+        else {
             throw EndpointFailure(
                 .keyMismatch, detail: "a different key has the CKA_ID of \(specification.label)")
         }
+        if isUnfinished { try makeSensitive([key]) }
         if !specification.isExtractable, attributes[.extractable] != false { try restrict(key) }
         return key
     }

@@ -99,6 +99,17 @@ extension TokenOperator {
         return again
     }
 
+    /// Finishes what `unwrap` leaves on opencryptoki if the token host ends between its two steps.
+    func makeSensitive(_ keys: [ObjectHandle]) throws {
+        for key in keys where try session.attribute(.sensitive, of: key) == false {
+            try session.setAttributes(Template { $0[.sensitive] = true }, of: key)
+            guard try session.attribute(.sensitive, of: key) == true else {
+                throw EndpointFailure(
+                    .keyMismatch, detail: "the token ignored the request to make the key sensitive")
+            }
+        }
+    }
+
     private static var guarding: [AttributeType] {
         [AttributeKey<Bool>.sensitive.type, AttributeKey<Bool>.extractable.type]
     }

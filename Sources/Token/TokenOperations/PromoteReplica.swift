@@ -13,6 +13,7 @@ extension TokenOperator {
         guard !existing.isEmpty else {
             throw EndpointFailure(.keyNotFound, detail: "promote: the token has no replica of the key")
         }
+        try makeSensitive(existing)
         let restricted = try existing.filter { try session.attribute(.extractable, of: $0) != true }
         let created = restricted.count == existing.count ? try unwrapSource(replica, wrapped) : nil
         do {

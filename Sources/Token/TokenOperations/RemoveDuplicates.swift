@@ -17,6 +17,7 @@ extension TokenOperator {
                 == DecoratedLabel.plain(specification.label)
         }
         guard keys.count > 1 else { return 0 }
+        try makeSensitive(keys)
         let preferred = try keys.filter {
             try session.attribute(.extractable, of: $0) == specification.isExtractable
         }

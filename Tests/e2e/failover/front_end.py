@@ -27,6 +27,7 @@ from cryptography.hazmat.primitives.keywrap import InvalidUnwrap, aes_key_unwrap
 
 from e2e.failover.workload import CARD_KEY, MASTER_PREFIX, Workload
 from e2e.support.actions import CHANGING_KEYS, PARTITIONS
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import OS_LOCKING, Buffer, Mechanism, Module, TokenError, Words
 from e2e.support.session import AES, BLOCK, FIRST_KEY, KEY_GENERATION, SESSION_KEY, Session, software_encrypt
 
@@ -172,9 +173,15 @@ class FrontEnd:
             with suppress(InvalidUnwrap):
                 event["wrong"] = not software_encrypt(aes_key_unwrap(wrapping, wrapped), BLOCK) == result == expected
 
+    def first_session_key(self):
+        """The first one makes a token host try out its key wraps, which can outlast the deadline on a slow token."""
+        with self.event("first session key"):
+            key = self.session_key(ENCRYPT=True, SENSITIVE=True)
+            return key, self.session.encrypt(key)
+        return None
+
     def issue_cards(self):
-        key = self.session_key(ENCRYPT=True, SENSITIVE=True)
-        expected = self.session.encrypt(key)
+        key, expected = wait_for("a session key", self.first_session_key)
         for count in itertools.count():
             if self.stop.wait(CARD_PAUSE_SECONDS):
                 return

@@ -118,8 +118,9 @@ def problems(job):
     failed, tolerated = [], Counter()
     for event in (event for event in events if "error" in event):
         periods = periods_of(job, event)
-        # Requests for a master key are repeated, and a key that the operator changes is absent at times.
-        if event["kind"] in (*CREATIONS, "changing key") or any(period.may_fail for period in periods):
+        # Requests for a master key or the first session key are repeated, and a changing key is absent at times.
+        is_exempt = event["kind"] in (*CREATIONS, "first session key", "changing key")
+        if is_exempt or any(period.may_fail for period in periods):
             tolerated[f"{event['kind']}: {event['error']}"] += 1
         else:
             failed.append(f"{event['kind']} during {periods[-1].name}: {event['error']}")

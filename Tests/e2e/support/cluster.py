@@ -328,7 +328,8 @@ class Cluster(ExitStack):
                 locks.enter_context(locked(path))
             send(number, processes)
             # A signal takes effect later. A process that stopped with a lock would block the token for all others.
-            wait_for("the signal to take effect", lambda: not any(map(is_running, processes)))
+            if self.settings.hsm == "opencryptoki":
+                wait_for("the signal to take effect", lambda: not any(map(is_running, processes)))
 
     # The management API
 

@@ -67,15 +67,19 @@ extension TokenOperator {
 
     /// Copies a foreign key to a replica; true if the replica already existed.
     func adoptObject(_ specification: ObjectSpecification, from foreign: ForeignKey) throws -> Bool {
-        guard try objects(specification).isEmpty else { return true }
-        let key = specification.key
-        let original = try foreignObject(foreign, key.kind?.isPair == true ? .privateKey : .secretKey)
-        var expected = specification
-        expected.isExtractable = try session.attribute(.extractable, of: original) == true
-        try confirmObject(
-            duplicate(
+        func copy() throws -> ObjectHandle {
+            let key = specification.key
+            let original = try foreignObject(foreign, key.kind?.isPair == true ? .privateKey : .secretKey)
+            var expected = specification
+            expected.isExtractable = try session.attribute(.extractable, of: original) == true
+            let copy = try duplicate(
                 original, as: expected.template(), secretBytes: key.secretBytes,
-                publicHalf: key.publicAttributes), expected)
+                publicHalf: key.publicAttributes)
+            try confirmObject(copy, expected)
+            return copy
+        }
+        if try finishReplica(.application(specification), create: copy) { return true }
+        _ = try copy()
         return false
     }
 
@@ -92,7 +96,8 @@ extension TokenOperator {
             try confirm(copy, expected)
             return copy
         }
-        guard let existing = try adopt(specification) else {
+        guard try finishReplica(.master(specification), create: copy), let existing = try adopt(specification)
+        else {
             _ = try copy()
             return false
         }

@@ -12,7 +12,7 @@ import PKCS11
 extension TokenOperator {
     /// Makes the key or pair; true when it stood there already.
     func generateObject(_ specification: ObjectSpecification) throws -> Bool {
-        if try adoptObject(specification, mayBeUnwrapped: false) != nil { return true }
+        if try adoptObject(specification) != nil { return true }
         let key = specification.key
         let mechanism = Mechanism(MechanismType(rawValue: UInt(key.mechanism)))
         guard try specification.kind().isPair else {
@@ -90,11 +90,13 @@ extension TokenOperator {
 
     /// Brings the key in; true when it stood there already. Whether that one is the same key is for its proof to say.
     func importObject(_ specification: ObjectSpecification, _ wrapped: WrappedKey) throws -> Bool {
-        if try adoptObject(specification) != nil { return true }
-        let key = try unwrap(
-            wrapped, template: try template(of: specification), secretBytes: specification.key.secretBytes,
-            publicHalf: specification.key.publicAttributes)
-        try confirmObject(key, specification)
+        func create() throws -> ObjectHandle { try unwrapReplica(.application(specification), wrapped) }
+        if try finishReplica(.application(specification), create: create),
+            try adoptObject(specification) != nil
+        {
+            return true
+        }
+        let key = try create()
         // Another node's import may have come in between: leave one object (see ImportKey.swift).
         guard try objects(specification).count > 1 else { return false }
         try session.destroyObject(key)
@@ -138,20 +140,14 @@ extension TokenOperator {
         return try found.first { try session.attribute(.extractable, of: $0) == true } ?? first
     }
 
-    private func adoptObject(_ specification: ObjectSpecification, mayBeUnwrapped: Bool = true) throws
-        -> ObjectHandle?
-    {
+    private func adoptObject(_ specification: ObjectSpecification) throws -> ObjectHandle? {
         guard try !objects(specification).isEmpty else { return nil }
         let key = try existingObject(specification)
         let attributes = try session.attributes(of: key, ObjectLimits.described)
-        let isUnfinished = mayBeUnwrapped && attributes[.sensitive] == false
-        guard attributes[.sensitive] == true || isUnfinished,
-            attributes[.keyType] == (try specification.keyType())
-        else {
+        guard attributes[.sensitive] == true, attributes[.keyType] == (try specification.keyType()) else {
             throw EndpointFailure(
                 .keyMismatch, detail: "a different key has the CKA_ID of \(specification.label)")
         }
-        if isUnfinished { try makeSensitive([key]) }
         if !specification.isExtractable, attributes[.extractable] != false { try restrict(key) }
         return key
     }

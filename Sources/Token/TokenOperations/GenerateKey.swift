@@ -7,7 +7,7 @@ import PKCS11
 extension TokenOperator {
     /// Makes the key; true when it stood there already.
     func generate(_ specification: KeySpecification) throws -> Bool {
-        if try adopt(specification, mayBeUnwrapped: false) != nil { return true }
+        if try adopt(specification) != nil { return true }
         var template = try template(of: specification)
         // A triple DES key has a fixed length, and tokens refuse to be told it.
         if !specification.algorithm.isTripleDES {
@@ -20,16 +20,13 @@ extension TokenOperator {
 
     /// The key that already bears the identity, checked against the specification; nil when there is none.
     /// One that is extractable although none was asked for loses that.
-    /// - Parameter mayBeUnwrapped: False for a generation, which never leaves a readable key.
-    func adopt(_ specification: KeySpecification, mayBeUnwrapped: Bool = true) throws -> ObjectHandle? {
+    func adopt(_ specification: KeySpecification) throws -> ObjectHandle? {
         let identity = specification.identity
         guard let key = try secretKey(identity: identity, algorithm: specification.algorithm) else {
             return nil
         }
         let attributes = try session.attributes(of: key, ObjectLimits.described)
-        if mayBeUnwrapped, attributes[.sensitive] == false {
-            try makeSensitive([key])
-        } else if attributes[.sensitive] != true {
+        guard attributes[.sensitive] == true else {
             throw EndpointFailure(
                 .keyMismatch, detail: "the key with the CKA_ID \(Hex.encode(identity)) is not sensitive")
         }

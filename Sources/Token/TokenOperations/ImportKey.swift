@@ -17,14 +17,10 @@ extension TokenOperator {
                 .invalidRequest,
                 detail: "import: the wrapped key is not \(specification.algorithm.displayName)")
         }
-        func create() throws -> ObjectHandle {
-            var template = try template(of: specification)
-            template[.label] = try replicaLabel(specification)
-            let key = try unwrap(wrapped, template: template, secretBytes: bytes)
-            try confirm(key, specification)
-            return key
-        }
-        guard let existing = try adopt(specification) else { return try yield(create(), specification) }
+        func create() throws -> ObjectHandle { try unwrapReplica(.master(specification), wrapped) }
+        guard try finishReplica(.master(specification), create: create),
+            let existing = try adopt(specification)
+        else { return try yield(create(), specification) }
         var probe = specification
         probe.isExtractable = false
         // Some HSMs allow each CKA_ID only once.
@@ -64,7 +60,26 @@ extension TokenOperator {
         }
     }
 
-    private static var adoptionChallengeBytes: Int { 32 }
+    static var adoptionChallengeBytes: Int { 32 }
+
+    /// Creates a token object of the key.
+    func unwrapReplica(_ replica: ReplicaSpecification, _ wrapped: WrappedKey) throws -> ObjectHandle {
+        switch replica {
+        case .master(let key):
+            var template = try template(of: key)
+            template[.label] = try replicaLabel(key)
+            let object = try unwrap(wrapped, template: template, secretBytes: key.algorithm.keyBytes)
+            try confirm(object, key)
+            return object
+        case .application(let specification):
+            let object = try unwrap(
+                wrapped, template: try template(of: specification),
+                secretBytes: specification.key.secretBytes,
+                publicHalf: specification.key.publicAttributes)
+            try confirmObject(object, specification)
+            return object
+        }
+    }
 
     /// Unwraps a key of any kind that was wrapped for this token.
     /// - Parameter publicHalf: what is public of a private key.
@@ -97,17 +112,6 @@ extension TokenOperator {
             throw error
         }
         return again
-    }
-
-    /// Finishes what `unwrap` leaves on opencryptoki if the token host ends between its two steps.
-    func makeSensitive(_ keys: [ObjectHandle]) throws {
-        for key in keys where try session.attribute(.sensitive, of: key) == false {
-            try session.setAttributes(Template { $0[.sensitive] = true }, of: key)
-            guard try session.attribute(.sensitive, of: key) == true else {
-                throw EndpointFailure(
-                    .keyMismatch, detail: "the token ignored the request to make the key sensitive")
-            }
-        }
     }
 
     private static var guarding: [AttributeType] {

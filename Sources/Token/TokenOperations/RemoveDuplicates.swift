@@ -17,21 +17,22 @@ extension TokenOperator {
                 == DecoratedLabel.plain(specification.label)
         }
         guard keys.count > 1 else { return 0 }
-        try makeSensitive(keys)
         let preferred = try keys.filter {
             try session.attribute(.extractable, of: $0) == specification.isExtractable
         }
         let others = keys.filter { !preferred.contains($0) }
-        let kept = (preferred + others).first { key in
-            (try? proof(of: key, specification.algorithm, challenge: challenge))?.matches(expected) == true
+        let kept = try (preferred + others).first { key in
+            guard try session.attribute(.sensitive, of: key) != false else { return false }
+            return (try? proof(of: key, specification.algorithm, challenge: challenge))?.matches(expected)
+                == true
         }
         guard let kept else {
             throw EndpointFailure(
                 .keyMismatch,
                 detail:
                     "none of the \(keys.count) objects with the CKA_ID "
-                    + "\(Hex.encode(specification.identity)) matches the key in the catalog; none were "
-                    + "removed")
+                    + "\(Hex.encode(specification.identity)) is sensitive and matches the key in the catalog; "
+                    + "none were removed")
         }
         var count = 0
         for key in keys where key != kept {

@@ -3,34 +3,67 @@ import PKCS11
 import Testing
 import TokenOperations
 
-// opencryptoki unwraps every key as readable. A token host that ends before it has corrected that leaves such a key.
+// A token host that ends during C_UnwrapKey can leave a key without a value on SoftHSM, and a readable one on
+// opencryptoki.
 
 @Suite struct InterruptedImportTests {
-    enum NextStep: CaseIterable { case importKey, promote, removeDuplicates }
+    enum Leftover: CaseIterable { case valueless, readable }
+    enum NextStep: CaseIterable {
+        case importMasterKey, importApplicationKey, promoteMasterKey, promoteApplicationKey, removeDuplicates
+    }
 
-    @Test(arguments: NextStep.allCases) func theNextStepProtectsTheKey(step: NextStep) throws {
-        let (origin, target) = (try Bench(), try Bench())
-        let key = specification(.aes256, isExtractable: true)
-        func plant(on bench: Bench, isSensitive: Bool, isExtractable: Bool) throws {
-            _ = try bench.plant([UInt8](repeating: 7, count: 32), .aes) {
-                $0[.id] = key.identity
-                $0[.label] = key.label
-                $0[.sensitive] = isSensitive
-                $0[.extractable] = isExtractable
-            }
+    private let key = specification(.aes256, isExtractable: true)
+    private let value = [UInt8](repeating: 7, count: 32)
+
+    private func plant(
+        _ value: [UInt8], on bench: Bench, isSensitive: Bool = true, isExtractable: Bool = true
+    ) throws {
+        _ = try bench.plant(value, .aes) {
+            $0[.id] = key.identity
+            $0[.label] = key.label
+            $0[.sensitive] = isSensitive
+            $0[.extractable] = isExtractable
+            $0[.modifiable] = false
         }
-        try plant(on: origin, isSensitive: true, isExtractable: true)
-        let (proof, wrapped) = (try origin.proof(key), try origin.export(key, to: target))
-        if step != .importKey { try plant(on: target, isSensitive: true, isExtractable: false) }
-        try plant(on: target, isSensitive: false, isExtractable: true)
+    }
+
+    @Test(arguments: Leftover.allCases, NextStep.allCases)
+    func theNextStepLeavesOneFinishedObject(leftover: Leftover, step: NextStep) throws {
+        let (origin, target) = (try Bench(), try Bench())
+        let object = ObjectSpecification(
+            identity: key.identity, label: "\(ObjectLabel.prefix)1",
+            key: ApplicationCase("AES", CKM.AES_KEY_GEN, uses: [CKA.DERIVE], bytes: 32).key,
+            isExtractable: true)
+        try plant(value, on: origin)
+        let (proof, objectProof) = (try origin.proof(key), try origin.prove(object).proof)
+        let wrapped = try origin.export(key, to: target)
+        if step != .importMasterKey, step != .importApplicationKey {
+            try plant(value, on: target, isExtractable: false)
+        }
+        try plant(leftover == .valueless ? [] : value, on: target, isSensitive: leftover != .readable)
         let request: EndpointRequest =
             switch step {
-            case .importKey: .importKey(.master(key), wrapped)
-            case .promote: .promote(.master(key), wrapped, challenge: Bench.challenge, proof: proof)
+            case .importMasterKey: .importKey(.master(key), wrapped)
+            case .importApplicationKey: .importKey(.application(object), wrapped)
+            case .promoteMasterKey: .promote(.master(key), wrapped, challenge: Bench.challenge, proof: proof)
+            case .promoteApplicationKey:
+                .promote(.application(object), wrapped, challenge: Bench.challenge, proof: objectProof)
             case .removeDuplicates: .removeDuplicates(key, challenge: Bench.challenge, proof: proof)
             }
         _ = try target.endpoint.perform(request)
-        #expect(try target.scan("CMS MK").map(\.isSensitive) == [true])
+        let found = try target.scan("CMS MK")
+        #expect(found.map(\.isSensitive) == [true])
+        #expect(found.map(\.isExtractable) == [step != .removeDuplicates])
+        #expect(try target.proof(key) == proof)
+    }
+
+    @Test func aReadableKeyWithAnotherValueIsKept() throws {
+        let (origin, target) = (try Bench(), try Bench())
+        try plant(value, on: origin)
+        try plant([UInt8](repeating: 8, count: 32), on: target, isSensitive: false)
+        let (proof, wrapped) = (try target.proof(key), try origin.export(key, to: target))
+        #expect(target.failure(of: .importKey(.master(key), wrapped))?.kind == .keyMismatch)
+        #expect(try target.scan("CMS MK").count == 1)
         #expect(try target.proof(key) == proof)
     }
 }

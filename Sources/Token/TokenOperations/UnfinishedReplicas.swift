@@ -1,0 +1,97 @@
+import ClusterModel
+import PKCS11
+
+// Unwrapping is not atomic on every token. If the token host ends meanwhile, SoftHSM can leave an object that has every
+// attribute except its value, and opencryptoki one that is readable. Either has the replica's CKA_ID, and would block
+// all later attempts. It is destroyed only after a finished object of the key has produced its proof.
+
+extension TokenOperator {
+    /// What SoftHSM returns for a key without a value, depending on the key's type.
+    private static let valuelessErrors: Set<ReturnValue> = [.mechanismInvalid, .keySizeRange, .generalError]
+    /// Bounds the objects on an HSM that refuses both the proof and the destruction of each replacement.
+    private static let unfinishedLimit = 4
+
+    /// Replaces the objects that an interrupted call has left. Returns false if the token has no object of the key.
+    func finishReplica(_ replica: ReplicaSpecification, create: () throws -> ObjectHandle) throws -> Bool {
+        let existing = try objects(of: replica)
+        guard !existing.isEmpty else { return false }
+        let challenge = try session.randomBytes(Self.adoptionChallengeBytes)
+        let unfinished = try existing.filter { try isUnfinished($0, replica, challenge) }
+        if !unfinished.isEmpty {
+            try replace(unfinished, among: existing, replica, challenge: challenge, create: create)
+        }
+        return true
+    }
+
+    func objects(of replica: ReplicaSpecification) throws -> [ObjectHandle] {
+        switch replica {
+        case .master(let key): try keys(identity: key.identity)
+        case .application(let specification): try objects(specification)
+        }
+    }
+
+    func isUnfinished(_ object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]) throws
+        -> Bool
+    {
+        try session.attribute(.sensitive, of: object) == false
+            || proofUnlessValueless(object, replica, challenge) == nil
+    }
+
+    /// Destroys the obsolete objects of a key, after creating a new one if no other would remain. Changes nothing if
+    /// any of the objects is a different key.
+    func replace(
+        _ obsolete: [ObjectHandle], among existing: [ObjectHandle], _ replica: ReplicaSpecification,
+        challenge: [UInt8], proof expected: KeyProof? = nil, create: () throws -> ObjectHandle
+    ) throws {
+        let identity = Hex.encode(replica.identity)
+        let remaining = existing.first { !obsolete.contains($0) }
+        guard remaining != nil || obsolete.count <= Self.unfinishedLimit else {
+            throw EndpointFailure(
+                .keyMismatch,
+                detail: "\(obsolete.count) objects have the CKA_ID \(identity); remove the unusable ones")
+        }
+        let kept = try remaining ?? create()
+        do {
+            let proof = try proof(of: kept, replica, challenge)
+            let others = try existing.filter { $0 != kept }.compactMap {
+                try proofUnlessValueless($0, replica, challenge)
+            }
+            guard proof.matches(expected ?? proof), others.allSatisfy({ $0.probe == proof.probe }) else {
+                throw EndpointFailure(.keyMismatch, detail: "a different key has the CKA_ID \(identity)")
+            }
+        } catch {
+            if remaining == nil { try? session.destroyObject(kept) }
+            throw error
+        }
+        for object in obsolete { try session.destroyObject(object) }
+    }
+
+    private func proofUnlessValueless(
+        _ object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]
+    ) throws -> KeyProof? {
+        do {
+            return try proof(of: object, replica, challenge)
+        } catch let error as PKCS11Error where Self.valuelessErrors.contains(error.returnValue) {
+            return nil
+        }
+    }
+
+    private func proof(of object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]) throws
+        -> KeyProof
+    {
+        switch replica {
+        case .master(let key):
+            try demand(object, is: key.algorithm, identity: key.identity)
+            return try proof(of: object, key.algorithm, challenge: challenge)
+        case .application(let specification):
+            let (key, kind) = (specification.key, try specification.kind())
+            guard try session.attribute(.keyType, of: object) == specification.keyType() else {
+                throw EndpointFailure(
+                    .keyMismatch, detail: "a different key has the CKA_ID of \(specification.label)")
+            }
+            return try kind.isPair
+                ? pairProof(object, kind, key, key.publicAttributes, challenge)
+                : secretProof(object, kind, key, challenge)
+        }
+    }
+}

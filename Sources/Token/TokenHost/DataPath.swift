@@ -78,6 +78,9 @@ final class DataPath: Sendable {
         return service.activity.take(with: service.receipts.take())
     }
 
+    /// Call regularly: an HSM that is out of service receives no request that would notice it.
+    func invalidateCaches() { service.look { $0 }?.invalidatePackagingIfWithdrawn() }
+
     /// What its threads are doing.
     func vitals() -> (busy: Int, longestMilliseconds: Int64) {
         guard let vitals = shared.look({ $0?.vitals() }) else { return (0, 0) }
@@ -115,6 +118,8 @@ final class DataService: RingService {
     /// Until this time of `RingClock`, device errors are not blamed on the input.
     let unreliableUntil = Atomic<Int64>(.min)
     let packaging = Monitor<[Int: PackagingSupport]>([:])
+    /// Counts the invalidations of `packaging`.
+    let packagingEpoch = Atomic<UInt64>(0)
 
     init(
         custodian: Custodian, incarnation: UInt64, login: DataLogin, desk: ObjectDesk,

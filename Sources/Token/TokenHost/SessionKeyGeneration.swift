@@ -18,6 +18,18 @@ struct PackagingSupport {
     var retryAt: HostInstant?
 }
 
+extension DataService {
+    /// Discards what is cached for packaging while the HSM is drained or faulty. A fault may have damaged the wrapped
+    /// intermediate keys, and no other HSM could then restore the session keys that it generates after its repair.
+    func invalidatePackagingIfWithdrawn() {
+        guard packaging.look({ !$0.isEmpty }), policy?.current.transportKeys[endpoint.rawValue] == nil else {
+            return
+        }
+        packaging.change { $0 = [:] }
+        packagingEpoch.add(1, ordering: .relaxed)
+    }
+}
+
 extension DataWorker {
 
     private static let destinationLimit = 8
@@ -122,7 +134,8 @@ extension DataWorker {
         contents[last].history.append(ObjectAttribute(CKA.NEVER_EXTRACTABLE, !isExtractable))
         contents[last].publicHalf = contents[0].template.filter { $0.type == CKA.EC_POINT }
         contents[last].wrapped = try tokenOperator().wrapSessionKey(
-            handles[last], secretBytes: contents[last].secretBytes, for: destinations)
+            handles[last], secretBytes: contents[last].secretBytes, for: destinations,
+            epoch: service.packagingEpoch.load(ordering: .relaxed))
         let sealed = try contents.map { try seal($0) }
 
         let isLocked = contents.contains { content in

@@ -132,6 +132,7 @@ package final class TokenHostServer {
         let now = HostInstant.now
         expire(now)
         pool.replaceStuck(now: now)
+        dataPath.invalidateCaches()
         announceState()
         dropFaulty()
     }

@@ -7,14 +7,17 @@ import PKCS11
 /// An AES session key that wraps other keys, and its own wrapped form for each transport key.
 struct IntermediateKey {
     var handle: ObjectHandle
+    var epoch: UInt64
     var wrapped: [TransportPublicKey: [UInt8]] = [:]
 }
 
 extension TokenOperator {
     /// Wraps an extractable session key for each destination that has a key wrap in common with this token.
-    /// - Parameter secretBytes: The length of a secret key; nil for a private key.
+    /// - Parameters:
+    ///   - secretBytes: The length of a secret key; nil for a private key.
+    ///   - epoch: The intermediate key is wrapped again when this changes.
     package func wrapSessionKey(
-        _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey]
+        _ key: ObjectHandle, secretBytes: Int?, for destinations: [String: TransportPublicKey], epoch: UInt64
     ) throws -> [String: WrappedKey] {
         // Unlike a replica, a restored key is not compared with the original, so padding would go unnoticed.
         if let bytes = secretBytes, bytes == 0 || bytes > Self.directWrapBytes && !bytes.isMultiple(of: 8) {
@@ -36,7 +39,7 @@ extension TokenOperator {
                     return nil
                 }
             }
-            let (handle, wrappedIntermediate) = try intermediate(for: destination)
+            let (handle, wrappedIntermediate) = try intermediate(for: destination, epoch: epoch)
             let bytes = try encrypted[way] ?? session.wrapKey(key, under: handle, using: mechanism)
             encrypted[way] = bytes
             return WrappedKey(
@@ -55,11 +58,15 @@ extension TokenOperator {
         return try unwrap(wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf)
     }
 
-    private func intermediate(for destination: TransportPublicKey) throws -> (ObjectHandle, [UInt8]) {
-        let key =
+    private func intermediate(for destination: TransportPublicKey, epoch: UInt64) throws -> (
+        ObjectHandle, [UInt8]
+    ) {
+        var key =
             try intermediateKey
             ?? IntermediateKey(
-                handle: session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source))
+                handle: session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source),
+                epoch: epoch)
+        if key.epoch != epoch { (key.epoch, key.wrapped) = (epoch, [:]) }
         intermediateKey = key
         let wrapped = try key.wrapped[destination] ?? encrypt(key.handle, for: destination)
         intermediateKey?.wrapped[destination] = wrapped

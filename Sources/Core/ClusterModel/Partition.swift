@@ -47,10 +47,23 @@ package struct ObjectOwner: Hashable, Sendable, Codable {
     package var creator: String?
     /// Where a moved object was created. The encryption of private data stays bound to that partition.
     package var firstPartition: SlotNumber?
+    /// The master key labels that a key had before it was renamed or moved.
+    package var formerLabels: [PartitionLabel]?
 
     package init(partition: SlotNumber, creator: String? = nil) {
         self.partition = partition
         self.creator = creator
+    }
+}
+
+/// A master key label within one partition.
+package struct PartitionLabel: Hashable, Sendable, Codable {
+    package var partition: SlotNumber
+    package var label: String
+
+    package init(partition: SlotNumber, label: String) {
+        self.partition = partition
+        self.label = label
     }
 }
 

@@ -199,6 +199,7 @@ extension Catalog {
             for permission in attributes where permission.isPermission {
                 try key.application?.restrict(permission)
             }
+            key.recordFormerLabel(of: shown)
         }
         store(key, &changes)
         return .done

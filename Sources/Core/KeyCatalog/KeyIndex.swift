@@ -13,7 +13,7 @@ package struct KeyIndex: Sendable {
     /// The latest changes, each with the cursor before it.
     private var journal: [(before: Cursor, key: OperationID)] = []
     private(set) var masterKeys: Set<OperationID> = []
-    /// Application keys with the label of a master key.
+    /// Application keys that have or had the label of a master key.
     private(set) var masterLabels: Set<OperationID> = []
     /// How many keys applications can see at least one half of.
     private(set) var shown = 0
@@ -34,7 +34,9 @@ package struct KeyIndex: Sendable {
         masterKeys.remove(new.operation)
         masterLabels.remove(new.operation)
         if let application = new.application {
-            if KeyLabel.names(application.template) { masterLabels.insert(new.operation) }
+            if KeyLabel.names(application.template) || new.owner?.formerLabels != nil {
+                masterLabels.insert(new.operation)
+            }
         } else {
             masterKeys.insert(new.operation)
         }

@@ -200,7 +200,13 @@ extension Node {
         case .decideNumbering(let numbering): propose(.decideNumbering(numbering), for: .client(ticket))
         case .change(.partitions) where !membersWithoutPartitions.isEmpty:
             answer(ticket, .refused(.upgradePending(membersWithoutPartitions)))
-        case .change(let command): propose(command, for: .client(ticket))
+        case .change(let command):
+            if case .partitions(.move(let numbers, let target), _) = command,
+                let refusal = catalog.labelRefusal(toMove: numbers, to: target)
+            {
+                return answer(ticket, .refused(.catalog(refusal)))
+            }
+            propose(command, for: .client(ticket))
         }
     }
 

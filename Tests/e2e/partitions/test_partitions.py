@@ -85,6 +85,28 @@ def test_a_second_cms_has_unique_labels_and_a_quota(cluster):
     assert [key["label"] for key in cluster.json("masterkey", "list")] == before
 
 
+def test_a_master_key_label_never_gets_a_second_key(cluster):
+    slots = {name: cluster.add_partition(name) for name in ("cms-3", "cms-4")}
+    labels = ["CMS MK 6001", "CMS MK 6002", "CMS MK 6003"]
+    with cluster.module() as module:
+        session, neighbour = (Session(module, slot, name) for name, slot in slots.items())
+        purged, renamed, moved, other = map(session.aes, [*labels, "unrelated"])
+        session("C_DestroyObject", purged)
+        cluster.json("keys", "purge", purged, "--yes")
+        session("C_SetAttributeValue", renamed, {"LABEL": b"retired"})
+        cluster.json("keys", "move", moved, "--to", "cms-4")
+        for label in labels:
+            assert outcome(session.aes, label) == "ATTRIBUTE_VALUE_INVALID"
+            assert outcome(session.create, label, **AES, VALUE=VALUE) == "ATTRIBUTE_VALUE_INVALID"
+            renaming = outcome(session, "C_SetAttributeValue", other, {"LABEL": label.encode()})
+            assert renaming == "ATTRIBUTE_VALUE_INVALID"
+        assert cluster.error("keys", "move", neighbour.aes(labels[0]), "--to", "cms-3") == "label-taken"
+
+        session("C_SetAttributeValue", renamed, {"LABEL": labels[1].encode()})
+        cluster.json("keys", "move", moved, "--to", "cms-3")
+        assert [session.find(label) for label in labels] == [[], [renamed], [moved]]
+
+
 def test_key_names_are_resolved_within_one_partition(cluster):
     old = cluster.generate()
     label, number = old["label"], old["keyID"]

@@ -138,8 +138,10 @@ extension Catalog {
             owner.partition = target.slot
             return owner
         }
-        for var key in ordered {
+        for previous in ordered {
+            var key = previous
             key.owner = moved(key.owner)
+            key.recordFormerLabel(of: previous)
             store(key, &changes)
         }
         for var object in others {

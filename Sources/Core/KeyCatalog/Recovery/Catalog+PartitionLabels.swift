@@ -51,7 +51,7 @@ extension Catalog {
         Set(partitionMasterKeys.map(\.partition)).sorted().lazy.compactMap(lostLabelsRefusal(in:)).first
     }
 
-    /// Why a secret key outside slot 1 must not get the label in this template; nil if it may.
+    /// Rejects a label that a key may have had before a rollback.
     package func lostLabelRefusal(for template: [ObjectAttribute], in slot: SlotNumber) -> CatalogRefusal? {
         guard slot != Partition.defaultSlot, KeyLabel.names(template) else { return nil }
         if let refusal = lostLabelsRefusal(in: slot) { return .recovery(refusal) }

@@ -58,10 +58,7 @@ extension KeyCustody {
             })
         else { return nil }
         guard slot != Partition.defaultSlot else { return .objectRefused(.masterLabel) }
-        // This is how a recovered key gets its label back.
-        guard !key.wasRecovered, key.application?.template.value(CKA.LABEL) != attributes.value(CKA.LABEL)
-        else { return nil }
-        return catalog.lostLabelRefusal(for: attributes, in: slot)
+        return catalog.labelRefusal(for: attributes, in: slot, key: key)
     }
 
     /// Has the log make an application's own key, or goes on waiting for it.
@@ -76,7 +73,7 @@ extension KeyCustody {
             return awaitKey(key, for: ticket)
         }
         if application.kind?.isPair == false,
-            let refusal = catalog.lostLabelRefusal(for: application.template, in: asking.partition)
+            let refusal = catalog.labelRefusal(for: application.template, in: asking.partition)
         {
             return answer(ticket, .refused(.catalog(refusal)))
         }

@@ -130,7 +130,7 @@ extension ManagementError {
                 requestID: requestID)
         case .labelTaken(let label):
             self.init(
-                .labelTaken, detail: "Another key has the label or number of \(label).",
+                .labelTaken, detail: "Another key has or had the label or number of \(label).",
                 requestID: requestID)
         case .numberingDecided(let numbering):
             self.init(

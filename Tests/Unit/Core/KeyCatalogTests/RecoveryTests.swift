@@ -189,6 +189,41 @@ import Testing
         #expect(free(try restored(ledger)) == ["web"])
     }
 
+    @Test func aPartitionLabelStaysWithItsKeyAfterAPurgeARenameOrAMove() throws {
+        var ledger = cluster(isNew: false)
+        for (name, request): (String, UInt64) in [("cms", 50), ("other", 51)] {
+            ledger.apply(
+                .partitions(.create(name: name, tokenLabel: name, PartitionSettings()), identifier(request)))
+        }
+        let slot = try #require(ledger.catalog.partitions.named("cms")?.slot)
+        func label(_ number: UInt64) -> [ObjectAttribute] {
+            [ObjectAttribute(CKA.LABEL, Array("CMS MK 0\(number)".utf8))]
+        }
+        func key(_ number: UInt64) throws -> ManagedKey { try ledger.catalog.knownKey(identifier(number)) }
+        for number: UInt64 in 1...3 { addKey(number, in: slot, label: "CMS MK 0\(number)", to: &ledger) }
+        addKey(4, in: slot + 1, label: "CMS MK 01", to: &ledger)
+        let (renamed, moved, namesake) = (try key(2).number, try key(3).number, try key(4).number)
+        var order = ObjectOrder(
+            requestID: identifier(52), operation: identifier(52), minimumReplicas: 2, repairSources: 2,
+            createdAt: 0)
+        order.owner = ObjectOwner(partition: slot)
+        ledger.change(1, .destroy)
+        ledger.apply(
+            .object(.change(number: renamed, [ObjectAttribute(CKA.LABEL, Array("old".utf8))]), order))
+        ledger.apply(.partitions(.move(numbers: [moved], to: "other"), identifier(53)))
+        #expect(try key(1).isDestroyed && key(2).applicationLabel == "old" && key(3).partition == slot + 1)
+
+        let catalog = try Catalog(rows: ledger.rows.values)
+        func free(in slot: SlotNumber, for key: ManagedKey? = nil) -> [UInt64] {
+            (1...4).filter { catalog.labelRefusal(for: label($0), in: slot, key: key) == nil }
+        }
+        #expect(free(in: slot) == [4])
+        #expect(free(in: slot + 1) == [2, 4])
+        #expect(try free(in: slot, for: key(2)) == [2, 4])
+        #expect(catalog.labelRefusal(toMove: [moved], to: "cms") == nil)
+        #expect(catalog.labelRefusal(toMove: [namesake], to: "cms") == .labelTaken("CMS MK 01"))
+    }
+
     @Test func anOlderEntryForARecoveryBlocksNoLabels() {
         for (command, blocks): (RecoveryCommand, Bool) in [
             (.noteRecovery, false), (.noteRecoveryAndLostLabels, true),

@@ -34,6 +34,9 @@ MODULES = {
     "opencryptoki": str(LIBRARIES / "pkcs11/libopencryptoki.so"),
     "nss": str(LIBRARIES / "libsoftokn3.so"),
 }
+# NSS runs 10,000 rounds of PBKDF2 for each secret attribute whenever a stored key is used. An HSM has processors of
+# its own, but these tokens would take those of the nodes and front ends.
+NSS_VARIABLES = {"NSS_MAX_MP_PBE_ITERATION_COUNT": "1"}
 # A proxy listens this far above the port that it forwards to.
 PROXY_OFFSET = 50
 # A node that takes longer to report its status counts as unreachable.
@@ -155,8 +158,9 @@ class Cluster(ExitStack):
         endpoint |= {"module": MODULES[self.settings.hsm], "environment": {}}
         self.pin_file(name).write_text(STACK_PIN)
         if self.settings.hsm == "nss":
-            variable, _, value = self.run(STACKS / "nss", self.folder / name / "nss", name).stdout.partition("=")
-            endpoint["environment"][variable] = value.strip()
+            printed = self.run(STACKS / "nss", self.folder / name / "nss", name, **NSS_VARIABLES).stdout
+            variable, _, value = printed.partition("=")
+            endpoint["environment"] = NSS_VARIABLES | {variable: value.strip()}
 
     def _adapt(self, node, configuration):
         if self.settings.hsm != "softhsm":

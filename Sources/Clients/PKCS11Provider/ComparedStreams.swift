@@ -21,7 +21,7 @@ extension Library {
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
         if operation.stream == nil, operation.role == nil {
-            prepareComparison(of: &operation, in: try view(&state))
+            try prepareComparison(of: &operation, in: view(&state))
         }
         guard var second = operation.comparison.popLast() else {
             return try advanceStream(&operation, by: step, &state, session)
@@ -69,27 +69,30 @@ extension Library {
         }
     }
 
-    private func prepareComparison(of operation: inout ActiveOperation, in view: DirectoryView) {
-        guard let key = operation.key, operation.mechanism.mechanism.isDeterministic,
-            view.router.deviceCount(view.able(key).intersection(view.usable)) > 1
-        else { return }
+    private func prepareComparison(of operation: inout ActiveOperation, in view: DirectoryView)
+        throws(Refusal)
+    {
+        guard let key = operation.key, operation.mechanism.mechanism.isDeterministic else { return }
+        let hasSecond = view.router.deviceCount(view.able(key).intersection(view.usable)) > 1
         if view.masterKeyRule == .first || !view.comesFromMasterKey(key) {
-            guard samples(operation.sources, in: view) else { return }
+            guard try samples(operation.sources, hasSecond: hasSecond, in: view) else { return }
             operation.isSampled = true
         }
+        guard hasSecond else { return }
         var second = operation
         (operation.role, second.role) = (.original, .repetition)
-        second.isOptional = operation.isSampled || view.masterKeyRule != .required
+        second.isOptional = !operation.requiresComparison(in: view)
         operation.comparison = [second]
     }
 
     /// Only one stream is left.
     private func continueUnchecked(_ operation: inout ActiveOperation) throws(Refusal) -> [UInt8] {
-        guard let last = operation.lastStep else { throw .unconfirmed }
+        guard let last = operation.lastStep, !operation.requiresComparison(in: last.view) else {
+            throw .unconfirmed
+        }
         if operation.isSampled {
             try admitUnconfirmed(operation.sources, last.receipt, from: last.route, of: last.view)
         } else {
-            guard last.view.masterKeyRule != .required else { throw .unconfirmed }
             report(unchecked: last.receipt, on: last.route, of: last.view)
         }
         (operation.avoidedHSMs, operation.isOptional) = ([], false)
@@ -117,6 +120,10 @@ extension Library {
 }
 
 extension ActiveOperation {
+    fileprivate func requiresComparison(in view: DirectoryView) -> Bool {
+        (isSampled ? view.sampleRule : view.masterKeyRule) == .required
+    }
+
     /// Goes on with the other operation's stream, and leaves its own to the other.
     fileprivate mutating func exchangeStream(with other: inout ActiveOperation) {
         swap(&stream, &other.stream)

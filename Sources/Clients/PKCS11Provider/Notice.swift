@@ -40,8 +40,8 @@ enum Notice {
     static func unconfirmed() {
         guard !hasSaidUnconfirmed.exchange(true, ordering: .relaxed) else { return }
         failure(
-            "a master key result was refused because no second HSM confirmed it, and resultChecks.masterKeys is "
-                + "'required'. Two HSMs in service must have the key and the mechanism.")
+            "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
+                + "requires. Two HSMs in service must have the key and the mechanism.")
     }
 
     static func crashedHosts() {

@@ -24,6 +24,9 @@ extension DirectoryView {
         ResultVote.Rule(forMasterKeys: directory.resultChecks?.masterKeys ?? .off)
     }
 
+    /// The rule for sampled results of other keys.
+    var sampleRule: ResultVote.Rule { ResultVote.Rule(forSample: directory.resultChecks ?? .standard) }
+
     /// Whether a key is a master key, or a secret key that comes from one.
     func comesFromMasterKey(_ source: KeySource) -> Bool {
         switch source {
@@ -74,11 +77,12 @@ extension Library {
         default: break
         }
         guard view.masterKeyRule != .first, sources.contains(where: view.comesFromMasterKey) else {
-            guard hasSecond else { return check }
             if operation.removesPadding {
-                check.rule = .paired
-            } else if isComparable, operation.givesResult, samples(sources, in: view) {
-                check.rule = .sampled
+                if hasSecond { check.rule = .paired }
+            } else if isComparable, operation.givesResult,
+                try samples(sources, hasSecond: hasSecond, in: view)
+            {
+                check.rule = view.sampleRule
             }
             return check
         }
@@ -98,10 +102,16 @@ extension Library {
         return check
     }
 
-    /// Counts a computation that needs no check, and returns whether it belongs to the sample.
-    func samples(_ sources: [KeySource], in view: DirectoryView) -> Bool {
-        view.directory.resultChecks?.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue) == true
-            && sources.allSatisfy { $0.isSameOnEveryHSM }
+    /// Counts a computation that needs no check, and returns whether it is compared as part of the sample.
+    /// - Parameter hasSecond: Whether two HSMs can compute it.
+    func samples(_ sources: [KeySource], hasSecond: Bool, in view: DirectoryView) throws(Refusal) -> Bool {
+        guard hasSecond || view.sampleRule == .required,
+            view.directory.resultChecks?.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue)
+                == true,
+            sources.allSatisfy({ $0.isSameOnEveryHSM })
+        else { return false }
+        guard hasSecond else { throw .unconfirmed }
+        return true
     }
 
     /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.

@@ -13,6 +13,8 @@ package struct ResultChecks: Hashable, Sendable {
     package var masterKeys: Mode
     /// One in this many calls with other keys is checked; 0 for none.
     package var sample: UInt32
+    /// Whether a sampled result is refused if no second HSM confirms it.
+    package var isSampleRequired = false
 
     package static let standard = ResultChecks(masterKeys: .preferred, sample: 100)
 

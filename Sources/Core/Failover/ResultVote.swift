@@ -26,6 +26,8 @@ package struct ResultVote: Sendable {
                 }
         }
 
+        package init(forSample checks: ResultChecks) { self = checks.isSampleRequired ? .required : .sampled }
+
         package var compares: Bool { self != .first && self != .paired }
     }
 

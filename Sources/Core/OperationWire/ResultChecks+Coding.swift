@@ -8,6 +8,7 @@ extension ResultChecks {
         [
             ObjectAttribute(CKA.stateRule, Array(masterKeys.rawValue.utf8)),
             ObjectAttribute(CKA.VALUE_LEN, number: UInt64(sample)),
+            ObjectAttribute(CKA.checkedRule, isSampleRequired),
         ]
     }
 
@@ -17,6 +18,7 @@ extension ResultChecks {
             masterKeys: Mode(rawValue: String(decoding: attributes.value(CKA.stateRule) ?? [], as: UTF8.self))
                 ?? .required,
             sample: UInt32(clamping: attributes.number(CKA.VALUE_LEN) ?? 0))
+        isSampleRequired = attributes.flag(CKA.checkedRule)
     }
 }
 

@@ -19,6 +19,19 @@ extension ResultChecks {
         if let number = try section.optionalNumber("sample", in: 0...1_000_000, example: "100") {
             sample = UInt32(number)
         }
+        if let text = try section.optionalText("otherKeys", example: "required") {
+            guard let mode = Mode(rawValue: text), mode != .off else {
+                throw section.failure(
+                    "otherKeys", at: nil, "expected preferred or required",
+                    "Write 'otherKeys: required', or 'sample: 0' to check no other keys.")
+            }
+            isSampleRequired = mode == .required
+        }
+        guard sample > 0 || !isSampleRequired else {
+            throw section.failure(
+                "otherKeys", at: nil, "'required' has no effect with 'sample: 0'",
+                "Write 'sample: 1' to check every result.")
+        }
         try section.finish()
     }
 }

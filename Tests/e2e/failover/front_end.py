@@ -174,7 +174,7 @@ class FrontEnd:
                 event["wrong"] = not software_encrypt(aes_key_unwrap(wrapping, wrapped), BLOCK) == result == expected
 
     def first_session_key(self):
-        """The first one makes a token host try out its key wraps, which can outlast the deadline on a slow token."""
+        """The first one creates the storage key, and cannot be checked until a second HSM has that key."""
         with self.event("first session key"):
             key = self.session_key(ENCRYPT=True, SENSITIVE=True)
             return key, self.session.encrypt(key)

@@ -29,8 +29,6 @@ class Period:
     name: str
     # Whether a use of a key may fail.
     may_fail: bool = False
-    # Whether the corrupt HSM may be the only one that a front end reaches.
-    may_isolate: bool = False
 
 
 class Job:
@@ -89,9 +87,9 @@ class Job:
         lines = self.cluster.read("events").split("\n")[:-1]
         return [json.loads(line) for line in (lines[-last:] if last else lines)]
 
-    def begin(self, name, **allowances):
+    def begin(self, name, may_fail=False):
         print(f"fault: {name}")
-        self.periods.append(Period(time.monotonic(), name, **allowances))
+        self.periods.append(Period(time.monotonic(), name, may_fail))
 
     # One fault at a time
 
@@ -162,7 +160,7 @@ class Job:
         """
         cluster, name = self.cluster, next(self.corruptible)
         parts = [f"{name} corrupts {share / 1000:.0%} of {', '.join(functions)}", *faults, action]
-        self.begin(" + ".join(parts), may_fail=True, may_isolate=faults_first)
+        self.begin(" + ".join(parts), may_fail=True)
         with self.operating(action):
             with ExitStack() as corruption:
                 with self.faults(faults if faults_first else []):
@@ -171,10 +169,10 @@ class Job:
                 removed = self.await_removal(name)
                 if not faults_first:
                     self.record_detection(name, removed)
-                    # A node that has not heard of the removal would go on using the HSM when it is cut off.
-                    wait_for("all nodes to know", lambda: all(self.is_removed(name, node) for node in cluster.nodes))
-                    with self.faults(faults):
-                        time.sleep(HOLD_SECONDS)
+                # A node that has not heard of the removal would go on using the HSM when it is cut off.
+                wait_for("all nodes to know", lambda: all(self.is_removed(name, node) for node in cluster.nodes))
+                with self.faults([] if faults_first else faults):
+                    time.sleep(HOLD_SECONDS)
             insist(cluster, "endpoints", "enable", name)
         self.recover()
 

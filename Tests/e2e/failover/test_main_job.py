@@ -33,8 +33,9 @@ ACTIONS = ["drain-and-enable", "refill", *KEY_ACTIONS]
 
 
 def checking(mode):
-    """Also checks every result of other keys, because the test accepts no wrong one."""
-    return lambda _, configuration: configuration.update(resultChecks={"masterKeys": mode, "sample": 1})
+    """Also requires two HSMs for every result of other keys, because the test accepts no wrong one."""
+    checks = {"masterKeys": mode, "otherKeys": "required", "sample": 1}
+    return lambda _, configuration: configuration.update(resultChecks=checks)
 
 
 @contextmanager

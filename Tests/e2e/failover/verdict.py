@@ -1,9 +1,7 @@
 """Checks and summarizes what the front ends of the main job recorded."""
 
-from bisect import bisect_left
 from collections import Counter, defaultdict
 
-from e2e.failover.workload import MASTER_PREFIX
 from e2e.support.commands import wait_for
 from e2e.support.session import software_encrypt
 
@@ -15,8 +13,6 @@ COLUMNS = {
     "new master key": CREATIONS,
 }
 DETECTION_SECONDS = 10
-# How long a sampled result waits for a second HSM.
-HEDGE_SECONDS = 0.3
 
 
 def periods_of(job, event):
@@ -60,28 +56,6 @@ def unconfirmed(cluster, cards):
     return [card for card in cards if counts[card["serial"]] < 2]
 
 
-def unchecked(job, events):
-    """The events in which a corrupt HSM returned a result that the cluster does not promise to check.
-
-    These results have no second HSM: those of a session key that the corrupt HSM has generated and wrapped wrongly,
-    and those of application keys while the other HSMs are unreachable or late.
-    """
-    cluster = job.cluster
-    times = sorted(one.time for endpoint in cluster.endpoints for one in cluster.corruptions(endpoint))
-
-    def is_unchecked(event):
-        if bisect_left(times, event["start"]) == bisect_left(times, event["end"]):
-            return False
-        if event["kind"] == "archival":
-            return True
-        if event["label"].startswith(MASTER_PREFIX):
-            return False
-        is_late = event["end"] - event["start"] >= HEDGE_SECONDS
-        return is_late or any(period.may_isolate for period in periods_of(job, event))
-
-    return list(filter(is_unchecked, events))
-
-
 def problems(job):
     """For each requirement, what violates it. Stops the cluster."""
     cluster, events = job.cluster, job.events()
@@ -94,9 +68,7 @@ def problems(job):
     imported = [card for card in cards if card["label"] in values]
     # The value of a generated key is known only to the tokens.
     generated = [card for card in cards if card["label"] not in values]
-    wrong = [event for event in events if event.get("wrong")]
-    excused = unchecked(job, wrong)
-    wrong = [event for event in wrong if event not in excused] + unconfirmed(cluster, generated)
+    wrong = [event for event in events if event.get("wrong")] + unconfirmed(cluster, generated)
     wrong += [
         card
         for card in imported
@@ -112,7 +84,6 @@ def problems(job):
         "uses of known keys": finished["known key"],
     } | ({"archivals": finished["archival"]} if job.workload.macs_and_wraps else {})
     print(", ".join(f"{count} {name}" for name, count in work.items()))
-    print(f"{len(excused)} wrong results of session and application keys without a second HSM")
     print(f"seconds until a corrupt HSM left service: {[round(seconds, 1) for seconds in job.detections]}")
 
     failed, tolerated = [], Counter()

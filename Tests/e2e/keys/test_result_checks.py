@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.cmac import CMAC
 
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Buffer, Mechanism, Words
-from e2e.support.faults import corrupt, failing, module_rules, reconfigure
+from e2e.support.faults import corrupt, failing, module_rules, reconfigure, together
 from e2e.support.session import AES, FIRST_KEY, Session, outcome, software_encrypt
 
 PARTITION = "cms"
@@ -318,3 +318,15 @@ def test_required_check_refuses_results_of_one_hsm(cluster):
                 assert use(cms, bytes(16))[0] == software_encrypt(MASTER_VALUE, bytes(16))
             options = "--master", FIRST_KEY, "--method", "ecb-encrypt-data", "--input", bytes(16).hex(), "--bits", 128
             assert cluster.error("diversify", *options) == "derivation-failed"
+
+
+def test_required_sample_refuses_results_of_one_hsm(cluster):
+    reconfigure(cluster, resultChecks={"otherKeys": "required", "sample": 1})
+    single_part = [encrypt_with_other_key, encrypt_with_session_key]
+    right = software_encrypt(MASTER_VALUE, bytes(16))
+    with connected(cluster) as cms:
+        assert {use(cms, bytes(16))[0] for use in [*single_part, encrypt_in_parts_with_other_key]} == {right}
+        with together(failing(cluster, name, ["C_EncryptInit"], 1000) for name in HEALTHY):
+            assert {outcome(use, cms, bytes(16)) for use in single_part} == {"DEVICE_ERROR"}
+            assert encrypt_in_parts_with_other_key(cms, bytes(16))[0] == b""
+            assert encrypt(cms, bytes(16))[0] == right

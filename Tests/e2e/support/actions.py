@@ -46,8 +46,8 @@ def drain_and_enable(cluster, rng):
 @contextmanager
 def refill(cluster, rng):
     """Empties a SoftHSM token while its token hosts keep their sessions and handles."""
-    # One HSM is spared: a generated session key ends when all of the HSMs that it was wrapped for are zeroized.
-    name = rng.choice(cluster.endpoints[:-1])
+    # Two HSMs are spared. A refilled one cannot restore older session keys, and checking their results takes two.
+    name = rng.choice(cluster.endpoints[:-2] or cluster.endpoints[:1])
     await_keys(cluster, "other sources", lambda keys: all(set(key["sources"]) != {name} for key in keys))
     token = {"SOFTHSM2_CONF": cluster.folder / name / "softhsm2.conf", "TOKEN_PIN": cluster.pin(name).decode()}
     cluster.run(REPOSITORY / "Tests/Support/token", "zeroize", name, **token)

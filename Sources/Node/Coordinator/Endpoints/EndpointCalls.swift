@@ -79,7 +79,7 @@ final class EndpointCalls: Sendable {
         if key.isMasterKey, settings.masterKeys != .off {
             check.rule = ResultVote.Rule(forMasterKeys: settings.masterKeys)
         } else if settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue) {
-            check.rule = .sampled
+            check.rule = ResultVote.Rule(forSample: settings)
         }
         return check
     }
@@ -398,7 +398,7 @@ extension ManagementError {
         case .unconfirmed:
             self.init(
                 code,
-                detail: "No second HSM confirmed the result, and resultChecks.masterKeys is 'required'.",
+                detail: "No second HSM confirmed the result, as resultChecks in node.yaml requires.",
                 whatToDo: "Bring back a second HSM that has the key; see 'hsmcluster status'.")
         default: return nil
         }

@@ -81,9 +81,21 @@ extension KeyCustody {
         return isRefused ? started.first?.failure : nil
     }
 
+    /// Starts the key again. Idle copies forget their failures; the others end with their responses.
+    private mutating func discard(_ generated: ManagedKey.Generated, of key: ManagedKey) {
+        copies = copies.filter { $0.key.operation != key.operation || $0.value.isUnderWay }
+        proposeStep(key.operation, .discardGenerated(key.operation, identity: generated.identity))
+    }
+
     mutating func advanceActivation(_ key: ManagedKey, _ work: KeyWork) {
         guard let generated = key.generated else { return }
         let verified = key.verifiedEndpoints
+        // A proof that only a faulty HSM has computed may be wrong, and no correct replica would ever match it.
+        if key.sealed == nil, verified == [generated.endpoint],
+            catalog.endpoints[generated.endpoint]?.fault != nil
+        {
+            return discard(generated, of: key)
+        }
         if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty
             && !catalog.awaitsEscrow(key)
             || settings.planted("early-activation")
@@ -117,8 +129,7 @@ extension KeyCustody {
             let refusal = exportRefusal(of: key)
         {
             works[key.operation]?.failures[generated.endpoint] = refusal
-            copies = copies.filter { $0.key.operation != key.operation }
-            return proposeStep(key.operation, .discardGenerated(key.operation, identity: generated.identity))
+            return discard(generated, of: key)
         }
         guard !hasSource(key) else {
             works[key.operation]?.sourcelessSince = nil

@@ -113,6 +113,7 @@ extension KeyCustody {
         switch result {
         case .success(.proof(let proof)) where !isAsImported(proof, operation),
             .success(.objectProof(let proof, _)) where !isAsImported(proof, operation):
+            suspect(attempt.endpoint, with: nil)
             attemptFailed(
                 operation, attempt.endpoint,
                 EndpointFailure(.keyMismatch, detail: "the imported key has another check value"))

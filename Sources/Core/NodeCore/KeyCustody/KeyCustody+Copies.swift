@@ -168,12 +168,14 @@ extension KeyCustody {
             return
         case (.proving, .success(.proof)), (.proving, .success(.objectProof)):
             for name in [copyKey.endpoint, copy.source].compactMap(\.self) { suspect(name, with: nil) }
+            // The proof of a new key may itself be wrong.
+            if key.state == .pending { suspect(generated.endpoint, with: key.operation) }
             fail(
                 &copy, copyKey,
                 EndpointFailure(.keyMismatch, detail: "the copy on \(copyKey.endpoint) is not the same key"))
         case (_, .failure(let failure)):
-            // The source may have wrapped the key wrongly.
-            if copy.stage == .importing, copy.failure == nil, failure.returnValue != nil,
+            // The source may have wrapped the key wrongly. A damaged key is reported without a return value.
+            if copy.stage == .importing, copy.failure == nil, failure.function != nil,
                 !failure.isPolicyRefusal, let source = copy.source
             {
                 suspect(source, with: nil)

@@ -24,6 +24,8 @@ struct ResultWork: Sendable {
         /// The catalog has had a fault on record since the endpoint was last enabled.
         var wasFaulty = false
         var testStartedAt: Instant?
+        /// The proof that the running test expects. A pending key may be generated again meanwhile.
+        var expectedProof: KeyProof?
         var callsInFlight = 0
         var isTestInconclusive = false
         /// Reports about earlier results are ignored, because an operator has returned the HSM since.
@@ -116,7 +118,7 @@ extension KeyCustody {
 
     mutating func suspect(_ name: EndpointName, with key: OperationID?) {
         var state = resultState(of: name)
-        (state.isSuspect, state.disputedKey) = (true, key)
+        (state.isSuspect, state.disputedKey) = (true, key ?? state.disputedKey)
         state.testDue = min(state.testDue, state.testStartedAt.map { $0 + Self.testPause } ?? moment.now)
         results.endpoints[name] = state
     }
@@ -193,8 +195,9 @@ extension KeyCustody {
     private mutating func startTest(of name: EndpointName, _ previous: ResultWork.Endpoint) {
         let key = [previous.disputedKey, catalog.activeKeyStore?.activeKey].lazy
             .compactMap { [catalog] in $0.flatMap { catalog.keys[$0] } }
-            .first { $0.state == .usable && $0.replicas[name]?.isVerified == true }
+            .first { ($0.state == .usable || $0.state == .pending) && $0.replicas[name]?.isVerified == true }
         var state = previous
+        state.expectedProof = key?.generated?.proof
         if let key, let identity = key.generated?.identity {
             state.callsInFlight += 1
             call(name, key.proving(identity), for: .knownAnswer(name, key.operation))
@@ -217,7 +220,7 @@ extension KeyCustody {
         state.callsInFlight = max(0, state.callsInFlight - 1)
         let key = operation.flatMap { catalog.keys[$0] }
         var reason: String?
-        switch (result, key?.generated?.proof) {
+        switch (result, state.expectedProof) {
         case (.success(.hsm(.wrongFunctions(let functions))), _) where !functions.isEmpty:
             reason = "it failed the known-answer test of \(functions.joined(separator: ", "))"
         case (.success(let reply), let proof?) where reply.keyProof?.matches(proof) == false:

@@ -48,6 +48,7 @@ private struct Leader {
     /// Whether keys are wrapped wrongly, and the endpoints that have done so.
     var wrapsWrongly = false
     var wrongSources: Set<EndpointName> = []
+    var isNextProofWrong = false
     var zeroized: Set<EndpointName> = []
     var replies: [Ticket: ClientReply] = [:]
     /// What stands where: a key's value by its identity.
@@ -222,7 +223,7 @@ private struct Leader {
         case .hsm(.testVectors):
             return .success(.hsm(.wrongFunctions(wrongSources.contains(name) ? ["C_Encrypt"] : [])))
         case .importKey where wrapsWrongly:
-            return .failure(EndpointFailure(.returnValue, returnValue: CKR.WRAPPED_KEY_INVALID, detail: ""))
+            return .failure(EndpointFailure(.invalidRequest, function: "C_UnwrapKey", detail: "damaged"))
         case .exportKey(.master(let identity, _), _):
             if wrapsWrongly { wrongSources.insert(name) }
             let value = tokens[name]?[identity] ?? 0
@@ -235,6 +236,9 @@ private struct Leader {
         case .importKey(.master(let key), let wrapped):
             tokens[name]?[key.identity] = wrapped.encryptedKey.reduce(0) { $0 << 8 | UInt64($1) }
             return .success(.made(adopted: false))
+        case .verify where isNextProofWrong:
+            isNextProofWrong = false
+            return .success(.proof(KeyProof(keyCheckValue: "42", probe: "wrong")))
         case .verify(.master(let identity, _), _):
             let value = tokens[name]?[identity].map { "\($0)" } ?? "none"
             return .success(.proof(KeyProof(keyCheckValue: value, probe: value)))
@@ -270,6 +274,15 @@ private struct Leader {
         try leader.run(.seconds(3))
         let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
         #expect(!faulty.isEmpty && Set(faulty) == leader.wrongSources)
+    }
+
+    @Test func aKeyWhoseFirstProofWasWrongIsGeneratedAgainElsewhere() throws {
+        var leader = try Leader(hasLargeTokens: true)
+        (leader.custody.recordsResults, leader.isNextProofWrong) = (true, true)
+        let made = try #require(key(try leader.generate(1)))
+        let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
+        #expect(made.state == .usable && made.generated?.proof.probe == "42")
+        #expect(made.attempts.count == 2 && faulty == made.attempts.prefix(1).map(\.endpoint))
     }
 
     @Test func aKeyIsUsableOnceItsMinimumOfCopiesIsProved() throws {

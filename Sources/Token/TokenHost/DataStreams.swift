@@ -24,6 +24,8 @@ final class DataStream {
     var transcript: Transcript?
     /// The master key of a stream that is not compared, until its first step has been admitted.
     var uncheckedKey: [UInt8]?
+    /// Set for a sampled signature, unless the HSM fails to verify.
+    var verifier: StreamVerifier?
 
     /// Everything that went in and came out, for receipts. HSMs differ in how much output they hold back.
     struct Transcript {
@@ -55,6 +57,7 @@ final class DataStream {
     }
 
     func take(_ piece: [UInt8]) throws -> [UInt8] {
+        if (try? verifier?.stream.take(piece)) == nil { verifier = nil }
         guard collected == nil else {
             guard (collected?.count ?? 0) + piece.count <= Self.collectedBytes else {
                 throw DataRefusal(.dataLengthRange)
@@ -110,6 +113,14 @@ extension DataWorker {
                 ($0.authorizations, $0.uncheckedKey) = ([authorization], uncheckedKey)
                 $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) }
             }
+            if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = reference, let key,
+                let publicKey = sampledPublicKey(of: key, identifier)
+            {
+                stream.look {
+                    $0.verifier = try? StreamVerifier(
+                        on: token, publicKey: publicKey, identifier: identifier, using: mechanism)
+                }
+            }
             guard client.add(stream, number, of: request.session) else { throw DataRefusal(.deviceMemory) }
             return .none
         case .streamUpdate(let number, let piece):
@@ -132,6 +143,7 @@ extension DataWorker {
                     try data(
                         DataFunction(stream.function), stream.key, stream.mechanism, input, signature)
                 }
+                if let verifier = stream.verifier.take() { try verify(rest, by: verifier, client) }
                 _ = record(signature, rest, in: stream)
                 guard rest.count > OperationLimits.endBytes else { return rest }
                 stream.rest = rest

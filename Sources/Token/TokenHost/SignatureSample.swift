@@ -5,6 +5,22 @@ import PKCS11
 // Verifies a sample of the signatures of cluster keys with their public keys. Most signatures are randomized, so a
 // second HSM's signature would show nothing.
 
+/// Verifies a multi-part signature while it is computed. Closing its session destroys the public key.
+struct StreamVerifier {
+    let stream: DataStream
+    /// The CKA_ID of the private key.
+    let identifier: [UInt8]
+
+    init(on token: Token, publicKey: Template, identifier: [UInt8], using mechanism: Mechanism) throws {
+        let own = DataSession(try token.openSession(readWrite: true))
+        stream = DataStream(
+            session: own, function: .verify, key: try own.session.createObject(publicKey),
+            mechanism: mechanism)
+        self.identifier = identifier
+        try stream.begin()
+    }
+}
+
 extension DataWorker {
     /// Signs, and withholds a sampled signature that is invalid.
     func sampledSignature(
@@ -13,34 +29,58 @@ extension DataWorker {
     ) throws -> [UInt8] {
         func sign() throws -> [UInt8] { try data(.sign, key, mechanism, input, []) ?? [] }
         let signature = try sign()
-        let number = service.signatures.add(1, ordering: .relaxed).newValue
-        guard service.policy?.current.resultChecks?.samples(call: number) == true,
-            let publicKey = try? publicKey(of: key, identifier)
+        guard let template = sampledPublicKey(of: key, identifier),
+            let publicKey = try? ownSession().session.createObject(template)
         else { return signature }
         defer { try? ownSession().session.destroyObject(publicKey) }
-        /// Nil if the HSM cannot tell.
         func isValid(_ signature: [UInt8]) -> Bool? {
-            do {
-                _ = try data(.verify, publicKey, mechanism, input, signature)
-                return true
-            } catch {
-                return (error as? PKCS11Error)?.returnValue == .signatureInvalid ? false : nil
-            }
+            Self.verdict { _ = try data(.verify, publicKey, mechanism, input, signature) }
         }
         guard isValid(signature) == false else { return signature }
-        let caller = client.isNode(among: service.nodes) ? nil : client.caller(among: service.nodes)
         let second = try sign()
-        guard isValid(second) == true else {
-            // Some tokens sign unusual input that they cannot verify, so a known-answer test must decide.
-            service.receipts.note(.suspect, identifier, by: caller)
-            throw DataRefusal(.deviceError)
-        }
-        service.receipts.note(.wrong("a signature did not match the public key"), identifier, by: caller)
+        guard isValid(second) == true else { throw suspicion(identifier, client) }
+        note(.wrong("a signature did not match the public key"), identifier, client)
         return second
     }
 
-    /// A session object; nil if the public key is not known.
-    private func publicKey(of key: ObjectHandle, _ identifier: [UInt8]) throws -> ObjectHandle? {
+    /// Throws if the signature of a sampled stream is invalid. Its input is gone, so it cannot be signed again here.
+    func verify(_ signature: [UInt8], by verifier: StreamVerifier, _ client: DataClient) throws {
+        let stream = verifier.stream
+        let isValid = Self.verdict {
+            _ = try stream.end(signature) { try data(.verify, stream.key, stream.mechanism, $0, signature) }
+        }
+        if isValid == false { throw suspicion(verifier.identifier, client) }
+    }
+
+    /// Counts a signature. Returns the template of the public key if it is in the sample and that key is known.
+    func sampledPublicKey(of key: ObjectHandle, _ identifier: [UInt8]) -> Template? {
+        let number = service.signatures.add(1, ordering: .relaxed).newValue
+        guard service.policy?.current.resultChecks?.samples(call: number) == true else { return nil }
+        return try? publicKey(of: key, identifier)
+    }
+
+    /// Nil if the HSM cannot tell.
+    private static func verdict(of verification: () throws -> Void) -> Bool? {
+        do {
+            try verification()
+            return true
+        } catch {
+            return (error as? PKCS11Error)?.returnValue == .signatureInvalid ? false : nil
+        }
+    }
+
+    /// Some tokens sign unusual input that they cannot verify, so a known-answer test must decide.
+    private func suspicion(_ identifier: [UInt8], _ client: DataClient) -> DataRefusal {
+        note(.suspect, identifier, client)
+        return DataRefusal(.deviceError)
+    }
+
+    private func note(_ finding: ResultReport.Finding, _ identifier: [UInt8], _ client: DataClient) {
+        let caller = client.isNode(among: service.nodes) ? nil : client.caller(among: service.nodes)
+        service.receipts.note(finding, identifier, by: caller)
+    }
+
+    private func publicKey(of key: ObjectHandle, _ identifier: [UInt8]) throws -> Template? {
         guard let type = try ownSession().session.attribute(.keyType, of: key),
             let pair = ApplicationKey.Kind(keyType: UInt64(type.rawValue))?.pair
         else { return nil }
@@ -49,15 +89,14 @@ extension DataWorker {
             parts.append((type, service.policy?.current.keys[identifier]?.value(CKA.publicValueRule)))
         }
         guard parts.allSatisfy({ $0.1 != nil }) else { return nil }
-        return try ownSession().session.createObject(
-            Template { template in
-                template[.objectClass] = .publicKey
-                template[.keyType] = type
-                template[.token] = false
-                template[.verify] = true
-                for (type, value) in parts {
-                    template[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(type)))] = value
-                }
-            })
+        return Template { template in
+            template[.objectClass] = .publicKey
+            template[.keyType] = type
+            template[.token] = false
+            template[.verify] = true
+            for (type, value) in parts {
+                template[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(type)))] = value
+            }
+        }
     }
 }

@@ -49,6 +49,11 @@ extension TokenOperator {
         {
             expect(Self.ciphertext, of: "C_EncryptUpdate", first + last)
         }
+        if (try? own.begin(.sign, with: key, using: .aesCMAC)) != nil,
+            (try? own.update(.sign, Self.plaintext)) != nil
+        {
+            expect(Self.cmac, of: "C_SignFinal", try? own.finish(.sign))
+        }
         return wrong
     }
 }

@@ -41,6 +41,9 @@ def prepare(cluster):
         session.create("CMS MK 4099", **AES, **USES, VALUE=MASTER_VALUE)
         session.create("other", **AES, **USES, VALUE=MASTER_VALUE)
         session.pair("signer")
+        common = {"TOKEN": True, "LABEL": b"rsa"}
+        templates = common | {"MODULUS_BITS": 2048, "PUBLIC_EXPONENT": b"\1\0\1"}, common | {"SIGN": True}
+        session("C_GenerateKeyPair", Mechanism("RSA_PKCS_KEY_PAIR_GEN"), *templates, Words(), Words())
     return slot
 
 
@@ -144,6 +147,19 @@ def sign_with_ec_key(cms, data):
     return public.verify(encoded, digest, ec.ECDSA(utils.Prehashed(hashes.SHA256()))), None
 
 
+def sign_long_input(cms, data):
+    """The provider does not keep this much input, so a wrong signature ends the operation with an error."""
+    message, session = data * 20_000, cms.session
+    key = session.key("rsa", CLASS="CKO_PRIVATE_KEY")
+    public = rsa.RSAPublicNumbers(65537, int.from_bytes(session.get(key, "MODULUS"), "big")).public_key()
+    session("C_SignInit", Mechanism("SHA256_RSA_PKCS"), key)
+    session("C_SignUpdate", message)
+    code, signature = session.module.call("C_SignFinal", session.handle, Buffer(256))
+    if code != "CKR_OK":
+        return code, "CKR_DEVICE_ERROR"
+    return public.verify(signature, message, padding.PKCS1v15(), hashes.SHA256()), None
+
+
 def await_fault(cluster, work):
     """Repeats `work` until the faulty HSM is out of service, and returns its fault."""
 
@@ -187,6 +203,7 @@ def enable(cluster, *others):
         (encrypt_in_parts_with_other_key, "C_EncryptUpdate", 1000),
         (encrypt_with_session_key, "C_Encrypt", 1000),
         (sign_with_ec_key, "C_Sign", 1000),
+        (sign_long_input, "C_SignFinal", 1000),
     ],
     ids=lambda value: getattr(value, "__name__", str(value)),
 )
@@ -325,6 +342,7 @@ def test_required_sample_refuses_results_of_one_hsm(cluster):
     single_part = [encrypt_with_other_key, encrypt_with_session_key]
     right = software_encrypt(MASTER_VALUE, bytes(16))
     with connected(cluster) as cms:
+        assert sign_long_input(cms, bytes(16)) == (None, None)
         assert {use(cms, bytes(16))[0] for use in [*single_part, encrypt_in_parts_with_other_key]} == {right}
         with together(failing(cluster, name, ["C_EncryptInit"], 1000) for name in HEALTHY):
             assert {outcome(use, cms, bytes(16)) for use in single_part} == {"DEVICE_ERROR"}

@@ -31,6 +31,8 @@ package struct BackupKey: Hashable, Sendable, Codable {
     package var id: OperationID
     package var number: UInt64
     package var label: String
+    /// Absent in backups from earlier versions.
+    package var partition: String?
     /// A master key algorithm such as `aes256`, or the type of an application key such as `RSA`.
     package var type: String
     package var state: String

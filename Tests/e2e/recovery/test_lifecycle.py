@@ -108,7 +108,9 @@ def delayed_deletion(cluster, application, token):
 
     cluster.json("backup", "restore", "cluster.backup", *token)
     assert application.find("web") == []
-    cluster.json("backup", "restore", "cluster.backup", "--only", "web", *token)
+    one_key = "backup", "restore", "cluster.backup", "--only", "web", *token
+    assert cluster.error(*one_key, "--partition", "other") == "usage"
+    cluster.json(*one_key, "--partition", "default")
     assert application.sign("web") == signature
 
     cluster.json("keys", "policy", "--deletion-delay", "1s")

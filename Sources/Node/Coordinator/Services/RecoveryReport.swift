@@ -118,6 +118,7 @@ struct RecoveryReport {
                 state: key.keyState.rawValue,
                 copies: copies(of: key).mapValues(WrappedCopy.init),
                 record: Hex.encode(try CBOREncoder.encode(key)))
+            entry.partition = catalog.partitions.name(of: key.partition)
             entry.bytes = key.master?.algorithm.keyBytes ?? key.application?.secretBytes
             entry.kcv = key.master?.generated?.proof.keyCheckValue
             entry.modulus = key.application?.publicAttributes.value(CKA.MODULUS).map {

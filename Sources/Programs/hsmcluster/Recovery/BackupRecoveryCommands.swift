@@ -131,6 +131,9 @@ struct BackupCommands: AsyncParsableCommand {
         @Option(help: ArgumentHelp("The label or number of a single key to restore.", valueName: "key"))
         var only: String?
 
+        @Option(help: ArgumentHelp("With --only, the partition that the key was in.", valueName: "name"))
+        var partition: String?
+
         @OptionGroup var recoveryKey: RecoveryKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
@@ -143,6 +146,7 @@ struct BackupCommands: AsyncParsableCommand {
 
         func validate() throws {
             guard recoveryKey.isGiven else { throw ValidationError("Give --share, or --module and --token.") }
+            guard only != nil || partition == nil else { throw ValidationError("--partition needs --only.") }
         }
 
         func run() async throws {
@@ -152,14 +156,23 @@ struct BackupCommands: AsyncParsableCommand {
             let decryptor = try options.reading { () throws(CommandFailure) in
                 try recoveryKey.decryptor(for: manifest)
             }
-            let keys = (manifest?.keys ?? []).filter {
-                only == nil || $0.label == only || "\($0.number)" == only
-            }
-            if let only, keys.count != 1 {
+            let all = manifest?.keys ?? []
+            guard partition == nil || all.allSatisfy({ $0.partition != nil }) else {
                 return try options.fail(
                     .usage(
-                        "The backup has \(keys.count) keys named '\(only)'.",
-                        whatToDo: "Use a key number from 'hsmcluster backup verify'."))
+                        "This backup is from a version that did not list partitions.",
+                        whatToDo: "Omit --partition, and use a key number from 'hsmcluster backup verify'."))
+            }
+            let candidates = all.filter { partition == nil || $0.partition == partition }
+            let numbered = candidates.filter { "\($0.number)" == only }
+            let keys = numbered.isEmpty ? candidates.filter { only == nil || $0.label == only } : numbered
+            if let only, keys.count != 1 {
+                let place = partition.map { " in partition \($0)" } ?? ""
+                return try options.fail(
+                    .usage(
+                        "The backup has \(keys.count) keys named '\(only)'\(place).",
+                        whatToDo: "Give the key's --partition, or its number from 'hsmcluster backup verify'."
+                    ))
             }
             var result = Result()
             var isUnknown = false

@@ -101,10 +101,12 @@ extension Catalog {
             if let identity = endpoints[name]?.tokenIdentity { tokens[identity] = name }
         }
         let mayIncludeSoftwareKeys = softwareKeyStore != nil || keyStores.isEmpty
+        // No search reveals that a known key was renamed or moved to become a partition's master key.
+        let slots = partitionsWithMasterKeys
         updateLostLabels(&changes) {
             $0.unsearchedTokens = tokens
             $0.mayIncludeSoftwareKeys = $0.mayIncludeSoftwareKeys || mayIncludeSoftwareKeys
-            $0.doubtPartitions()
+            $0.doubtPartitions(including: slots)
         }
     }
 

@@ -1,8 +1,9 @@
 import ClusterModel
 
-// Outside slot 1, the master keys of a CMS are application keys, and their labels exist only in the catalog. If a
-// rollback may have lost application keys, a partition gets no new master key until an operator has given its highest
-// label. Like those for slot 1, these rules are applied by the leader before it proposes a key.
+// Outside slot 1, the master keys of a CMS are application keys, and their labels exist only in the catalog. After a
+// rollback, a partition that has master keys gets no new one until an operator has given its highest label. The same
+// holds for every partition if application keys may be lost. Like those for slot 1, these rules are applied by the
+// leader before it proposes a key.
 
 /// What operators have stated about the master key labels of one partition.
 struct PartitionLabels: Hashable, Sendable, Codable {
@@ -13,8 +14,10 @@ struct PartitionLabels: Hashable, Sendable, Codable {
 }
 
 extension LostLabels {
-    mutating func doubtPartitions() {
-        for slot in partitions.keys { partitions[slot]?.isCurrent = false }
+    mutating func doubtPartitions(including slots: [SlotNumber] = []) {
+        for slot in Array(partitions.keys) + slots.map({ "\($0)" }) {
+            partitions[slot, default: PartitionLabels()].isCurrent = false
+        }
     }
 }
 
@@ -32,11 +35,9 @@ extension Catalog {
     /// Why no master key may be created in a partition other than the default one; nil if one may.
     private func lostLabelsRefusal(in slot: SlotNumber) -> RecoveryRefusal? {
         let lost = recovery.settings?.lostLabels ?? LostLabels()
-        guard
-            hasUnnotedRecovery
-                || lost.partitions["\(slot)"]?.isCurrent != true
-                    && (lost.mayIncludeApplicationKeys || needsLabelSearch)
-        else { return nil }
+        let isKnown =
+            lost.partitions["\(slot)"]?.isCurrent ?? !(lost.mayIncludeApplicationKeys || needsLabelSearch)
+        guard hasUnnotedRecovery || !isKnown else { return nil }
         let name = partitions.name(of: slot)
         return RecoveryRefusal(
             kind: .conflict,
@@ -48,7 +49,7 @@ extension Catalog {
 
     /// The same for the first such partition that is known to have master keys.
     package var partitionLabelsRefusal: RecoveryRefusal? {
-        Set(partitionMasterKeys.map(\.partition)).sorted().lazy.compactMap(lostLabelsRefusal(in:)).first
+        partitionsWithMasterKeys.lazy.compactMap(lostLabelsRefusal(in:)).first
     }
 
     /// Rejects a label that a key may have had before a rollback.
@@ -84,6 +85,8 @@ extension Catalog {
             highest: [former?.highest, position].compactMap(\.self).max(), isCurrent: true)
         updateLostLabels(&changes) { $0.partitions["\(slot)"] = stated }
     }
+
+    var partitionsWithMasterKeys: [SlotNumber] { Set(partitionMasterKeys.map(\.partition)).sorted() }
 
     private var partitionMasterKeys: [ManagedKey] {
         keyIndex.masterLabels.sorted().compactMap { keys[$0] }.filter {

@@ -71,7 +71,9 @@ extension ManagementError.Code {
     package static let labelTaken = Self(
         "label-taken", status: 409, topic: .keys, title: "The label number is already in use",
         meaning: "A master key already has this number.",
-        whatToDo: "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'.")
+        whatToDo:
+            "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'. In a partition, use another label."
+    )
 
     package static let masterKeyUnknown = Self(
         "master-key-unknown", status: 404, topic: .keys, title: "No such master key",

@@ -44,8 +44,12 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
                 requestID: request.idOrNew)
         }
         if let problem = status.labelProblem {
-            return try options.fail(
-                .recovery("The labels are reserved, but others may be lost too.", whatToDo: problem))
+            // One statement is enough for a partition, so the problem is then that of another.
+            guard let partition, partition != Partition.defaultName else {
+                return try options.fail(
+                    .recovery("The labels are reserved, but others may be lost too.", whatToDo: problem))
+            }
+            Terminal.note(problem.printable)
         }
         options.present(status) { _ in isNone ? "no label is reserved" : "reserved through \(label.printable)"
         }

@@ -163,7 +163,9 @@ import Testing
         var ledger = try restored(old)
         #expect(free(ledger) == ["web"])
         ledger.accepts(.finishLabelSearch(ReservedLabels(), foundApplicationKeys: false))
-        #expect(free(ledger).count == 5 && ledger.catalog.partitionLabelsRefusal == nil)
+        #expect(free(ledger) == ["web"] && ledger.catalog.partitionLabelsRefusal != nil)
+        let first = [ObjectAttribute(CKA.LABEL, Array("CMS MK 00".utf8))]
+        #expect(ledger.catalog.lostLabelRefusal(for: first, in: slot + 1) == nil)
 
         #expect(free(try restored(old, skipping: 3)) == ["web"])
         ledger = try restored(old)
@@ -181,7 +183,6 @@ import Testing
         #expect(free(ledger) == ["web", "CMS MK 4111"])
         ledger.apply(
             .partitions(.create(name: "new", tokenLabel: "new", PartitionSettings()), identifier(51)))
-        let first = [ObjectAttribute(CKA.LABEL, Array("CMS MK 00".utf8))]
         #expect(ledger.catalog.lostLabelRefusal(for: first, in: slot + 1) != nil)
         ledger.accepts(.reserveLabels(through: "none", partition: "new"))
         #expect(ledger.catalog.lostLabelRefusal(for: first, in: slot + 1) == nil)

@@ -348,3 +348,19 @@ def test_required_sample_refuses_results_of_one_hsm(cluster):
             assert {outcome(use, cms, bytes(16)) for use in single_part} == {"DEVICE_ERROR"}
             assert encrypt_in_parts_with_other_key(cms, bytes(16))[0] == b""
             assert encrypt(cms, bytes(16))[0] == right
+
+
+def test_required_sample_covers_cards_if_master_keys_are_sampled(cluster):
+    reconfigure(cluster, resultChecks={"masterKeys": "off", "otherKeys": "required", "sample": 1})
+    cluster.cli("credentials", "types", "define", "visitor", "--family", "minidriver")
+    cards = {"active": "0A1B2C01", "factory": "0A1B2C02"}
+    for key, serial in cards.items():
+        cluster.cli("credentials", "register", "visitor", serial, "--card-key", key)
+
+    def statuses():
+        path, body = "/v1/credentials/visitor/{}/challenges", {"challenge": bytes(8).hex()}
+        return {key: cluster.call(path.format(serial), body)[0] for key, serial in cards.items()}
+
+    assert statuses() == {"active": 200, "factory": 200}
+    with together(failing(cluster, name, share=1000) for name in HEALTHY):
+        assert statuses() == {"active": 503, "factory": 200}

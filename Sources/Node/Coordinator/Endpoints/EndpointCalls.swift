@@ -76,12 +76,17 @@ final class EndpointCalls: Sendable {
     func check(of key: Directory.Key, in view: KeyView, isComparable: Bool = true) -> Check {
         var check = Check(key: key.replicas.first.flatMap { KeyIdentity(bytes: $0.identifier)?.operation })
         guard let settings = view.directory.resultChecks, isComparable else { return check }
-        if key.isMasterKey, settings.masterKeys != .off {
-            check.rule = ResultVote.Rule(forMasterKeys: settings.masterKeys)
-        } else if settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue) {
-            check.rule = ResultVote.Rule(forSample: settings)
-        }
+        check.rule = rule(settings, isMasterKey: key.isMasterKey)
         return check
+    }
+
+    /// The rule for the next call. Unless it checks a master key, the call counts toward the sample.
+    func rule(_ settings: ResultChecks, isMasterKey: Bool) -> ResultVote.Rule {
+        if isMasterKey, settings.masterKeys != .off {
+            return ResultVote.Rule(forMasterKeys: settings.masterKeys)
+        }
+        let isSampled = settings.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue)
+        return isSampled ? ResultVote.Rule(forSample: settings) : .first
     }
 
     /// Asks endpoints until there is an answer that the check accepts. Only for what has no lasting effect.

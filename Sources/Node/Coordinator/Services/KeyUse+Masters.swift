@@ -65,10 +65,11 @@ extension KeyUse {
         for payload: @escaping (EndpointReply) -> Value?
     ) async throws(ManagementError) -> Value {
         let holders = Set(key?.verifiedEndpoints ?? reachable(node))
-        let mode = configuration.resultChecks.masterKeys
-        let check = EndpointCalls.Check(
-            rule: key == nil && mode != .off ? .sampled : ResultVote.Rule(forMasterKeys: mode),
-            key: key?.operation, card: card)
+        let settings = configuration.resultChecks
+        // A token host computes with a factory key in software, so no setting requires a second HSM for it.
+        let factoryRule: ResultVote.Rule = settings.masterKeys == .off ? .first : .sampled
+        let rule = key == nil ? factoryRule : handle.calls.rule(settings, isMasterKey: true)
+        let check = EndpointCalls.Check(rule: rule, key: key?.operation, card: card)
         var reasons: [String] = []
         var checkFailure: ManagementError?
         if !holders.isEmpty, let view = handle.keyBoard.view {

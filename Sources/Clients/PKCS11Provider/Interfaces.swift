@@ -1,4 +1,5 @@
 public import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 
 // How a client of PKCS#11 3.x finds the functions (v3.0 §5.4), and what that version adds to them. Functions for
@@ -128,9 +129,6 @@ public func cSessionCancel(_ session: CK_SESSION_HANDLE, _ flags: CK_FLAGS) -> C
         for (flag, function) in functions where flags & CK_FLAGS(flag) != 0 {
             try library.cancel(function, session)
         }
-        if flags & findObjectsFlag != 0 { session.state.withLock { $0.search = nil } }
+        if flags & CK_FLAGS(CKF.FIND_OBJECTS) != 0 { session.state.withLock { $0.search = nil } }
     }
 }
-
-/// CKF_FIND_OBJECTS.
-private let findObjectsFlag: CK_FLAGS = 0x40

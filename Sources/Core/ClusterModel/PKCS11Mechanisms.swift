@@ -21,9 +21,11 @@ package enum CKK: PKCS11Names {
 
 /// Mechanism flags.
 package enum CKF {
+    @inlinable package static var FIND_OBJECTS: UInt64 { 0x40 }
     @inlinable package static var ENCRYPT: UInt64 { 0x100 }
     @inlinable package static var WRAP: UInt64 { 0x20000 }
     @inlinable package static var UNWRAP: UInt64 { 0x40000 }
+    @inlinable package static var DERIVE: UInt64 { 0x80000 }
 }
 
 /// Mask generation functions.

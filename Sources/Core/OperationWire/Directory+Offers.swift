@@ -54,8 +54,8 @@ extension Directory.Key {
 }
 
 extension MechanismDescription {
-    /// A derivation that a token performs without listing it. The flag is CKF_DERIVE.
+    /// A derivation that a token performs without listing it.
     package init(unlistedDerivation type: UInt64) {
-        self.init(type: type, minimumKeySize: 0, maximumKeySize: 0, flags: 0x80000)
+        self.init(type: type, minimumKeySize: 0, maximumKeySize: 0, flags: CKF.DERIVE)
     }
 }

@@ -18,7 +18,7 @@ struct PKCS11ConstantTests {
         "CKM_SHA3_512_HMAC_GENERAL", "CKM_SP800_108_COUNTER_KDF", "CKM_SP800_108_FEEDBACK_KDF",
         "CKM_SP800_108_DOUBLE_PIPELINE_KDF", "CKM_AES_XTS", "CKM_CHACHA20", "CKM_DSA_FIPS_G_GEN",
         "CKM_AES_KEY_WRAP_KWP", "CKM_AES_KEY_WRAP_PKCS7", "CKM_SALSA20", "CKM_HKDF_DERIVE",
-        "CKM_HKDF_KEY_GEN",
+        "CKM_HKDF_KEY_GEN", "CKF_FIND_OBJECTS",
     ]
 
     /// p11-kit 0.24 numbers these from 0x1C0. The values here are those of the PKCS#11 v3.1 header.

@@ -11,6 +11,7 @@ import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -45,6 +46,19 @@ def check_seed(cluster, seed, path):
     assert (child.returncode, differences) == (0, []), f"seed {seed}, {path}"
 
 
+def idle_processors():
+    """Counts those that are idle for a quarter of the next second. Other streams of tests may keep them busy."""
+
+    def idle_ticks():
+        rows = {name: ticks for name, *ticks in map(str.split, Path("/proc/stat").read_text().splitlines())}
+        return [int(rows[f"cpu{number}"][3]) for number in sorted(os.sched_getaffinity(0))]
+
+    before = idle_ticks()
+    time.sleep(1)
+    shares = [(end - start) / os.sysconf("SC_CLK_TCK") for start, end in zip(before, idle_ticks(), strict=True)]
+    return sum(share > 0.25 for share in shares)
+
+
 def inject(cluster, names, seed, stop):
     rng = random.Random(seed)
     for name in applicable(cluster, names):
@@ -74,7 +88,7 @@ def test_provider_agrees_with_softhsm(cluster, seed, path):
 def test_provider_agrees_with_softhsm_under_faults_and_load(new_cluster, topology, pytestconfig):
     """Runs seeds until every fault has happened."""
     options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology)
-    for _ in os.sched_getaffinity(0):
+    for _ in range(idle_processors()):
         cluster.children.append(subprocess.Popen(["sha256sum", "/dev/zero"]))
     if cluster.sites:
         (cluster.folder / "fault.lock").touch()

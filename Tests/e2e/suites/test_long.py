@@ -15,6 +15,7 @@ def seed():
     return int(time.time() / 60)
 
 
+@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_upgrade(swift_tests, programs, previous_sources, previous_programs):
     previous = {"HSMCLUSTER_RELEASE": previous_sources, "HSMCLUSTER_RELEASE_BIN": previous_programs}
@@ -47,17 +48,18 @@ def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
     script("env", f"HSMCLUSTER_BIN={programs}", "Tests/chaos", *options)
 
 
-@pytest.mark.stream(2)
+@pytest.mark.stream(3)
 @pytest.mark.standalone
 def test_seeds(script, pytestconfig, seed):
     # Within 400 seeds, every fault must have occurred while each other one was active.
-    script("Tests/simulate", "--seeds", 3000, "--coverage", 400)
+    script("Tests/simulate", "--seeds", 3000 if pytestconfig.option.full else 1000, "--coverage", 400)
     # A seed takes about 250 ms of CPU time.
     per_core = 6000 * hours if (hours := pytestconfig.option.hours) else 1000
     script("Tests/simulate", "--seeds", per_core * len(os.sched_getaffinity(0)), "--seed", seed * 1000)
 
 
-@pytest.mark.stream(2)
+# In the stream of test_seeds, which builds the same simulator.
+@pytest.mark.stream(3)
 @pytest.mark.standalone
 def test_bugs(script, pytestconfig):
     script("Tests/planted-bugs", "--check")

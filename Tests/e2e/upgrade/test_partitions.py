@@ -6,7 +6,9 @@ from e2e.support.commands import eventually
 from e2e.support.session import Session
 
 
+# In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
+@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, faults=True)

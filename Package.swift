@@ -485,6 +485,11 @@ let package = Package(
 // them and Core. Other debug builds do not pay for that.
 let optimizesCore = Context.environment["HSMCLUSTER_OPTIMIZE_CORE"] != nil
 let inVirtualTime = ["ClusterSimulator", "Linearizability", "FailoverTests", "GossipTests", "NodeCoreTests"]
+// The Windows provider compiles these as Embedded Swift, where each file must import what it uses. Only Tests/release
+// builds it, so every other build applies the same rule.
+let builtForWindows = [
+    "ClusterModel", "OperationWire", "Failover", "TransportSecurity", "ApplicationLink", "PKCS11Provider",
+]
 for target in package.targets where [.regular, .executable, .test].contains(target.type) {
     var debug: [String] = []
     var release: [String] = []
@@ -501,6 +506,9 @@ for target in package.targets where [.regular, .executable, .test].contains(targ
         .unsafeFlags(debug, .when(configuration: .debug)),
         .unsafeFlags(release, .when(configuration: .release)),
     ]
+    if builtForWindows.contains(target.name) {
+        target.swiftSettings?.append(.enableUpcomingFeature("MemberImportVisibility"))
+    }
 }
 
 // cluster/package sets this variable to link the Swift runtime into the programs. --static-swift-stdlib would compile

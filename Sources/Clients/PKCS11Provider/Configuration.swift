@@ -3,6 +3,7 @@ internal import CCryptoki
 internal import ClusterModel
 internal import Failover
 internal import Glibc
+internal import Synchronization
 internal import TransportSecurity
 
 // The provider's configuration: lines of `key = value`, since it is read in the application's process by code

@@ -1,6 +1,7 @@
 public import CCryptoki
 internal import ClusterModel
 internal import OperationWire
+internal import Synchronization
 
 // How a client of PKCS#11 3.x finds the functions (v3.0 §5.4), and what that version adds to them. Functions for
 // messages say that they aren't there.

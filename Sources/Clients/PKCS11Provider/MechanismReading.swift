@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 
 // From CK_MECHANISM to a value without pointers. The parameter's layout follows from the mechanism's number (the

@@ -1,6 +1,7 @@
 internal import CCryptoki
 internal import ClusterModel
 internal import OperationWire
+internal import Synchronization
 
 // What may be told of a key of the cluster, from the directory alone: no endpoint is asked, so listing ten thousand
 // objects costs no round trip. Key material is refused as CKR_ATTRIBUTE_SENSITIVE (PKCS#11 v2.40 §5.7).

@@ -1,4 +1,5 @@
 import ClusterModel
+internal import Synchronization
 
 // Routing for calls that need answers from several HSMs.
 

@@ -55,16 +55,30 @@ extension Library {
     func digest(
         _ operation: inout ActiveOperation, key: KeySource, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
-        if operation.stream == nil {
-            try begin(&operation, excluding: EndpointSet(), with: [key], &state, session)
-            try replay(&operation, session)
+        var lost = EndpointSet()
+        var failure: Refusal?
+        while true {
+            let isNew = operation.stream == nil
+            do throws(Refusal) {
+                if isNew { try begin(&operation, excluding: lost, with: [key], &state, session) }
+            } catch { throw failure ?? error }
+            guard let stream = operation.stream else { throw .device }
+            do throws(Refusal) {
+                if isNew { try replay(&operation, session) }
+                let done = try perform(
+                    session: session.handle, in: stream.view, sources: [key], only: stream.endpoint
+                ) { .streamUpdateKey(stream.number, $0[0]) }
+                guard CK_RV(clamping: done.reply.returnValue) == CKR_OK else { throw .device }
+                operation.kept = nil
+                return
+            } catch {
+                // Beginning a digest does not name the key, so the token host may be one that has not heard of it.
+                guard error == .keyHandle || error == .device, operation.kept != nil else { throw error }
+                abandon(operation, session)
+                (operation.stream, failure) = (nil, error)
+                lost.insert(stream.endpoint)
+            }
         }
-        guard let stream = operation.stream else { throw .device }
-        let done = try perform(
-            session: session.handle, in: stream.view, sources: [key], only: stream.endpoint
-        ) { .streamUpdateKey(stream.number, $0[0]) }
-        guard CK_RV(clamping: done.reply.returnValue) == CKR_OK else { throw .device }
-        operation.kept = nil
     }
 
     /// Tells the endpoint that a stream is given up.

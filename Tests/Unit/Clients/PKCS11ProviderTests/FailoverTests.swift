@@ -75,6 +75,28 @@ extension ProviderTests {
             }
         }
 
+        /// A token host whose node is cut off does not know a new key, but can begin a digest.
+        @Test(arguments: 0..<3) func aKeyIsDigestedWhereItIsKnown(holder: Int) throws {
+            let network = try Stage.network()
+            network.change { directory in
+                directory.keys[0].replicas = (0..<3).map {
+                    .init(endpoint: UInt32($0), identifier: [$0 == holder ? 7 : 8, UInt8($0)])
+                }
+            }
+            let application = try Application(network: network)
+            let session = application.session
+            var (prefix, output): ([UInt8], [UInt8]) = ([1, 2, 3], Array(repeating: 0, count: 32))
+            var length: CK_ULONG = 32
+            let expected = "f3e26178596074b9fea316348294be425a77bbb57a4a0f30ffa7970aae1649e3"
+            for _ in 0..<4 {
+                #expect(application.initialize(0x250) { cDigestInit(session, $0) } == CKR_OK)
+                #expect(cDigestUpdate(session, &prefix, 3) == CKR_OK)
+                #expect(cDigestKey(session, 1) == CKR_OK)
+                #expect(cDigestFinal(session, &output, &length) == CKR_OK)
+                #expect(Hex.encode(output) == expected)
+            }
+        }
+
         @Test func errorsOfTheRequestAreNotTriedElsewhere() throws {
             let application = try Application()
             for host in application.network.hosts { host.behave(.answers(CKR_DATA_LEN_RANGE)) }

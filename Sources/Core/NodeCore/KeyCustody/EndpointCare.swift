@@ -21,6 +21,8 @@ struct EndpointCare: Sendable {
     var enrolFailures = 0
     /// Keys of which the latest scan found several objects, and when the scan was asked for that found them first.
     var doubled: [KeyIdentity: Instant] = [:]
+    /// Sources that the latest scan showed as not extractable, and when that was first seen.
+    var restricted: [KeyIdentity: Instant] = [:]
     /// Since when no live node has been able to use it.
     var failingSince: Instant?
     /// Since when a login claim has stood.

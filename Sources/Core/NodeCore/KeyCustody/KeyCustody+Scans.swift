@@ -138,6 +138,8 @@ extension KeyCustody {
             }
         }
         unseen = unread
+        let restrictedBefore = endpoints[name]?.restricted ?? [:]
+        endpoints[name]?.restricted = [:]
         for key in conclusive.sorted(by: { ($0.number, $0.operation) < ($1.number, $1.operation) }) {
             guard let generated = key.generated else { continue }
             let copyKey = CopyKey(operation: key.operation, endpoint: name)
@@ -146,12 +148,7 @@ extension KeyCustody {
                 // An import that took effect late may have taken the right to copy from an object that a later
                 // one had left it to. It is still the key, but no source any more.
                 if found[generated.identity] == false, key.replicas[name]?.isExtractable == true {
-                    proposeUpkeep(
-                        "restricted \(name) \(key.operation)",
-                        .recordReplica(
-                            key.operation, identity: generated.identity, endpoint: name,
-                            proof: generated.proof,
-                            isExtractable: false, at: moment.wallClock))
+                    noticeRestricted(key, generated, on: name, since: restrictedBefore[generated.identity])
                 }
                 continue
             }
@@ -167,6 +164,25 @@ extension KeyCustody {
                 "drop \(name) \(key.operation)",
                 .dropReplica(key.operation, endpoint: name, problem: "not found on the endpoint"))
         }
+    }
+
+    /// A scan can show an object as it was before its promotion, because the scan began earlier or the token host has
+    /// not read the handle again. A key would then lose its last source on record, so a later search has to confirm it.
+    private mutating func noticeRestricted(
+        _ key: ManagedKey, _ generated: ManagedKey.Generated, on name: EndpointName, since: Instant?
+    ) {
+        let identity = generated.identity
+        guard let since, let scan = endpoints[name]?.scan, scan.askedAt > since,
+            scan.query?.identities.contains(identity.bytes) != false
+        else {
+            endpoints[name]?.restricted[identity] = since ?? moment.now
+            return search(for: identity, on: name, isUrgent: key.application == nil)
+        }
+        proposeUpkeep(
+            "restricted \(name) \(key.operation)",
+            .recordReplica(
+                key.operation, identity: identity, endpoint: name, proof: generated.proof,
+                isExtractable: false, at: moment.wallClock))
     }
 
     /// Looks again soon rather than in a whole period.

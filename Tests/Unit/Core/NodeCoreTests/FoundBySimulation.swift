@@ -124,6 +124,26 @@ import Testing
         #expect(cluster.tokens[a]?.destroys == 1)
     }
 
+    /// One outdated scan removed a source from the catalog, even the last one.
+    @Test(arguments: [false, true]) func aRestrictedSourceIsConfirmedByASecondScan(isLasting: Bool) throws {
+        let cluster = TestCluster.ready()
+        guard case .key(let made) = cluster.generate(1, of: NodeID(1)) else {
+            Issue.record("no key was made")
+            return
+        }
+        cluster.run(milliseconds: 2_000)
+        let leader = try #require(cluster.leader)
+        func sources() -> [EndpointName] {
+            cluster.nodes[leader]?.node.catalog.keys[made.operation]?.sources ?? []
+        }
+        let (source, identity) = (try #require(sources().first), try #require(made.generated).identity.bytes)
+        let scans = cluster.tokens[source]?.scans
+        cluster.tokens[source]?.objects[identity]?.specification.isExtractable = false
+        #expect(cluster.run(until: { cluster.tokens[source]?.scans != scans }))
+        cluster.tokens[source]?.objects[identity]?.specification.isExtractable = !isLasting
+        #expect(cluster.run(until: { !sources().contains(source) }, atMost: 30_000) == isLasting)
+    }
+
     /// Nodes number requests from 1 in every life, and took a leader's late answer to the one of an earlier
     /// life for the answer to the one of this life.
     @Test func anAnswerToAnEarlierLifeIsNotTakenForThisOne() throws {

@@ -29,6 +29,7 @@ struct ModelToken {
     var nodesWithoutPIN: Set<NodeID> = []
     var loginAttempts = 0
     var destroys = 0
+    var scans = 0
     var isAway = false
     /// Another than the one that follows from the name.
     var serialNumber: String?
@@ -315,6 +316,7 @@ final class TestCluster {
             announceEndpoint(endpoint, to: id)
             return .success(.done)
         case .scan:
+            token.scans += 1
             let all = Array(token.objects.values) + token.doubles.values.flatMap(\.self)
             let own = all.map { object in
                 KeyObject(

@@ -19,7 +19,7 @@ import Testing
     /// Seeds that found a bug which took its time; most of those are scenarios of their own as well.
     @Test(
         arguments: [
-            1_657, 3_732, 3_764, 5_016, 5_556, 5_915, 20_001_935, 20_926, 32_723, 35_623, 61_727, 81_442,
+            371, 1_657, 3_732, 3_764, 5_016, 5_556, 5_915, 20_001_935, 20_926, 32_723, 35_623, 61_727, 81_442,
             108_491, 30_003_186,
         ] as [UInt64])
     func noSeedFailsAgain(seed: UInt64) {

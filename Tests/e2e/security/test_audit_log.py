@@ -81,7 +81,7 @@ def test_strangers_cannot_fill_the_log(cluster):
 def test_events_without_quorum_survive_a_crash(cluster):
     for node in (2, 3):
         cluster.script("kill", "node", node)
-    cluster.cli("backup", "backup")
+    cluster.cli("backup", "backup", "--allow-stale")
     cluster.script("kill", "node", 1)
     cluster.start()
     assert [

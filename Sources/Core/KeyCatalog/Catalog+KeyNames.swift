@@ -24,16 +24,21 @@ extension Catalog {
     mutating func nameFactoryKey(
         _ intent: KeyIntent, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> UInt64 {
-        guard let label = intent.label, (1...CatalogLimits.nameBytes).contains(label.utf8.count),
-            isPrintable(label), KeyLabel.read(label) == .other
+        if let refusal = refusal(ofFactoryLabel: intent.label ?? "") { throw refusal }
+        return try takeNumbers(&changes)
+    }
+
+    /// Why a new supplier's key cannot have this label.
+    package func refusal(ofFactoryLabel label: String) -> CatalogRefusal? {
+        guard (1...CatalogLimits.nameBytes).contains(label.utf8.count), isPrintable(label),
+            KeyLabel.read(label) == .other
         else {
-            throw .outOfBounds(
+            return .outOfBounds(
                 "a supplier's key needs its own label of 1 to \(CatalogLimits.nameBytes) printable bytes")
         }
         let isTaken = masterKeysInOrder.contains { key in
             key.label == label && key.reservesLabel
         }
-        guard !isTaken else { throw .labelTaken(label) }
-        return try takeNumbers(&changes)
+        return isTaken ? .labelTaken(label) : nil
     }
 }

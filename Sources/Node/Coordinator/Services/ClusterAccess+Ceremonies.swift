@@ -18,6 +18,13 @@ extension ClusterAccess {
             throw ManagementError(
                 .accountUnknown, detail: "'\(name)' is not an active account with the role custodian.")
         }
+        // The import would reject the name only after every custodian has entered a component.
+        if let name = request.supplier,
+            try await rules().ceremonies?.contains(where: { $0.id == requestID }) != true,
+            let refusal = await onLoop({ $0.catalog.refusal(ofFactoryLabel: name) })
+        {
+            throw ManagementError(refusal, requestID: requestID)
+        }
         var plan = Ceremony.Plan(
             algorithm: try KeyAlgorithm.parse(request.algorithm), custodians: request.custodians
         )

@@ -39,10 +39,10 @@ package struct ModuleFinder: Sendable {
     private static let depth = 4
     private static let entries = 4_096
 
-    /// Every module that was found, each file once, in the order of their paths.
-    package func modules() -> [FoundModule] {
+    /// Every module that was found, or those of one template; each file once, in the order of their paths.
+    package func modules(of wanted: VendorTemplate? = nil) -> [FoundModule] {
         var found: [String: FoundModule] = [:]
-        for template in VendorTemplate.all where template.isFoundByItself {
+        for template in VendorTemplate.all where template.isFoundByItself || template == wanted {
             for path in candidates(of: template) {
                 guard let real = realFile(path), found[real] == nil else { continue }
                 found[real] = FoundModule(path: named(path), template: template, source: "library path")
@@ -53,7 +53,7 @@ package struct ModuleFinder: Sendable {
             found[real] = FoundModule(
                 path: named(path), template: VendorTemplate.ofModule(path), source: "p11-kit: \(name)")
         }
-        return found.values.sorted { $0.path < $1.path }
+        return found.values.filter { wanted == nil || $0.template == wanted }.sorted { $0.path < $1.path }
     }
 
     /// The first file of a preset's module that is there.

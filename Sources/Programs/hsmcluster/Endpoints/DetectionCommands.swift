@@ -70,7 +70,7 @@ extension Endpoints {
                 FoundModule(path: $0, template: preset ?? VendorTemplate.ofModule($0), source: "given")
             }
             if module.isEmpty {
-                paths = ModuleFinder().modules().filter { preset == nil || $0.template == preset }
+                paths = ModuleFinder().modules(of: preset)
             }
             let answers = paths.map { scanning.scan($0) }
             switch output {

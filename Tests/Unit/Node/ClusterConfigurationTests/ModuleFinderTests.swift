@@ -67,6 +67,14 @@ import Testing
         }
     }
 
+    @Test func aCommonLibraryIsFoundOnlyForItsTemplate() throws {
+        try withRoot(["/usr/lib/libsoftokn3.so": "x", "/usr/lib/softhsm/libsofthsm2.so": "x"]) { root in
+            let finder = ModuleFinder(root: root)
+            #expect(finder.modules().map { $0.template?.name } == ["softhsm"])
+            #expect(finder.modules(of: .named("nss")).map(\.path) == ["\(root)/usr/lib/libsoftokn3.so"])
+        }
+    }
+
     @Test func loopsDirectoriesAndRubbishAreNoModules() throws {
         try withRoot([
             "/etc/ld.so.conf": "include /etc/ld.so.conf\ninclude ld.so.conf\n\u{0}\u{7}\n/\n",

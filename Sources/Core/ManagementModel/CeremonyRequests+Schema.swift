@@ -5,8 +5,9 @@ extension StartCeremony: DocumentedType {
         .member("algorithm", .examples(["aes256", "aes192", "aes128", "des-ede3", "des-ede2"])),
         .member("custodians", .count(2, 16)),
         .member("checkValue", .hexadecimal(bytes: 3, 8)),
-        .member("use", .items(.values(["derive", "encrypt", "sign"]))),
-        .member("supplier", "Stores the key as a supplier's factory key with this name."),
+        .member("use", .keyUse),
+        .member("supplier", .supplier),
+        .member("comment", .comment),
     ]
 }
 

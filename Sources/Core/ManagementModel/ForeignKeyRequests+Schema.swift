@@ -4,9 +4,7 @@ extension ImportWrappedKey: DocumentedType {
     package static let schema: [SchemaNote] = [
         "A wrapped key to import.",
         .member("use", .keyUse),
-        .member(
-            "supplier", "Import it as this supplier's factory key, which never becomes the active key.",
-            .count(1, 64), .examples(["ACME 2026"])),
+        .member("supplier", .supplier),
         .member("wrapped", "The wrapped key.", .hexadecimal(bytes: 16, 2048)),
         .member("wrappingKey", "The label of the wrapping key.", .count(1, ManagementLimits.keyLabelBytes)),
         .member("checkValue", "The key's check value.", .hexadecimal(bytes: 3, 8)),
@@ -32,9 +30,9 @@ extension DiscoveredKey: DocumentedType {
 extension AdoptMasterKey: DocumentedType {
     package static let schema: [SchemaNote] = [
         "An existing key to adopt.",
-        .member("use", .keyUse),
+        .member("use", .keyUse, "The permitted uses of the key. Defaults to those of the original."),
         .member("label", .count(1, ManagementLimits.keyLabelBytes)),
-        .member("checkValue", "As returned by `discovered`.", .hexadecimal(bytes: 3, 3)),
+        .member("checkValue", "From the key owner's records.", .hexadecimal(bytes: 3, 3)),
         .member("id", "CKA_ID.", .hexadecimal(bytes: 0, 512)),
         .member("comment", .comment),
     ]

@@ -157,7 +157,8 @@ package struct AdoptMasterKey: MasterKeyBody {
             try ImportWrappedKey.check(label: label, "the label")
             guard Hex.decode(checkValue)?.count == 3 else {
                 throw .invalid(
-                    "the check value is not six hexadecimal digits", "Use the value shown by 'discover'.")
+                    "the check value is not six hexadecimal digits",
+                    "Use the first six digits of the check value in the key owner's records.")
             }
             guard
                 id.map({ Hex.decode($0).map { $0.count <= EndpointLimits.attributeBytes } ?? false }) ?? true

@@ -6,9 +6,7 @@ extension ImportMasterKey: DocumentedType {
     package static let schema: [SchemaNote] = [
         "A key to import as the XOR of key ceremony components.",
         .member("use", .keyUse),
-        .member(
-            "supplier", "Import it as this supplier's factory key, which never becomes the active key.",
-            .count(1, 64), .examples(["ACME 2026"])),
+        .member("supplier", .supplier),
         .member("components", .count(1, CeremonyLimits.components)),
         .member("checkValue", "The expected check value of the combined key.", .hexadecimal(bytes: 3, 8)),
         .member("comment", .comment),

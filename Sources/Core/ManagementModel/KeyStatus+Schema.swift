@@ -54,6 +54,9 @@ extension MasterKeyStatus: DocumentedType {
         .member(
             "source", "The origin. Newer nodes may return other values.",
             .examples(["generated", "imported"])),
+        .member(
+            "origin", "The endpoint on which it was generated, or `software store`.",
+            .pattern("^([a-z0-9-]{1,32}|software store)$")),
         .member("sealed", "Whether it is stored in the software key store."),
         .member("credentials", "Cards with a key derived from it.", .minimum(0)),
         .member("factoryKey", "Whether it is a supplier's factory key."),

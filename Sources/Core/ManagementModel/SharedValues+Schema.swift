@@ -40,7 +40,14 @@ extension SchemaNote {
         .items(.maximumCount(EndpointDefinitionLimits.textBytes)),
     ])
     static let keyUse = group([
-        "The permitted uses of the key. Defaults to those of its key store.", .maximumCount(3),
+        "The permitted uses of the key; derive is always included. Defaults to those of its key store.",
+        .maximumCount(3),
+    ])
+    static let supplier = group([
+        """
+        Import it as this supplier's factory key, which never becomes the active key. By default it can derive, \
+        encrypt, decrypt and sign.
+        """, .count(1, 64), .examples(["ACME 2026"]),
     ])
     static let quota = group([
         "The maximum number of secret keys and key pairs.", .range(0, ApplicationObjectLimits.objects),

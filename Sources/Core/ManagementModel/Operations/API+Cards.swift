@@ -39,7 +39,8 @@ extension API {
 
     package static let removeCredentialType = ManagementOperation<String, NoBody, [CredentialTypeInfo]>(
         "removeCredentialType", .post, "/v1/credential-types/{type}/remove", .cardType, for: .frontEnd,
-        "Remove a card type that has no cards", errors: [.credentialUnknown, .credentialConflict])
+        "Remove a card type that has no cards, if it exists",
+        errors: [.credentialUnknown, .credentialConflict])
 
     package static let listCredentials = ManagementOperation<ListCredentials, NoBody, CredentialListPage>(
         "listCredentials", .get, "/v1/credentials", .cardQuery, for: .cardReading, "List or search cards")

@@ -11,6 +11,9 @@ extension API {
             discoverMasterKeys, adoptMasterKey, decideNumbering,
         ])
 
+    private static let creationErrors: [ManagementError.Code] = [.unknownAlgorithm, .labelAmbiguous]
+    static let importErrors = [.componentRefused, .importNotAllowed, .labelTaken] + creationErrors
+
     package static let listKeyStores = ManagementOperation<Void, NoBody, [KeyStoreStatus]>(
         "listKeyStores", .get, "/v1/key-stores", .none, for: .everyRole, "List key stores",
         options: .staleReads)
@@ -43,7 +46,7 @@ extension API {
     package static let generateMasterKey = ManagementOperation<Void, GenerateMasterKey, MasterKeyStatus>(
         "generateMasterKey", .post, "/v1/master-keys", .none, for: .custodian, "Generate a master key",
         status: 201, options: .longRunning,
-        errors: [.noKeyStore, .notEnoughEndpoints, .generationFailed, .generationPending],
+        errors: [.noKeyStore, .notEnoughEndpoints, .generationFailed, .generationPending] + creationErrors,
         examples: [#"{"algorithm": "aes256", "comment": "after the audit"}"#])
 
     package static let activateMasterKey = ManagementOperation<Void, NamedMasterKey, MasterKeyStatus>(
@@ -59,7 +62,7 @@ extension API {
     package static let importMasterKey = ManagementOperation<Void, ImportMasterKey, MasterKeyStatus>(
         "importMasterKey", .post, "/v1/master-keys/import", .none, for: .custodian,
         "Import a key from components", status: 201, options: [.longRunning, .importsKeys],
-        errors: [.componentRefused, .importNotAllowed],
+        errors: importErrors,
         examples: [
             """
             {"algorithm": "aes128", "components": [{"value": "000102030405060708090A0B0C0D0E0F", \
@@ -71,7 +74,7 @@ extension API {
     package static let importWrappedKey = ManagementOperation<Void, ImportWrappedKey, MasterKeyStatus>(
         "importWrappedKey", .post, "/v1/master-keys/import-wrapped", .none, for: .custodian,
         "Import a wrapped key", status: 201, options: [.longRunning, .importsKeys],
-        errors: [.componentRefused, .importNotAllowed],
+        errors: importErrors,
         examples: [
             """
             {"algorithm": "aes256", "wrapped": \
@@ -86,7 +89,7 @@ extension API {
 
     package static let adoptMasterKey = ManagementOperation<Void, AdoptMasterKey, MasterKeyStatus>(
         "adoptMasterKey", .post, "/v1/master-keys/adopt", .none, for: .custodian, "Adopt an existing key",
-        status: 201, options: [.longRunning, .importsKeys], errors: [.foreignKeyUnknown, .labelTaken],
+        status: 201, options: [.longRunning, .importsKeys], errors: [.foreignKeyUnknown] + importErrors,
         examples: [#"{"endpoint": "hsm-a", "label": "CMS MK 17", "checkValue": "A1B2C3"}"#])
 
     package static let decideNumbering = ManagementOperation<Void, DecideNumbering, Discovery>(

@@ -151,7 +151,7 @@ extension ManagementError {
             self.init(
                 .labelAmbiguous,
                 detail:
-                    "\(label) has a hexadecimal number, so the next label number is ambiguous.",
+                    "\(label) may have a hexadecimal number, so the next label number is ambiguous.",
                 requestID: requestID)
         case .endpointWithdrawn(let name):
             self.init(

@@ -7,7 +7,7 @@ import ManagementModel
 struct UseOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Permitted uses, separated by commas: derive, encrypt (for C_Encrypt), sign (for C_Sign). Defaults to the key store's setting.",
+            "Permitted uses, separated by commas: derive (always included), encrypt (for C_Encrypt), sign (for C_Sign). Defaults to the key store's setting, except for adopted and supplier keys.",
             valueName: "uses"), completion: .list(["derive", "encrypt", "sign"]))
     var use: String?
 

@@ -22,9 +22,10 @@ extension KeyAlgorithm: NameFormat {
     /// The algorithms that the cluster generates.
     package enum Generated: NameFormat {
         package static func parse(_ name: String) throws(ManagementError) -> KeyAlgorithm {
-            guard let algorithm = KeyAlgorithm(rawValue: name.lowercased()), algorithm.isGenerated else {
-                throw ManagementError(
-                    .unknownAlgorithm, detail: "'\(name.quotable)' is not a known algorithm.")
+            let known = KeyAlgorithm(rawValue: name.lowercased())
+            guard let algorithm = known, algorithm.isGenerated else {
+                let problem = known == nil ? "is not a known algorithm" : "can be imported but not generated"
+                throw ManagementError(.unknownAlgorithm, detail: "'\(name.quotable)' \(problem).")
             }
             return algorithm
         }

@@ -72,7 +72,7 @@ extension ManagementError.Code {
         "label-taken", status: 409, topic: .keys, title: "The label number is already in use",
         meaning: "A master key already has this number.",
         whatToDo:
-            "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'. In a partition, use another label."
+            "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'. For a supplier's or an application's key, use another label."
     )
 
     package static let masterKeyUnknown = Self(

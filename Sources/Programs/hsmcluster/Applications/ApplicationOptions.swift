@@ -179,7 +179,7 @@ struct KeyOptions: ParsableArguments {
 extension CommandFailure {
     static let noToken = refusedHere(
         "The provider reports no token",
-        "Check run-directory in its configuration, and start hsmclusterd once.",
+        "Check that hsmclusterd is running, and check nodes or run-directory in the provider's configuration.",
         exitStatus: ExitStatus.unavailable)
 
     /// A refusal that does not come from a node.

@@ -13,6 +13,7 @@ import Testing
         (#"{"algorithm":256}"#, "'algorithm' has the wrong type"),
         (#"{"algorithm":["aes256"]}"#, "wrong type"),
         (#"{"algorithm":"aes512"}"#, "'aes512' is not a known algorithm"),
+        (#"{"algorithm":"aes192"}"#, "'aes192' can be imported but not generated"),
         (#"{"algorithm":"aes256","comment":7}"#, "'comment' has the wrong type"),
         (#"{"algorithm":"aes256","Comment":"x"}"#, "unknown field 'Comment'"),
         (#"{"algorithm":"aes256","pin":"1234"}"#, "unknown field 'pin'"),

@@ -13,14 +13,15 @@ extension ClusterAccess {
     package func startCeremony(_ request: StartCeremony, requestID: RequestID) async throws(ManagementError)
         -> CeremonyInfo
     {
-        let eligible = people(.custodian, try await accessView(.all).accounts)
+        let access = try await accessView(.all)
+        let eligible = people(.custodian, access.accounts)
         if let name = request.custodians.first(where: { !eligible.contains($0) }) {
             throw ManagementError(
                 .accountUnknown, detail: "'\(name)' is not an active account with the role custodian.")
         }
         // The import would reject the name only after every custodian has entered a component.
         if let name = request.supplier,
-            try await rules().ceremonies?.contains(where: { $0.id == requestID }) != true,
+            access.rules.ceremonies?.contains(where: { $0.id == requestID }) != true,
             let refusal = await onLoop({ $0.catalog.refusal(ofFactoryLabel: name) })
         {
             throw ManagementError(refusal, requestID: requestID)

@@ -1,11 +1,11 @@
 """Three custodians import a key and two administrators enrol an HSM. The leader is killed during each."""
 
 import os
-import subprocess
 
 import pytest
 
 from e2e.console.console import NEW_INSTALLATION, add_account, new_hsm, post, sign_in, view
+from e2e.support.session import check_value
 
 
 @pytest.mark.short
@@ -46,14 +46,10 @@ def token_after_reload(anna, bert):
     anna.click("Close")
 
 
-def check_value(key):
-    return subprocess.check_output(["openssl", "enc", "-aes-256-ecb", "-K", key.hex()], input=bytes(16))[:3].hex()
-
-
 def ceremony(cluster, pages, picture):
     anna, bert, _ = pages
     parts = [os.urandom(32) for _ in pages]
-    expected = check_value(bytes(x ^ y ^ z for x, y, z in zip(*parts, strict=True))).upper()
+    expected = check_value(bytes(x ^ y ^ z for x, y, z in zip(*parts, strict=True)))
     view(anna, "Key ceremonies")
     anna.click("Start ceremony")
     anna.fill("Custodians", "anna, bert, carl")
@@ -67,7 +63,7 @@ def ceremony(cluster, pages, picture):
         view(page, "Key ceremonies")
         page.click("Enter component")
         page.fill("Component", part.hex(" ", 4))
-        page.fill("Check value", check_value(part))
+        page.fill("Check value", check_value(part).lower())
         picture(page, "key-ceremony")
         page.click("Enter", "dialog button")
         page.sees(result)

@@ -7,7 +7,7 @@ import pytest
 
 from e2e.security.people import add_person
 from e2e.support.commands import wait_for
-from e2e.support.session import software_encrypt
+from e2e.support.session import check_value
 
 SUPPLIER = "ACME 2026"
 
@@ -16,7 +16,7 @@ SUPPLIER = "ACME 2026"
 @pytest.mark.cluster(nodes=1)
 def test_scans_find_the_replicas_of_a_supplier_key(cluster):
     value = bytes(range(16))
-    component = cluster.write("component", f"{value.hex()}\n{software_encrypt(value, bytes(16))[:3].hex()}\n")
+    component = cluster.write("component", f"{value.hex()}\n{check_value(value)}\n")
     cluster.cli(
         "masterkey", "import", "--algorithm", "aes128", "--component", component, "--supplier", SUPPLIER, "--yes"
     )
@@ -48,7 +48,7 @@ def test_a_ceremony_checks_the_name_before_components_are_entered(cluster):
     start(SUPPLIER)
     for name in ("bert", "carl"):
         part = os.urandom(16)
-        lines = f"{part.hex()}\n{software_encrypt(part, bytes(16))[:3].hex()}\n"
+        lines = f"{part.hex()}\n{check_value(part)}\n"
         cluster.cli("ceremony", "enter", request, by=name, stdin=lines)
     assert "completed" in start(SUPPLIER)
     request = str(uuid.uuid4())

@@ -1,13 +1,13 @@
 """What one administrator, custodian or application cannot do alone."""
 
 import os
-import subprocess
 
 import pytest
 
 from e2e.security.people import add_person, approval, assert_not_stored, audit_records, request_approval, run_approved
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import SOFTHSM
+from e2e.support.session import check_value
 
 RULES = ["generate", "import", "key-stores", "endpoint-removal", "accounts"]
 
@@ -143,20 +143,16 @@ def test_destruction_through_pkcs11_needs_approval_once_the_policy_names_it(clus
     cluster.pkcs11_tool(*destroy, "second")
 
 
-def check_value(key):
-    return subprocess.check_output(["openssl", "enc", "-aes-256-ecb", "-K", key.hex()], input=bytes(16))[:3].hex()
-
-
 def test_each_custodian_enters_their_own_component(cluster):
     parts = {name: os.urandom(32) for name in ("bert", "carl", "dora")}
     key = bytes(x ^ y ^ z for x, y, z in zip(*parts.values(), strict=True))
-    start = ["ceremony", "start", "--algorithm", "aes256", "--check-value", check_value(key)]
+    start = ["ceremony", "start", "--algorithm", "aes256", "--check-value", check_value(key).lower()]
     ceremony = run_approved(cluster, *start, *(f"--custodian={name}" for name in parts), by="bert", approvers=["carl"])[
         "id"
     ]
 
     def enter(name, part, check=None, ok=True):
-        lines = f"{part.hex(' ', 4)}\n{check or check_value(part)}\n"
+        lines = f"{part.hex(' ', 4)}\n{check or check_value(part).lower()}\n"
         return cluster.cli("ceremony", "enter", ceremony, by=name, stdin=lines, ok=ok).text
 
     assert "not a custodian of this" in enter("admin", parts["bert"], ok=False)
@@ -174,7 +170,7 @@ def test_each_custodian_enters_their_own_component(cluster):
     assert "stays open" in enter("dora", parts["dora"], ok=False)
     enter("carl", parts["carl"])
     assert "completed" in enter("dora", parts["dora"])
-    assert next(each for each in cluster.json("masterkey", "list") if each["active"])["kcv"].lower() == check_value(key)
+    assert next(each for each in cluster.json("masterkey", "list") if each["active"])["kcv"] == check_value(key)
     assert {each["actor"] for each in audit_records(cluster, "ceremony.component") if each["outcome"] == "done"} == set(
         parts
     )

@@ -21,6 +21,10 @@ def software_encrypt(key, block=BLOCK):
     return Cipher(algorithms.AES(key), modes.ECB()).encryptor().update(block)
 
 
+def check_value(key):
+    return software_encrypt(key, bytes(16))[:3].hex().upper()
+
+
 def derive(module, session, master, serial):
     """The value of a card key. `session` is a handle."""
     how = Mechanism("AES_ECB_ENCRYPT_DATA", (serial, len(serial)))

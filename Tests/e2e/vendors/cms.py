@@ -3,7 +3,7 @@
 import os
 
 from e2e.support.cryptoki import Mechanism, Words
-from e2e.support.session import AES, P256, Session, software_encrypt
+from e2e.support.session import AES, P256, Session, check_value
 
 PRESETS = ["primus-import-only", "primus-wrapped-export", "primus-cluster", "luna", "aws", "nshield"]
 STORED = {"TOKEN": True, "PRIVATE": True, "SENSITIVE": True}
@@ -46,10 +46,6 @@ def attempt(cluster, *arguments):
     """The exit status of hsmcluster and its JSON output, followed by the error if it failed."""
     done = cluster.cli(*arguments, "--output", "json", ok=None)
     return done.returncode, done.text if done.returncode else done.stdout
-
-
-def check_value(key):
-    return software_encrypt(key, bytes(16))[:3].hex().upper()
 
 
 def ceremony(cluster, key):

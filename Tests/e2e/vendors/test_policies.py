@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.support.commands import REPOSITORY, execute, send, wait_for
 from e2e.support.cryptoki import Mechanism, Words
-from e2e.support.session import software_encrypt
-from e2e.vendors.cms import BLOCK, PRESETS, STORED, attempt, card_key, ceremony, check_value, connect, direct
+from e2e.support.session import check_value, software_encrypt
+from e2e.vendors.cms import BLOCK, PRESETS, STORED, attempt, card_key, ceremony, connect, direct
 
 pytestmark = pytest.mark.long
 

@@ -55,10 +55,13 @@ extension Routes {
     private func answers(
         to items: [Result<DiversifyKey, ManagementError>], until end: ContinuousClock.Instant
     ) async -> [DiversifiedItem] {
-        await withTaskGroup(of: (Int, [DiversifiedItem]).self) { group in
-            var answers: [Int: [DiversifiedItem]] = [:]
-            for start in stride(from: 0, to: items.count, by: Self.together) {
-                if start >= Self.together * Self.parts, let (done, part) = await group.next() {
+        // The parts run on all HSMs at once. If the list's kind of item crashes the module, they would crash every
+        // token host before the first crash is known, so one item goes ahead.
+        let first = await answers(to: items.prefix(1), until: end)
+        return await withTaskGroup(of: (Int, [DiversifiedItem]).self) { group in
+            var answers = [0: first]
+            for start in stride(from: 1, to: items.count, by: Self.together) {
+                if start > Self.together * Self.parts, let (done, part) = await group.next() {
                     answers[done] = part
                 }
                 let part = items[start..<min(start + Self.together, items.count)]

@@ -219,31 +219,33 @@ def test_requests_through_a_node_crash_only_two_token_hosts(cluster, module):
     master = cluster.json("masterkey", "list")[0]["label"]
     diversify = partial(cluster.error, "diversify", "--master", master, "--method", "ecb-encrypt-data", "--input")
 
-    def diversify_batch():
-        item = {"master": master, "method": "ecb-encrypt-data", "reveal": True}
+    def diversify_batch(reveal):
+        item = {"master": master, "method": "ecb-encrypt-data", "reveal": reveal}
         _, results = cluster.call("/v1/diversifications", [item | {"input": f"{card:032x}"} for card in range(200)])
         return {result.get("problem", {}).get("code") for result in results}
 
     generate = partial(outcome, session.pair, "crashing")
     cases = [
-        ("C_GenerateKeyPair", generate, "DEVICE_ERROR", f"application {SECOND}", 2),
-        ("C_DeriveKey", partial(diversify, BLOCK.hex()), "invalid-request", "admin", 2),
-        # Two parts of a batch are in progress at a time, so one more may be under way at the second crash.
-        ("C_DeriveKey", diversify_batch, {"invalid-request"}, "admin", 3),
+        ("C_GenerateKeyPair", generate, "DEVICE_ERROR", f"application {SECOND}"),
+        ("C_DeriveKey", partial(diversify, BLOCK.hex()), "invalid-request", "admin"),
+        # Revealed keys are derived in groups, the others one by one.
+        ("C_DeriveKey", partial(diversify_batch, True), {"invalid-request"}, "admin"),
+        ("C_DeriveKey", partial(diversify_batch, False), {"invalid-request"}, "admin"),
     ]
 
     def is_named(actor, since):
         records = [record for record in cluster.audit() if record["number"] > since]
         return any((record["action"], record["actor"]) == ("token-host.crash", actor) for record in records)
 
-    for function, request, error, actor, most in cases:
+    for function, request, error, actor in cases:
         cluster.settle()
         before, last_record = token_hosts(cluster), max(record["number"] for record in cluster.audit())
-        with module_rules(cluster, cluster.routes, [f"{function} crash"]):
+        # The distance lets the node send all that it would send at once before the first crash is known.
+        with module_rules(cluster, cluster.routes, ["distance 10", f"{function} crash"]):
             result = request()
             cluster.settle()
             died = len(before - token_hosts(cluster))
-            assert (function, result, died) == (function, error, min(max(died, 2), most))
+            assert (function, result, died) == (function, error, 2)
         eventually(partial(is_named, actor, last_record), True)
 
 

@@ -31,7 +31,7 @@ final class EndpointCalls: Sendable {
     }
 
     /// How many token hosts the current request has crashed.
-    var crashes: Int { CrashedHosts.current?.count ?? 0 }
+    private var crashes: Int { CrashedHosts.current?.count ?? 0 }
 
     private func noteCrash(on route: RouteName) {
         CrashedHosts.current?.insert(route: "\(route)")
@@ -242,8 +242,10 @@ final class EndpointCalls: Sendable {
             while let position = call.way.flights.firstIndex(where: { $0.flight.isOver }) {
                 read(position, of: &call, in: view)
             }
-            if call.answers.isEmpty { finish(&call, in: view) }
-            outcomes.append(call.answers.isEmpty ? nil : await complete(&call, in: view))
+            // After a crash the call goes on here, because a new one would be sent to two further HSMs at once.
+            let goesOn = !call.answers.isEmpty || crashes > 0
+            if !goesOn { finish(&call, in: view) }
+            outcomes.append(goesOn ? await complete(&call, in: view) : nil)
         }
         return outcomes
     }

@@ -169,8 +169,7 @@ struct KeyUse: ServicePart {
                 // A failed group is first repeated as one operation. Its items, repeated in parallel below, would
                 // reach many token hosts before a second crash is known. Half of the time is kept for them.
                 let half = (end - Clock.moment.now) / 2
-                if outcome == nil, group.places.count > 1 || handle.calls.crashes > 0, half >= Self.leastTime
-                {
+                if outcome == nil, group.places.count > 1, half >= Self.leastTime {
                     outcome = await handle.calls.perform(
                         in: view, eligible: group.part.eligible, within: half, check: group.part.check,
                         group.part.operation)

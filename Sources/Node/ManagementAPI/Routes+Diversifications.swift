@@ -56,8 +56,9 @@ extension Routes {
         to items: [Result<DiversifyKey, ManagementError>], until end: ContinuousClock.Instant
     ) async -> [DiversifiedItem] {
         // The parts run on all HSMs at once. If the list's kind of item crashes the module, they would crash every
-        // token host before the first crash is known, so one item goes ahead.
-        let first = await answers(to: items.prefix(1), until: end)
+        // token host before the first crash is known, so one item goes ahead. Half of the time is kept for the others.
+        let kept = items.count > 1 ? (end - .now) / 2 : .zero
+        let first = await answers(to: items.prefix(1), until: end - kept)
         return await withTaskGroup(of: (Int, [DiversifiedItem]).self) { group in
             var answers = [0: first]
             for start in stride(from: 1, to: items.count, by: Self.together) {

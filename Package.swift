@@ -244,7 +244,9 @@ let package = Package(
             dependencies: [
                 "ApplicationLink", "CCryptoki", "ClusterModel", "Failover", "OperationWire", "RingLink",
                 "TransportSecurity",
-            ], path: "Sources/Clients/PKCS11Provider"),
+            ], path: "Sources/Clients/PKCS11Provider",
+            // A name lookup may still be running when the application unloads the library.
+            linkerSettings: [.unsafeFlags(["-Xlinker", "-znodelete"])]),
         .executableTarget(
             name: "hsmclusterd",
             dependencies: [

@@ -33,7 +33,10 @@ public func cCloseSession(_ session: CK_SESSION_HANDLE) -> CK_RV {
 @c(C_CloseAllSessions)
 public func cCloseAllSessions(_ slotId: CK_SLOT_ID) -> CK_RV {
     call { library throws(Refusal) in
-        guard let opened = library.existingLibrary(of: slotId) else { return try library.checkSlot(slotId) }
+        guard let opened = library.existingLibrary(of: slotId) else {
+            try library.checkSlot(slotId)
+            return
+        }
         opened.closeAllSessions(tellHosts: true)
     }
 }

@@ -43,8 +43,11 @@ func input(_ start: BytePointer, _ count: CK_ULONG) throws(Refusal) -> UnsafeBuf
 @c(C_Initialize)
 public func cInitialize(_ initArgs: UnsafeMutableRawPointer?) -> CK_RV {
     do throws(Refusal) {
-        try checkInitializeArguments(initArgs?.assumingMemoryBound(to: CK_C_INITIALIZE_ARGS.self))
-        try initializeWithConfiguration()
+        let arguments = initArgs?.assumingMemoryBound(to: CK_C_INITIALIZE_ARGS.self)
+        try checkInitializeArguments(arguments)
+        let flags = arguments?.pointee.flags ?? 0
+        try initializeWithConfiguration(
+            mayStartThreads: flags & CK_FLAGS(CKF_LIBRARY_CANT_CREATE_OS_THREADS) == 0)
         return CKR_OK
     } catch { return error.code }
 }

@@ -4,7 +4,7 @@ package import OperationWire
 
 // The seam between the C functions and whatever carries their requests: shared-memory rings to the token
 // hosts of this machine, a TLS connection to a node, or a fake in tests. Calls run on the application's
-// threads: nothing here may start a thread of its own.
+// threads. Only name lookups have threads of their own (`NodeName`).
 
 /// A request that was sent and whose reply is awaited.
 package protocol PendingReply: AnyObject, Sendable {}

@@ -47,21 +47,20 @@ extension Library {
 
     func slotInfo(_ slot: CK_SLOT_ID, _ info: UnsafeMutablePointer<CK_SLOT_INFO>?) throws(Refusal) {
         guard let info else { throw .arguments }
-        try checkSlot(slot)
+        let isPresent = try checkSlot(slot) != nil
         var filled = CK_SLOT_INFO()
         pad(
             slot == ProviderLimits.slot ? "HSMCluster" : "HSMCluster slot \(slot)",
             into: &filled.slotDescription)
         pad("HSMCluster", into: &filled.manufacturerID)
         filled.flags = CK_FLAGS(CKF_REMOVABLE_DEVICE)
-        if directories.view() != nil { filled.flags |= CK_FLAGS(CKF_TOKEN_PRESENT) }
+        if isPresent { filled.flags |= CK_FLAGS(CKF_TOKEN_PRESENT) }
         info.pointee = filled
     }
 
     func tokenInfo(_ slot: CK_SLOT_ID, _ info: UnsafeMutablePointer<CK_TOKEN_INFO>?) throws(Refusal) {
         guard let info else { throw .arguments }
-        try checkSlot(slot)
-        let directory = try anyView().directory
+        let directory = try tokenView(slot).directory
         var filled = CK_TOKEN_INFO()
         let (entry, sessions) = (
             directory.slot(SlotNumber(clamping: slot)), existingLibrary(of: slot)?.sessions.all() ?? []
@@ -92,8 +91,7 @@ extension Library {
         _ count: UnsafeMutablePointer<CK_ULONG>?
     ) throws(Refusal) {
         guard let count else { throw .arguments }
-        try checkSlot(slot)
-        let mechanisms = try anyView().usableMechanisms
+        let mechanisms = try tokenView(slot).usableMechanisms
         let room = count.pointee
         count.pointee = CK_ULONG(mechanisms.count)
         guard let list else { return }
@@ -107,8 +105,7 @@ extension Library {
         _ slot: CK_SLOT_ID, _ type: CK_MECHANISM_TYPE, _ info: UnsafeMutablePointer<CK_MECHANISM_INFO>?
     ) throws(Refusal) {
         guard let info else { throw .arguments }
-        try checkSlot(slot)
-        guard let mechanism = try anyView().mechanism(UInt64(type)) else {
+        guard let mechanism = try tokenView(slot).mechanism(UInt64(type)) else {
             throw Refusal(CKR_MECHANISM_INVALID)
         }
         info.pointee = CK_MECHANISM_INFO(

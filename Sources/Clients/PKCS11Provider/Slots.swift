@@ -49,18 +49,28 @@ extension Library {
         return library
     }
 
-    func checkSlot(_ id: CK_SLOT_ID) throws(Refusal) {
-        func exists() -> Bool { directories.view()?.directory.slot(SlotNumber(clamping: id)) != nil }
-        if id == ProviderLimits.slot || exists() { return }
-        guard id > ProviderLimits.slot, id <= CK_SLOT_ID(PartitionLimits.lastSlot) else {
+    /// The directory that describes the slot's token. Nil if the token is absent, which includes that no node can say
+    /// whether the partition exists: applications wait for an absent token, but give up on an invalid slot.
+    @discardableResult func checkSlot(_ id: CK_SLOT_ID) throws(Refusal) -> DirectoryView? {
+        guard id >= ProviderLimits.slot, id <= CK_SLOT_ID(PartitionLimits.lastSlot) else {
             throw Refusal(CKR_SLOT_ID_INVALID)
         }
-        // The partition may be newer than this process's directory.
-        if let view = directories.view() {
-            _ = network.synchronize(
-                until: network.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
+        func hasSlot(_ view: DirectoryView) -> Bool {
+            id == ProviderLimits.slot || view.directory.slot(SlotNumber(clamping: id)) != nil
         }
-        guard exists() else { throw Refusal(CKR_SLOT_ID_INVALID) }
+        guard let known = directories.view() else { return nil }
+        if hasSlot(known) { return known }
+        // The partition may be newer than this process's directory.
+        let isCurrent = network.synchronize(
+            until: network.now() + .milliseconds(Int64(known.directory.deadlineMilliseconds)))
+        if let view = directories.view(), hasSlot(view) { return view }
+        guard isCurrent else { return nil }
+        throw Refusal(CKR_SLOT_ID_INVALID)
+    }
+
+    func tokenView(_ id: CK_SLOT_ID) throws(Refusal) -> DirectoryView {
+        guard let view = try checkSlot(id) else { throw Refusal(CKR_TOKEN_NOT_PRESENT) }
+        return view
     }
 
     func slotIDs(tokenPresent: Bool) -> [CK_SLOT_ID] {

@@ -62,6 +62,8 @@ package enum NodeLinkLimits {
     static let sliceNanoseconds: Int64 = 50_000_000
     /// The same while the socket is full.
     static let roomNanoseconds: Int64 = 1_000_000
+    /// The shortest pause between two lookups of a node's name, in nanoseconds.
+    static let lookupPause: Int64 = 1_000_000_000
     /// The longest pause between attempts while no node is connected, in nanoseconds.
     static let urgentPause: Int64 = 250_000_000
 }

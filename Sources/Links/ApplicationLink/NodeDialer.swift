@@ -4,55 +4,53 @@ import TransportSecurity
 // A link is either TLS to a configured node or the Unix socket of this machine's node. Only dialing differs.
 
 /// How a link connects to its node and authenticates it.
-struct NodeDialer: Sendable {
-    /// For messages.
-    let name: String
-    private let host: String
-    private let candidates: [SocketAddress]
-    /// Nil for the Unix socket of this machine's node.
-    private let identity: ClientIdentity?
+enum NodeDialer: Sendable {
+    case local(SocketAddress)
+    case remote(NodeName, ClientIdentity)
 
     private static let options = SocketOptions(
         keepaliveIdleSeconds: 20, keepaliveIntervalSeconds: 5, keepaliveProbes: 3,
         userTimeoutMilliseconds: 10_000)
 
-    /// Resolves the node's name, which may block if it is not numeric.
-    init(_ node: NodeAddress, _ identity: ClientIdentity) {
-        let numeric = SystemCalls.numericAddresses(host: node.host, port: node.port)
-        candidates =
-            numeric.isEmpty
-            ? SystemCalls.addresses(host: node.host, port: node.port, passive: false) : numeric
-        name = node.description
-        host = node.host
-        self.identity = identity
-    }
+    /// For messages.
+    var name: String { nodeName?.node.description ?? "the local node" }
+    var isLocal: Bool { nodeName == nil }
 
-    init(local address: SocketAddress) {
-        name = "the local node"
-        host = ""
-        candidates = [address]
-        identity = nil
+    var nodeName: NodeName? {
+        guard case .remote(let name, _) = self else { return nil }
+        return name
     }
-
-    var isLocal: Bool { identity == nil }
 
     /// Starts to connect. Successive attempts use the node's addresses in turn.
-    func connect(attempt: Int) throws(LinkFailure) -> Int32 {
-        guard !candidates.isEmpty else { throw .addressUnresolvable(host: host) }
-        switch SystemCalls.beginConnect(to: candidates[attempt % candidates.count], options: Self.options) {
-        case .success(let socket): return socket
+    func connect(attempt: Int) throws(LinkFailure) -> (socket: Int32, address: SocketAddress) {
+        let address: SocketAddress
+        switch self {
+        case .local(let path): address = path
+        case .remote(let name, _):
+            let candidates = name.addresses
+            name.refresh()
+            guard !candidates.isEmpty else { throw .addressUnresolvable(host: name.node.host) }
+            address = candidates[attempt % candidates.count]
+        }
+        switch SystemCalls.beginConnect(to: address, options: Self.options) {
+        case .success(let socket): return (socket, address)
         case .failure(let problem): throw .connectFailed(errno: problem.number)
         }
     }
 
+    /// The node's name no longer resolves to this address.
+    func hasMoved(from address: SocketAddress) -> Bool {
+        nodeName?.addresses.contains { $0.bytes == address.bytes } == false
+    }
+
     /// The stream owns the socket, also if this throws.
     func stream(on socket: Int32) throws(LinkFailure) -> SecureStream {
-        guard let identity else { return SecureStream(unixSocket: socket) }
+        guard case .remote(_, let identity) = self else { return SecureStream(unixSocket: socket) }
         return try SecureStream(socket: socket, context: identity.latestContext(), role: .client)
     }
 
     func authenticate(_ stream: SecureStream) throws(LinkFailure) {
-        guard let identity else { return }
+        guard case .remote(_, let identity) = self else { return }
         guard case .node = try stream.peerName(in: identity.name.clusterName) else {
             throw .nodeIdentityMissing
         }

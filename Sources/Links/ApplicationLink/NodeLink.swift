@@ -12,7 +12,7 @@ import TransportSecurity
 final class NodeLink: Sendable {
     enum Phase {
         case down(since: Int64)
-        case connecting(Int32, until: Int64)
+        case connecting(Int32, to: SocketAddress, until: Int64)
         case greeting(SecureStream, until: Int64)
         case up(SecureStream)
     }
@@ -123,25 +123,34 @@ final class NodeLink: Sendable {
             do throws(LinkFailure) {
                 if case .down(let since) = state.phase {
                     let pause = isUrgent ? min(state.pause, NodeLinkLimits.urgentPause) : state.pause
-                    guard connects, now - since >= pause, !state.isClosed else { return }
-                    state.dialedAt = now
-                    defer { state.turn += 1 }
-                    state.phase = .connecting(
-                        try dialer.connect(attempt: state.turn), until: now + NodeLinkLimits.setupNanoseconds)
+                    guard connects, now - since >= pause, !state.isClosed, dialer.nodeName?.isPending != true
+                    else { return }
+                    try dial(&state, now)
                 }
                 try advance(&state, now)
             } catch { fail(&state, error, now) }
         }
     }
 
+    private func dial(_ state: inout State, _ now: Int64) throws(LinkFailure) {
+        state.dialedAt = now
+        defer { state.turn += 1 }
+        let (socket, address) = try dialer.connect(attempt: state.turn)
+        state.phase = .connecting(socket, to: address, until: now + NodeLinkLimits.setupNanoseconds)
+    }
+
     private func advance(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         switch state.phase {
         case .down, .up: break
-        case .connecting(let socket, let until):
+        case .connecting(let socket, let address, let until):
             var entry = pollfd(fd: socket, events: Int16(POLLOUT), revents: 0)
             guard poll(&entry, 1, 0) > 0 else {
                 if now >= until { throw .connectTimedOut }
-                return
+                // A former address is often silent, and its timeout would use up a caller's deadline.
+                guard dialer.hasMoved(from: address) else { return }
+                Glibc.close(socket)
+                state.phase = .down(since: now)
+                return try dial(&state, now)
             }
             let problem = SystemCalls.pendingError(of: socket)
             guard problem == 0 else { throw .connectFailed(errno: problem) }
@@ -259,7 +268,7 @@ final class NodeLink: Sendable {
         scheduleRetry(&state, failure, now)
         switch state.phase {
         case .down: break
-        case .connecting(let socket, _): Glibc.close(socket)
+        case .connecting(let socket, _, _): Glibc.close(socket)
         case .greeting(let stream, _), .up(let stream):
             if state.isReading || state.isWriting {
                 stream.shutDown()

@@ -45,6 +45,7 @@ extension NodeLinks {
                 }
                 unasked.removeAll { $0 === link }
             }
+            if !hasLocalNode { resolveDeferredNames() }
             let mayStop = hasLocalNode || result == .unconfirmed
             if mayStop, !calls.contains(where: { $0.link.isExpected || $0.call.isOver }),
                 !unasked.contains(where: { $0.isExpected })

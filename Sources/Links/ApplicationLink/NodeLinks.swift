@@ -58,21 +58,10 @@ package final class NodeLinks: Sendable {
     private static let settleNanoseconds: Int64 = 50_000_000
     static let pollMicroseconds: UInt32 = 200
 
-    /// Reads the application's certificate and resolves the nodes' names. Does not connect.
+    /// Does not connect.
     /// - Parameter local: The Unix socket of this machine's node.
-    /// - Throws: what is wrong with a file.
-    package init(_ configuration: NodeLinkConfiguration?, local: SocketAddress? = nil)
-        throws(TransportSetupError)
-    {
-        var dialers: [NodeDialer] = local.map { [NodeDialer(local: $0)] } ?? []
-        if let configuration {
-            GuestOpenSSL.prepare()
-            let identity = try ClientIdentity(configuration.identity)
-            // Shuffled, because the order decides which of two equal nodes relays or confirms a search.
-            dialers += configuration.nodes.prefix(NodeLinkLimits.nodes).shuffled().map {
-                NodeDialer($0, identity)
-            }
-        }
+    package init(_ remote: RemoteNodes?, local: SocketAddress? = nil) {
+        let dialers: [NodeDialer] = (local.map { [.local($0)] } ?? []) + (remote?.dialers ?? [])
         var generator = SystemRandomNumberGenerator()
         let secret = GatewayClient.secret(using: &generator)
         links = dialers.map { NodeLink($0, secret: secret) }
@@ -90,6 +79,12 @@ package final class NodeLinks: Sendable {
         let isUrgent = isExpedited.exchange(false, ordering: .relaxed) || !isReady
         for link in links { link.step(connects: true, isUrgent: isUrgent) }
         reportFailovers(now)
+        resolveDeferredNames()
+    }
+
+    /// Without threads, a lookup blocks its caller, so it waits until there is no working link to use instead.
+    func resolveDeferredNames() {
+        for link in links where !isReady { link.dialer.nodeName?.resolveIfDeferred() }
     }
 
     /// Makes the next step shorten the backoff of links that are down, although another link is up.

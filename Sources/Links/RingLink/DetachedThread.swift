@@ -10,7 +10,14 @@ package enum DetachedThread {
     }
 
     /// Starts a thread that runs `body` and ends. Returns 0, or why it cannot be started, as an errno.
-    package static func start(_ body: @escaping @Sendable () -> Void) -> Int32 {
+    /// - Parameter blockingSignals: For a thread in an application's process, whose signals are not meant for it.
+    package static func start(blockingSignals: Bool = false, _ body: @escaping @Sendable () -> Void) -> Int32
+    {
+        // A new thread inherits the mask of its creator.
+        var (blocked, previous) = (sigset_t(), sigset_t())
+        if blockingSignals { sigfillset(&blocked) }
+        pthread_sigmask(SIG_BLOCK, &blocked, &previous)
+        defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }
         let box = Unmanaged.passRetained(Body(body))
         var thread = pthread_t()
         let result = pthread_create(

@@ -7,6 +7,7 @@
 #include <mstcpip.h>
 #include <ntsecapi.h>
 #include <openssl/crypto.h>
+#include <process.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -46,6 +47,13 @@ void CSharedMemory_futex_wait(void *word, uint32_t expected, int64_t nanoseconds
     WaitOnAddress(word, &expected, sizeof expected, (DWORD)((nanoseconds + 999999) / 1000000));
 }
 void CSharedMemory_futex_wake(void *word) { WakeByAddressAll(word); }
+
+int32_t HSMCluster_start_thread(uint32_t (*body)(void *), void *argument) {
+    uintptr_t thread = _beginthreadex(NULL, 0, body, argument, 0, NULL);
+    if (thread == 0) return ERROR_MAX_THRDS_REACHED;
+    CloseHandle((HANDLE)thread);
+    return 0;
+}
 
 void *HSMCluster_make_lock(void) {
     SRWLOCK *lock = malloc(sizeof *lock);

@@ -161,7 +161,8 @@ final class GatewayStage {
     ) throws -> NodeLinks {
         let nodes = (some ?? gateways).compactMap { NodeAddress("127.0.0.1:\($0.port)") }
         return try NodeLinks(
-            NodeLinkConfiguration(nodes: nodes, identity: try identity ?? authority.client("payments")))
+            RemoteNodes(
+                NodeLinkConfiguration(nodes: nodes, identity: identity ?? authority.client("payments"))))
     }
 }
 

@@ -176,7 +176,7 @@ import TransportSecurity
         let mute = try MuteNode(stage.authority)
         let nodes = [mute.port, stage.gateways[0].port].compactMap { NodeAddress("127.0.0.1:\($0)") }
         let links = try NodeLinks(
-            NodeLinkConfiguration(nodes: nodes, identity: try stage.authority.client("payments")))
+            RemoteNodes(NodeLinkConfiguration(nodes: nodes, identity: stage.authority.client("payments"))))
         defer { links.close() }
         #expect(
             eventually {

@@ -33,7 +33,7 @@ extension GatewayTests {
     @Test func aLocalApplicationIsRelayedWithoutACertificate() throws {
         let stage = try GatewayStage(nodes: 2)
         // The stage's nodes share a run directory; the socket is that of the last one.
-        let links = try NodeLinks(nil, local: SocketAddress(path: stage.folder + "/gateway"))
+        let links = NodeLinks(nil, local: SocketAddress(path: stage.folder + "/gateway"))
         defer { links.close() }
         #expect(links.finds("hsm-1@1"))
         #expect(try links.persist("hsm-1@1", [Order.echo, 5]) == .reply([Order.echo, 5]))

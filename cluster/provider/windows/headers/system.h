@@ -67,6 +67,9 @@ void HSMCluster_log(const char *line);
 // The system's words for an error. Returns their length.
 int32_t HSMCluster_text(int32_t error, char *text, int32_t room);
 
+// Starts a thread that nobody joins. Returns 0, or the error.
+int32_t HSMCluster_start_thread(uint32_t (*body)(void *), void *argument);
+
 // Locks.
 void *HSMCluster_make_lock(void);
 void HSMCluster_free_lock(void *lock);

@@ -1,6 +1,6 @@
 // Sources/Links/RingLink/DetachedThread.swift for Windows, which has no signals to block.
 
-import Glibc
+internal import Glibc
 
 package enum DetachedThread {
     private final class Body {

@@ -94,6 +94,19 @@ package enum SystemFile {
         if durably { try syncDirectory(of: path) }
     }
 
+    /// Nil when there is no such file.
+    package static func length(of path: String) -> Int? {
+        var status = stat()
+        return stat(path, &status) == 0 ? Int(status.st_size) : nil
+    }
+
+    /// Creates the file if necessary. No space is allocated for its content.
+    package static func setLength(of path: String, to length: Int) throws(SystemCallError) {
+        let descriptor = try open(path, O_WRONLY | O_CREAT | O_NOFOLLOW)
+        defer { close(descriptor) }
+        guard ftruncate(descriptor, off_t(length)) == 0 else { throw SystemCallError("ftruncate") }
+    }
+
     /// What tells one content of a file from another without reading it: device, inode, size, time of the
     /// last modification. Nil when there is no such file.
     package static func fingerprint(_ path: String) -> [UInt64]? {

@@ -164,7 +164,10 @@ extension TokenHostConfiguration {
     /// - Throws: `TokenHostConfigurationError` when the file can't be written.
     package func write(toFile path: String) throws {
         do {
-            try SystemFile.replace(path, with: [try encoded()])
+            let bytes = try encoded()
+            // A node must be able to start on a full disk.
+            guard bytes != (try? SystemFile.read(path, bound: bytes.count)) else { return }
+            try SystemFile.replace(path, with: [bytes])
         } catch let error as SystemCallError {
             throw TokenHostConfigurationError("cannot write \(path): \(error)")
         }

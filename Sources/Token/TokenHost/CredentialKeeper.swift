@@ -76,7 +76,7 @@ struct CredentialKeeper {
         record.state = accepted == nil ? .untried : .accepted
         let earlier = record.attempting.map { $0.hash == hash ? $0.count : 0 } ?? 0
         record.attempting = CredentialRecord.Attempt(hash: hash, count: earlier + 1)
-        try file.save(record)
+        if accepted == nil { try file.save(record) } else { note(attempts: earlier + 1) }
         try send(pin, hash, record, attempt)
     }
 
@@ -112,14 +112,18 @@ struct CredentialKeeper {
         var record = before
         do throws(EndpointFailure) {
             try attempt(pin)
+            if before.accepted == hash { note(attempts: 0) }
             record.accept(hash)
         } catch {
             guard meaning.isRejectedPIN(error) else {
                 // Not the PIN's fault: everything as before.
+                if before.accepted == hash { note(attempts: 0) }
                 record.attempting = nil
                 saveOutcome(record)
                 throw error
             }
+            // This counts as a rejection after a restart, even if the record cannot be saved.
+            if before.accepted == hash { note(attempts: CredentialRecord.interruptionBound) }
             record.reject(hash)
             rejectedHere.append(hash)
             saveOutcome(record)
@@ -128,6 +132,15 @@ struct CredentialKeeper {
                 detail: "the token rejected the PIN in \(reader.name): \(error.detail)")
         }
         saveOutcome(record)
+    }
+
+    /// A failure does not prevent the login: this process and its node still remember a rejection.
+    private func note(attempts count: Int) {
+        do throws(SystemCallError) {
+            try file.note(attempts: count)
+        } catch {
+            log.line("the login attempt isn't recorded: \(error)")
+        }
     }
 
     /// The attempt itself is on the disk already; losing its outcome errs on the safe side after a restart.

@@ -7,6 +7,9 @@ import WireFormat
 // token hears of it. If no outcome follows, the process died in between, and nobody knows whether the token
 // counted a wrong try. Then a PIN that was never accepted counts as rejected; one that had been accepted may
 // be tried again a few times in a row, because it is most likely right.
+//
+// Attempts with the accepted PIN are counted in the length of a second file, which has no content. That needs neither
+// free space nor a sync, so a full or stalled disk does not keep a token host from logging in again.
 
 /// The content of the credential record file.
 struct CredentialRecord: Hashable, Sendable, Codable {
@@ -69,6 +72,7 @@ struct CredentialRecord: Hashable, Sendable, Codable {
 struct CredentialRecordFile: Sendable {
     /// The file's path.
     let path: String
+    private var attemptsPath: String { path + ".attempts" }
 
     /// The record; an empty one when there is no file.
     /// - Throws: `.credentialRejected` when there is a file that can't be understood: it may say that the PIN
@@ -76,7 +80,12 @@ struct CredentialRecordFile: Sendable {
     func load() throws(EndpointFailure) -> CredentialRecord {
         do {
             let bytes = try SystemFile.read(path, bound: CredentialRecord.fileBytes)
-            return try CBORDecoder.decode(CredentialRecord.self, from: bytes)
+            var record = try CBORDecoder.decode(CredentialRecord.self, from: bytes)
+            let count = Int(clamping: SystemFile.length(of: attemptsPath) ?? 0)
+            if count > 0, let hash = record.accepted, record.attempting?.hash ?? hash == hash {
+                record.attempting = CredentialRecord.Attempt(hash: hash, count: count)
+            }
+            return record
         } catch let error as SystemCallError where error.isNoSuchFile {
             return CredentialRecord()
         } catch {
@@ -91,7 +100,11 @@ struct CredentialRecordFile: Sendable {
     /// - Throws: `.pinUnavailable` when that failed.
     func save(_ record: CredentialRecord) throws(EndpointFailure) {
         do {
-            try SystemFile.replace(path, with: [try CBOREncoder.encode(record)], durably: true)
+            let (bytes, stored) = (
+                try CBOREncoder.encode(record), try? SystemFile.read(path, bound: CredentialRecord.fileBytes)
+            )
+            if bytes != stored { try SystemFile.replace(path, with: [bytes], durably: true) }
+            try SystemFile.remove(attemptsPath, durably: false)
         } catch {
             throw EndpointFailure(
                 .pinUnavailable,
@@ -99,9 +112,16 @@ struct CredentialRecordFile: Sendable {
         }
     }
 
+    /// Notes how many attempts in a row with the accepted PIN have no outcome. The note survives the process, but not
+    /// necessarily a power cut.
+    func note(attempts count: Int) throws(SystemCallError) {
+        try SystemFile.setLength(of: attemptsPath, to: count)
+    }
+
     /// Removes the record.
     func remove() throws(EndpointFailure) {
         do {
+            try SystemFile.remove(attemptsPath, durably: false)
             try SystemFile.remove(path, durably: true)
         } catch {
             throw EndpointFailure(.pinUnavailable, detail: "cannot remove \(path): \(error)")

@@ -168,6 +168,36 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         #expect(vault.sent == ["1", "1"])
     }
 
+    @Test func whileTheRecordCannotBeWrittenOnlyTheAcceptedPINIsSent() throws {
+        let vault = try Vault()
+        try vault.write("1234")
+        var keeper = vault.keeper()
+        #expect(vault.logIn(&keeper) == nil)
+        try FileManager.default.createDirectory(
+            atPath: vault.folder + "/record.new", withIntermediateDirectories: false)
+        #expect(vault.logIn(&keeper) == nil)
+        try vault.write("56789")
+        #expect(vault.logIn(&keeper)?.kind == .pinUnavailable)
+        try vault.write("1234")
+        #expect(vault.logIn(&keeper, outcome: wrong)?.kind == .credentialRejected)
+        var restarted = vault.keeper()
+        #expect(vault.logIn(&restarted) != nil)
+        #expect(vault.sent == ["1234", "1234", "1234"])
+    }
+
+    @Test func anAttemptWithTheAcceptedPINIsCountedWithoutRewritingTheRecord() throws {
+        let vault = try Vault()
+        try vault.write("1234")
+        var keeper = vault.keeper()
+        #expect(vault.logIn(&keeper) == nil)
+        let before = SystemFile.fingerprint(vault.file.path)
+        var during: CredentialRecord?
+        try keeper.logIn(onlyAccepted: true) { _ throws(EndpointFailure) in during = try vault.file.load() }
+        #expect(during?.attempting?.count == 1)
+        #expect(try vault.file.load().attempting == nil)
+        #expect(SystemFile.fingerprint(vault.file.path) == before)
+    }
+
     @Test func deviceTroubleChangesNothing() throws {
         let vault = try Vault()
         try vault.write("1")

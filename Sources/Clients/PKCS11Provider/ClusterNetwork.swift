@@ -45,6 +45,12 @@ final class ClusterNetwork: HostNetwork {
         var remote: (version: UInt64, directory: Directory?) = (0, nil)
         var newest: NewestDirectory
         var routes: [RouteName: Route] = [:]
+
+        /// This machine's directory, unless its node has obsolete state: its token hosts must not be used then.
+        var own: Directory? {
+            guard let lineage = local.directory?.lineage else { return local.directory }
+            return lineage < newest.directory?.lineage ?? 0 ? nil : local.directory
+        }
     }
 
     private let local: LocalNetwork
@@ -75,15 +81,16 @@ final class ClusterNetwork: HostNetwork {
         self.links = links
         self.site = site
         known = Mutex(Known(newest: NewestDirectory(inherited)))
+        links.use(lineage: inherited?.lineage)
     }
 
-    var localNode: UInt64? { known.withLock { $0.local.directory?.topology?.publisher } }
+    var localNode: UInt64? { known.withLock { $0.own?.topology?.publisher } }
 
     func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
         known.withLock { known -> Route in
             if let present = known.routes[route.name], present.site == route.site { return present }
             let made = Route(route)
-            locate(made, known.local.directory)
+            locate(made, known.own)
             known.routes[route.name] = made
             return made
         }
@@ -112,7 +119,9 @@ final class ClusterNetwork: HostNetwork {
         let path = links.path(to: route.name)
         return RouteCondition(
             isReady: path?.isReady ?? false, outstanding: path?.outstanding ?? 0,
-            distance: .init(isRelayed: path?.isRelayed ?? true, from: location.ownSite, to: route.site))
+            distance: path?.isHealthy == false
+                ? .lastResort
+                : .init(isRelayed: path?.isRelayed ?? true, from: location.ownSite, to: route.site))
     }
 
     func retain(_ route: any HostRoute) {
@@ -240,14 +249,15 @@ final class ClusterNetwork: HostNetwork {
             if known.local.epoch != epoch {
                 // One that cannot be read leaves the last one.
                 known.local = (epoch, local.directory() ?? known.local.directory)
-                hasLocal.store(known.local.directory != nil, ordering: .relaxed)
-                for route in known.routes.values { locate(route, known.local.directory) }
             }
             if known.remote.version != version {
                 known.remote = (version, links.directory.flatMap { try? Directory(decoding: $0) })
             }
             known.newest.consider(
                 local: known.local.directory, remote: known.remote.directory, at: local.now())
+            links.use(lineage: known.newest.directory?.lineage)
+            hasLocal.store(known.own != nil, ordering: .relaxed)
+            for route in known.routes.values { locate(route, known.own) }
             newest.store(known.newest.version, ordering: .releasing)
             seenEpoch.store(epoch, ordering: .releasing)
             seenVersion.store(version, ordering: .releasing)

@@ -192,8 +192,11 @@ final class DirectoryKeeper: Sendable {
             state.objects = nil
             return true
         }
+        let hasNewLineage = state.view?.directory.lineage.map { $0 != directory.lineage ?? $0 } ?? false
+        // The index of a list from another lineage says nothing about its age.
+        if hasNewLineage { state.objects?.header.applied = 0 }
         // When the first partition is created, running applications keep their keys until they have read the list.
-        if let last = state.view?.directory, last.slot(slot) == nil, !last.keys.isEmpty {
+        if !hasNewLineage, let last = state.view?.directory, last.slot(slot) == nil, !last.keys.isEmpty {
             state.objects = ObjectList(
                 header: .init(digest: 0, applied: Directory.applied(in: last.epoch)), content: last)
         }

@@ -3,7 +3,8 @@ internal import OperationWire
 
 // An application may see two directories: the one that its machine's node has published, and that of the node in use.
 // Either may be behind, or its node be gone, so the one that knows more of the log counts, and nobody goes back: a key
-// that the application has just made would be gone.
+// that the application has just made would be gone. After a forced recovery or a restore, the higher lineage counts,
+// however short its log is.
 
 /// The directory that an application works with.
 struct NewestDirectory {
@@ -25,6 +26,8 @@ struct NewestDirectory {
     /// Looks at what there is now. Of two that know the same, this machine's is used.
     mutating func consider(local: Directory?, remote: Directory?, at now: Instant) {
         guard var candidate = Self.newer(local, remote) else { return }
+        let isOlder = directory.map(candidate.precedes) ?? false
+        let lineage = candidate.lineage
         // During an upgrade only some nodes publish a topology. Route names must not change back and forth, and an
         // older local node does not say which of the routes are its own.
         if let local {
@@ -34,7 +37,8 @@ struct NewestDirectory {
         {
             candidate.topology = directory?.topology
         }
-        guard let directory, candidate.applied < directory.applied else { return take(candidate) }
+        candidate.topology?.lineage = lineage
+        guard isOlder else { return take(candidate) }
         // A node that is cut off learns nothing, and one that lags has soon caught up. Who does neither belongs to a
         // cluster that was set up anew from a backup.
         guard let older else { return self.older = (candidate.applied, now) }
@@ -50,10 +54,18 @@ struct NewestDirectory {
 
     private static func newer(_ local: Directory?, _ remote: Directory?) -> Directory? {
         guard let local, let remote else { return local ?? remote }
-        return remote.applied > local.applied ? remote : local
+        return local.precedes(remote) ? remote : local
     }
 }
 
 extension Directory {
     fileprivate var applied: UInt64 { Self.applied(in: epoch) }
+
+    /// Nil if its node runs an earlier version.
+    var lineage: UInt64? { topology?.lineage }
+
+    fileprivate func precedes(_ other: Directory) -> Bool {
+        if let lineage, let theirs = other.lineage, lineage != theirs { return lineage < theirs }
+        return applied < other.applied
+    }
 }

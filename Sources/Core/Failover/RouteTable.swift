@@ -9,6 +9,8 @@ package struct RouteCondition: Hashable, Sendable {
     /// The length of the path to a token host, shortest first.
     package enum Distance: Int, Hashable, Sendable {
         case sharedMemory, direct, relayed, directToOtherSite, relayedToOtherSite
+        /// The token host's node is unhealthy, so its keys and permissions may be out of date.
+        case lastResort
 
         /// A caller or a node without a site counts as near.
         package init(isRelayed: Bool, from site: String, to other: String) {
@@ -136,7 +138,7 @@ package struct RouteTable: Sendable {
     /// turn, because each token host needs its own login and its own copy of the caller's session objects.
     package func update(_ conditionOf: (Int) -> RouteCondition) {
         for positions in byEndpoint {
-            var ready = InlineArray<5, Int>(repeating: 0)
+            var ready = InlineArray<6, Int>(repeating: 0)
             for position in positions {
                 let condition = conditionOf(position)
                 let distance = condition.distance.rawValue

@@ -37,6 +37,13 @@ extension NodeStatus: DocumentedType {
         .member(
             "state", "The liveness. Newer nodes may return other values.",
             .examples(["alive", "suspect", "dead", "unknown"])),
+        .member(
+            "health",
+            "Whether it can do its job; absent if it is unreachable. Newer nodes may return other values.",
+            .examples([
+                "healthy", "lagging", "no quorum", "disk stalled", "disk full", "removed", "halted",
+                "obsolete",
+            ])),
         .member("address", "The peer address, as host:port."),
         .member("isLocal", "Whether it is the responding node."),
         .member("api", "The URL of its API."),

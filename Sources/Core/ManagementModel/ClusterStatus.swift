@@ -186,6 +186,8 @@ package struct NodeStatus: Hashable, Sendable, Codable {
     package var site: String?
     /// True for a node that opens no HSM; otherwise nil.
     package var witness: Bool?
+    /// What the node reports about itself; nil if it is unreachable or runs an earlier version.
+    package var health: String?
 
     package init(
         id: NodeID, role: NodeRole, state: MemberState, address: String, api: String? = nil,

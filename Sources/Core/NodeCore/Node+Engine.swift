@@ -10,7 +10,7 @@ extension Node {
 
     /// How many voters, this node included, can be reached now.
     package var reachableVoters: Int {
-        voters.filter { $0 == settings.id || linkedPeers.contains($0) }.count
+        voters.filter { $0 == settings.id || isReachable(peer: $0) }.count
     }
 
     /// True when enough voters for changes can be reached.
@@ -27,6 +27,7 @@ extension Node {
 
     mutating func linkChanged(_ peer: NodeID, _ isUp: Bool) {
         if isUp { linkedPeers.insert(peer) } else { linkedPeers.remove(peer) }
+        if isUp { monitor.heard(peer) }
         ask(.linkChanged(peer, isUp: isUp))
         relayLinkChanged(peer, isUp: isUp)
         if !isUp { rerouteRequests(sentTo: peer) }

@@ -13,6 +13,7 @@ package struct ControlPlaneReport: Hashable, Sendable, Codable {
     package var appliedIndex: LogIndex
     /// Whether the node knows a leader.
     package var isFollowing: Bool
+    /// Whether its disk is full or stalled.
     package var isFull: Bool
     package var target: MigrationTarget?
 }
@@ -89,7 +90,7 @@ extension Node {
         ControlPlaneReport(
             controlPlane: log.lastIndex == .zero ? nil : controlPlane, lineage: lineage,
             appliedIndex: appliedIndex,
-            isFollowing: log.leader != nil, isFull: isStorageFull, target: migration.target)
+            isFollowing: log.leader != nil, isFull: log.isImpeded, target: migration.target)
     }
 
     mutating func reportControlPlane() {
@@ -147,7 +148,7 @@ extension Node {
         guard let engine = start.engine() else {
             return effects.fatal = "the \(next.engine) control plane is not available in this program"
         }
-        let isFull = isStorageFull
+        let isImpeded = log.isImpeded
         ask(.stop)
         stepDown()
         (log, controlPlane) = (engine, next)
@@ -156,7 +157,7 @@ extension Node {
         notice(.info, "the control plane is now \(next.engine)", ["epoch": "\(next.epoch)"])
         effects.roleChanged = true
         for peer in linkedPeers.sorted() { ask(.linkChanged(peer, isUp: true)) }
-        ask(.storageImpeded(isFull))
+        ask(.storageImpeded(isImpeded))
         reportControlPlane()
         rerouteRequests()
     }

@@ -58,7 +58,7 @@ extension Node {
     var standing: RequestDesk.Standing {
         RequestDesk.Standing(
             isLeader: isLeader, leader: log.leader, links: linkedPeers, isRemoved: isRemoved,
-            isStorageFull: isStorageFull, reachableVoters: reachableVoters, voters: voters.count,
+            isStorageImpeded: log.isImpeded, reachableVoters: reachableVoters, voters: voters.count,
             quorum: log.quorum(of: voters.count), outage: log.condition.outage,
             electionDelay: log.electionDelay,
             appliedIndex: appliedIndex, now: moment.now)
@@ -129,7 +129,7 @@ extension Node {
         guard leading != nil else { return bounce(ticket) }
         if request.isWrite {
             if let refusal = storageRefusal { return answer(ticket, .refused(refusal)) }
-            if isStorageFull { return bounce(ticket) }
+            if log.isImpeded { return bounce(ticket) }
         }
         switch request {
         // These are proposed at once, and the catalog may not show a recovery from quorum loss yet.

@@ -1,12 +1,11 @@
 import ClusterModel
 import LogModel
 
-// A node whose disk is full. What it has promised stands on the disk already, so nothing is lost; it merely cannot
-// promise more. It takes no entries, lets another node lead, goes on reading, and is well again as soon as there is
-// room. (TigerBeetle and etcd stop in such a case; etcd's NOSPACE alarm, which keeps reads alive, is the model here.)
-// The shell tells by itself when a write found no room, and when there is room again.
+// A node whose disk is full or stalled. What it has acknowledged is durable, so nothing is lost. It accepts no entries,
+// lets another node lead and keeps serving reads, until the disk works again. The runtime reports a full disk; a stalled
+// one is detected by `HealthMonitor`.
 
-/// What a leader with a full disk has tried.
+/// The attempts of a leader with such a disk to find a successor.
 struct Handover: Sendable {
     /// Who was asked to lead in this round.
     var tried: Set<NodeID> = []
@@ -16,34 +15,49 @@ struct Handover: Sendable {
 
 extension Node {
     /// True while this node's disk has no room.
-    package var isStorageFull: Bool { log.isImpeded }
+    package var isStorageFull: Bool { monitor.isDiskFull }
 
     /// Voters without room, as far as this leader knows, itself included.
     package var fullVoters: [NodeID] {
-        let others = log.peers.filter { $0.isVoter && $0.isFull }.map(\.id)
+        let others = log.peers.filter { $0.isVoter && $0.isFull && health(of: $0.id) != .diskStalled }.map(
+            \.id)
         return (others + (isStorageFull && log.configuration.isVoter(settings.id) ? [settings.id] : []))
             .sorted()
     }
 
-    mutating func storageImpeded(_ isFull: Bool) {
-        guard isFull != isStorageFull else { return }
-        ask(.storageImpeded(isFull))
+    mutating func diskSpaceChanged(isFull: Bool) {
+        monitor.setDiskFull(isFull)
+        followStorage()
+    }
+
+    /// Tells the log engine and the operator about a change in the state of the disk.
+    mutating func followStorage() {
+        let (problem, former) = (storageProblem, reportedStorageProblem)
+        guard problem != former else { return }
+        reportedStorageProblem = problem
+        ask(.storageImpeded(problem != nil))
         handover = nil
         effects.roleChanged = true
-        if isFull {
+        switch (problem, former) {
+        case (.diskFull, _):
             notice(
                 .alarm,
                 "the disk is full: this node is read-only and cannot lead; free space on the file "
                     + "system of its state directory")
-        } else {
-            notice(.info, "disk space is available again: this node accepts writes")
+        case (.some, _):
+            notice(
+                .warning,
+                "the disk is not completing writes: this node is read-only and cannot lead; check the "
+                    + "device of its state directory")
+        case (nil, .diskFull): notice(.info, "disk space is available again: this node accepts writes")
+        case (nil, _): notice(.info, "the disk responds again: this node accepts writes")
         }
-        handOverIfFull()
+        handOverIfImpeded()
     }
 
     /// Lets one after the other of the voters try, and begins again after a while.
-    mutating func handOverIfFull() {
-        guard isStorageFull, isLeader, leading != nil, leading?.transfer == nil else { return }
+    mutating func handOverIfImpeded() {
+        guard log.isImpeded, isLeader, leading != nil, leading?.transfer == nil else { return }
         if let since = handover?.since, moment.now - since > settings.handoverPeriod { handover = nil }
         let tried = handover?.tried ?? []
         guard let target = successors.first(where: { !tried.contains($0) }) else { return }
@@ -54,6 +68,7 @@ extension Node {
     }
 
     /// Why this leader cannot take writes now; nil when it can, or when another one may lead in a moment.
+    /// A stalled disk is no reason: it may only be slow, so requests wait for it until their deadline.
     var storageRefusal: ClientRefusal? {
         let full = fullVoters
         if isStorageFull { return isHandingOver ? nil : .diskFull(full) }

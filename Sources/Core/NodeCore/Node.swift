@@ -202,7 +202,10 @@ package struct Node: Sendable {
     var removalNotice: RemovalNotice?
     /// Where the members are, as one of them has told a node that joins.
     var introduced: [NodeRecord] = []
-    /// How far a leader with a full disk is in finding a successor.
+    var monitor = HealthMonitor()
+    /// The `storageProblem` that the log engine was last told of.
+    var reportedStorageProblem: NodeHealth?
+    /// How far a leader with a full or stalled disk is in finding a successor.
     var handover: Handover?
     /// When this life of the node last heard of a leader that had a majority behind it.
     var leaderSeenAt: Instant?
@@ -237,12 +240,15 @@ package struct Node: Sendable {
     package mutating func step(_ event: NodeEvent, at moment: Moment, into effects: inout NodeEffects) {
         self.moment = moment
         swap(&self.effects, &effects)
-        let lastApplied = appliedIndex
+        let (lastApplied, earlierWrites) = (appliedIndex, self.effects.persist.count)
         switch event {
         case .tick: tick()
         case .received(let message, let peer): receive(message, from: peer)
         case .linkChanged(let peer, let isUp): linkChanged(peer, isUp)
-        case .persisted(let token): persisted(token)
+        case .persisted(let token):
+            monitor.writeCompleted(token.rawValue)
+            followStorage()
+            persisted(token)
         case .tokenHost(let name, let state): tokenHostChanged(name, state)
         case .answered(let call, let result): answered(call, result)
         case .request(let request, let id, let fresh, let origin): accept(request, id, fresh, origin)
@@ -252,7 +258,7 @@ package struct Node: Sendable {
         case .cancelled(let id): desk.finish(id)
         case .snapshotTaken(let metadata): ask(.snapshotTaken(metadata))
         case .snapshotInstalled(let metadata): ask(.snapshotInstalled(metadata))
-        case .storageImpeded(let isFull): storageImpeded(isFull)
+        case .storageImpeded(let isFull): diskSpaceChanged(isFull: isFull)
         case .logCallCompleted(let result): ask(.completed(result))
         case .migrationTargetChecked(let target): migration.target = target
         }
@@ -265,6 +271,9 @@ package struct Node: Sendable {
         if self.effects.fatal == nil, let metadata = log.beginCompaction() {
             self.effects.takeSnapshot = metadata
         }
+        if let write = self.effects.persist[earlierWrites...].last {
+            monitor.writeBegan(write.token.rawValue)
+        }
         swap(&self.effects, &effects)
     }
 
@@ -273,6 +282,7 @@ package struct Node: Sendable {
         if !isRemoved { ask(.tick) }
         stepGossip(.tick)
         noteLeadership()
+        checkHealth()
         publishObservations()
         reportRoutes()
         recordTopology()
@@ -280,12 +290,13 @@ package struct Node: Sendable {
         checkRequests()
         ask(.maintain(isRemoved: isRemoved))
         checkTransfer()
-        handOverIfFull()
+        handOverIfImpeded()
         reportControlPlane()
     }
 
     private mutating func receive(_ message: PeerMessage, from peer: NodeID) {
         guard peer != settings.id, isHonoured(message, from: peer) else { return }
+        monitor.heard(peer)
         switch message {
         case .raft:
             if message.isCampaign { correctRemovedCampaigner(peer) }

@@ -77,7 +77,11 @@ package struct NodeSettings: Sendable {
     package var membershipDeadline = Duration.seconds(10)
     /// The time between two questions of a node that has lost its votes.
     package var rejoinPeriod = Duration.milliseconds(500)
-    /// After how long a leader with a full disk asks the other voters again to lead.
+    /// How long a write to the log may take before the disk counts as stalled.
+    package var diskPatience = Duration.seconds(2)
+    /// How long a node may lack an entry that a peer has applied before it counts as lagging.
+    package var lagPatience = Duration.seconds(2)
+    /// After how long a leader with a full or stalled disk asks the other voters again to lead.
     package var handoverPeriod = Duration.seconds(2)
     /// How many entries a learner may lack and still be promoted.
     package var promotionLag: UInt64 = 64

@@ -38,7 +38,7 @@ package protocol ReplicatedLog: Sendable {
     var peers: [PeerStatus] { get }
     /// On the leader, the target of a transfer in progress.
     var transferTarget: NodeID? { get }
-    /// Whether the local disk is full.
+    /// Whether the local disk is full or stalled.
     var isImpeded: Bool { get }
     var condition: LogCondition { get }
     /// How much longer than `NodeSettings.leaderPatience` it can take to replace a leader.

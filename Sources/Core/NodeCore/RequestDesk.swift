@@ -38,7 +38,7 @@ struct RequestDesk: Sendable {
         var leader: NodeID?
         var links: Set<NodeID>
         var isRemoved: Bool
-        var isStorageFull: Bool
+        var isStorageImpeded: Bool
         var reachableVoters: Int
         var voters: Int
         var quorum: Int
@@ -112,7 +112,7 @@ struct RequestDesk: Sendable {
             effects.append(.execute(id, request))
         } else if let leader = standing.leader, standing.links.contains(leader) {
             give(id, to: leader)
-            if request.request.isRead, !standing.isStorageFull {
+            if request.request.isRead, !standing.isStorageImpeded {
                 // It waits for the next question.
                 waitingReads.append(id)
                 askForReads(at: standing.now, &effects)

@@ -21,8 +21,11 @@ package struct RouteTopology: Hashable, Sendable {
     /// The node that published the directory.
     package var publisher: UInt64
     package var nodes: [Node]
+    /// The publisher's `NodeCondition.lineage`. Log indexes are comparable only within one lineage.
+    package var lineage: UInt64?
 
-    package init(publisher: UInt64, nodes: [Node]) {
+    package init(publisher: UInt64, nodes: [Node], lineage: UInt64? = nil) {
+        self.lineage = lineage
         self.publisher = publisher
         self.nodes = nodes
     }
@@ -66,8 +69,10 @@ extension Directory.Key {
             for endpoint in node.endpoints { writer.write(endpoint) }
             return Directory.Attribute(type: node.id, value: writer.bytes)
         }
+        // The key type carries the lineage; earlier versions write 0.
         self.init(
-            number: Self.topologyNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "",
+            number: Self.topologyNumber, objectClass: CKO.SECRET_KEY,
+            keyType: topology.lineage.map { $0 &+ 1 } ?? 0, label: "",
             identifier: [], length: topology.publisher, flags: [.isPrivate], attributes: attributes,
             replicas: [])
     }
@@ -88,6 +93,6 @@ extension Directory.Key {
                     return RouteTopology.Node(id: attribute.type, site: site, endpoints: endpoints)
                 })
         }
-        return RouteTopology(publisher: length, nodes: nodes)
+        return RouteTopology(publisher: length, nodes: nodes, lineage: keyType == 0 ? nil : keyType - 1)
     }
 }

@@ -65,6 +65,9 @@ final class NodeLink: Sendable {
     /// Frames are queued.
     let hasOutput = Atomic<Bool>(false)
     private let upFlag = Atomic<Bool>(false)
+    /// The node's last `NodeCondition`, which is read for every call. The lineage is `.max` if unknown.
+    private let reportedLineage = Atomic<UInt64>(.max)
+    private let healthyFlag = Atomic<Bool>(true)
 
     init(_ dialer: NodeDialer, secret: [UInt8]) {
         self.dialer = dialer
@@ -73,6 +76,14 @@ final class NodeLink: Sendable {
 
     /// It was up a moment ago.
     var isUp: Bool { upFlag.load(ordering: .relaxed) }
+    /// Nil while the link is down, and for a node of an earlier version.
+    var lineage: UInt64? {
+        let lineage = reportedLineage.load(ordering: .relaxed)
+        return lineage == .max ? nil : lineage
+    }
+    /// True unless the connected node has reported a problem.
+    var isHealthy: Bool { healthyFlag.load(ordering: .relaxed) }
+    var node: UInt64? { state.withLock { $0.node } }
     /// The epoch of `directory`; 0 while there is none.
     var directoryEpoch: UInt64 { epoch.load(ordering: .acquiring) }
     /// The last directory of this connection.
@@ -107,7 +118,7 @@ final class NodeLink: Sendable {
             return LinkPath(
                 link: self, isRelayed: isRelayed,
                 isReady: status?.isReady == true && state.silentSince == nil,
-                outstanding: Int(status?.outstanding ?? 0))
+                outstanding: Int(status?.outstanding ?? 0), isHealthy: isRelayed || isHealthy)
         }
     }
 
@@ -227,11 +238,17 @@ final class NodeLink: Sendable {
         case .failed(let number, let failure): end(number, .failed(failure), &state)
         case .status(let hosts):
             state.hosts = hosts.map { (RouteName(parsing: $0.endpoint), $0) }
+            take(NodeCondition(hosts))
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
             try take(directory: piece, offset: Int(offset), total: Int(total), &state)
         default: throw .wrongFormat
         }
+    }
+
+    private func take(_ condition: NodeCondition) {
+        reportedLineage.store(condition.lineage ?? .max, ordering: .relaxed)
+        healthyFlag.store(condition.isHealthy, ordering: .relaxed)
     }
 
     private func take(
@@ -285,6 +302,7 @@ final class NodeLink: Sendable {
         state.silentSince = nil
         state.directory = nil
         state.node = nil
+        take(NodeCondition())
         epoch.store(0, ordering: .releasing)
         while !state.waiters.isEmpty { state.resume(0) }
     }

@@ -27,6 +27,7 @@ extension NodeLinks {
     package func synchronize(until end: Int64, hasLocalNode: Bool) -> DirectoryFreshness {
         let askAllAt = RingClock.now() + Self.firstNodeNanoseconds
         var unasked: [NodeLink] = links.filter { hasLocalNode || !$0.dialer.isLocal }
+        unasked = unasked.filter(\.isHealthy) + unasked.filter { !$0.isHealthy }
         var calls: [NodeCall] = []
         var result = DirectoryFreshness.unknown
         defer { for call in calls { abandon(call) } }
@@ -56,6 +57,7 @@ extension NodeLinks {
             guard let position = wait(for: calls, until: min(next, end)) else { continue }
             let call = calls.remove(at: position)
             switch take(call) {
+            case _ where call.link.precedes(currentLineage): break
             case .reply([1]): return .confirmed
             case .reply: result = .unconfirmed
             case .failed, .lost: unasked.append(call.link)

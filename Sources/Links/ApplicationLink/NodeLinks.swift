@@ -28,11 +28,17 @@ package struct LinkPath: Sendable {
     package let isRelayed: Bool
     package let isReady: Bool
     package let outstanding: Int
+    /// False if the token host's node has reported a problem.
+    package internal(set) var isHealthy: Bool
 
     /// Lower is better.
     fileprivate var cost: Int { (isReady ? 0 : 2) + (isRelayed ? 1 : 0) }
 
     fileprivate func name(of route: RouteName) -> String { isRelayed ? route.description : route.endpoint }
+}
+
+extension NodeLink {
+    func precedes(_ lineage: UInt64) -> Bool { self.lineage.map { $0 < lineage } ?? false }
 }
 
 /// A request in flight.
@@ -50,12 +56,15 @@ package final class NodeLinks: Sendable {
     private let reportedAt = Atomic<Int64>(.min)
     private let hasRetained = Atomic<Bool>(false)
     private let isExpedited = Atomic<Bool>(false)
+    private let lineageInUse = Atomic<UInt64>(0)
 
     /// The shortest interval between two steps.
     private static let stepNanoseconds: Int64 = 1_000_000
     private static let reportNanoseconds: Int64 = 500_000_000
     /// How long a start waits for the other nodes after the first one has answered.
     private static let settleNanoseconds: Int64 = 50_000_000
+    /// The same if only unhealthy nodes have answered, whose directories may be out of date.
+    private static let unhealthySettleNanoseconds: Int64 = 500_000_000
     static let pollMicroseconds: UInt32 = 200
 
     /// Does not connect.
@@ -106,7 +115,9 @@ package final class NodeLinks: Sendable {
             step()
             if directoryVersion != 0 {
                 guard isConnecting else { return }
-                end = min(end, RingClock.now() + Self.settleNanoseconds)
+                let isHealthy = links.contains { $0.directoryEpoch != 0 && $0.isHealthy }
+                let settle = isHealthy ? Self.settleNanoseconds : Self.unhealthySettleNanoseconds
+                end = min(end, RingClock.now() + settle)
             } else if !links.contains(where: { !$0.dialer.isLocal && ($0.isUp || $0.isConnecting) }) {
                 return
             }
@@ -128,6 +139,8 @@ package final class NodeLinks: Sendable {
         links.filter { !$0.dialer.isLocal }.map { link in
             let remedy = "check that the node is running and that this is its listen.applications address"
             return switch link.lastFailure {
+            case nil where link.precedes(currentLineage):
+                "\(link.dialer.name): its state is obsolete: run 'hsmclusterd rejoin' on it"
             case .closedByPeer: "\(link.dialer.name): the connection was closed: \(remedy)"
             case .connectFailed(let number):
                 "\(link.dialer.name): cannot connect (\(SystemCalls.text(ofErrno: number))): \(remedy)"
@@ -138,21 +151,38 @@ package final class NodeLinks: Sendable {
 
     // MARK: - Directory
 
-    /// The epoch of the newest directory of any connected node; 0 if there is none.
-    package var directoryVersion: UInt64 { links.reduce(0) { max($0, $1.directoryEpoch) } }
+    /// Changes with the newest directory of any connected node; 0 if there is none.
+    package var directoryVersion: UInt64 { newestLink?.directoryEpoch ?? 0 }
 
     /// That directory, encoded.
-    package var directory: [UInt8]? { links.max { $0.directoryEpoch < $1.directoryEpoch }?.directory }
+    package var directory: [UInt8]? { newestLink?.directory }
+
+    /// Keeps nodes of a lower lineage out of use, even while they are the only ones connected.
+    package func use(lineage: UInt64?) { lineageInUse.store(lineage ?? 0, ordering: .relaxed) }
+
+    /// Nodes of a lower lineage have obsolete keys and permissions. They serve no calls and confirm no searches.
+    var currentLineage: UInt64 { max(lineageInUse.load(ordering: .relaxed), connectedLineage) }
+
+    private var connectedLineage: UInt64 { links.reduce(0) { max($0, $1.lineage ?? 0) } }
+
+    private var newestLink: NodeLink? {
+        let lineage = connectedLineage
+        return links.lazy.filter { !$0.precedes(lineage) }.max { $0.directoryEpoch < $1.directoryEpoch }
+    }
 
     // MARK: - Routes
 
     /// The best path to a token host; nil if no connected node has one.
     package func path(to route: RouteName) -> LinkPath? {
         var best: LinkPath?
-        for link in links {
+        let lineage = currentLineage
+        for link in links where !link.precedes(lineage) {
             guard let path = link.path(to: route), path.cost < best?.cost ?? .max else { continue }
             if path.cost == 0 { return path }
             best = path
+        }
+        if best?.isRelayed == true, links.contains(where: { !$0.isHealthy && $0.node == route.node }) {
+            best?.isHealthy = false
         }
         return best
     }

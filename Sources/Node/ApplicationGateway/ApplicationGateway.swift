@@ -107,6 +107,12 @@ package final class ApplicationGateway: Sendable {
     /// Rejects these certificates from now on, and closes the connections that use them.
     package func update(revoked: Set<CertificateID>) { mailbox.post(.revoked(revoked)) }
 
+    /// Tells all applications.
+    package func update(_ condition: NodeCondition) { mailbox.post(.condition(condition)) }
+
+    /// Closes all connections of applications, and rejects later ones with this reason.
+    package func rejectApplications(_ reason: String) { mailbox.post(.rejectApplications(reason: reason)) }
+
     package func linkChanged(_ node: NodeID, isUp: Bool) { mailbox.post(.linkChanged(node, isUp: isUp)) }
 
     /// Takes an encoded `RelayMessage` from a member of the cluster.

@@ -26,6 +26,8 @@ final class GatewayLoop {
     private var rejectionLoggedAt: Int64 = 0
     private var isSynchronizing = false
     private var isStopped = false
+    /// Why no application is served any more.
+    private var rejectionOfAll: String?
     private var revoked: Set<CertificateID> = []
 
     private static let idleMilliseconds: Int32 = 100
@@ -121,6 +123,10 @@ final class GatewayLoop {
             let client = GatewayClient(name: "node \(state.settings.node)", secret: [], privilege: .node)
             state.relay(call, for: client, origin: client.name, respond: result.finish)
         case .directoryChanged: state.directory.expire()
+        case .condition(let condition): state.condition = condition
+        case .rejectApplications(let reason):
+            rejectionOfAll = reason
+            swept.at = 0
         case .synchronized(let isConfirmed):
             isSynchronizing = false
             state.directory.expire()
@@ -140,6 +146,7 @@ final class GatewayLoop {
             {
                 throw .certificateRejected(.revoked)
             }
+            if rejectionOfAll != nil, connection.rejection == nil { throw .stopped }
             try connection.serve(isReadable: isReadable, at: now)
             let watched = connection.watched
             guard watched == connection.registered || descriptors.watch(watched) else {
@@ -189,6 +196,7 @@ final class GatewayLoop {
 
     private func rejection(of accepted: AcceptedConnection) -> String? {
         let (limits, node) = (state.settings.limits, state.settings.node)
+        if let rejectionOfAll { return rejectionOfAll }
         if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
             state.cluster.noteRevoked(certificate, from: "\(accepted.address)")
             return "the certificate (\(certificate)) is revoked"

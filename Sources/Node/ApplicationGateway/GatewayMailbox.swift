@@ -12,6 +12,8 @@ enum GatewayEvent: Sendable {
     /// A call of this node itself to another node's token host.
     case call(HostCall, RelayedCall)
     case directoryChanged
+    case condition(NodeCondition)
+    case rejectApplications(reason: String)
     case revoked(Set<CertificateID>)
     case synchronized(isConfirmed: Bool)
     case stop

@@ -15,7 +15,10 @@ final class GatewayState {
     private(set) var ownHosts: [ApplicationHostStatus] = []
     /// Those and the peers' token hosts.
     private(set) var routes: [ApplicationHostStatus] = []
-    /// Counts the changes in which routes are ready.
+    var condition = NodeCondition() {
+        didSet { statusGeneration += 1 }
+    }
+    /// Counts the changes in `condition` and in which routes are ready.
     private(set) var statusGeneration: UInt64 = 1
     /// One connection to each token host, to read its health page.
     private var monitors: [String: StandingRing] = [:]
@@ -33,7 +36,7 @@ final class GatewayState {
     var statusFrame: ApplicationFrame {
         let marker = ApplicationHostStatus(
             endpoint: ApplicationLinkLimits.extensions, isReady: false, outstanding: 0)
-        return .status([marker] + routes.prefix(DirectoryLimits.endpoints - 1))
+        return .status([marker, condition.status] + routes.prefix(DirectoryLimits.endpoints - 2))
     }
 
     /// The other node that a route leads through; nil for this node's own token hosts.

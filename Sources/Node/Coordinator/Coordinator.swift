@@ -261,7 +261,11 @@ package final class Coordinator: Sendable {
             // The node stops all the same when the disk does not take the note; the next start hears it again.
             loop.onOvertaken = { try? StoredLineage.markOvertaken(in: stateDirectory) }
             let elections = elections
-            loop.start(.init(writer: writer, transport: transport, hosts: hosts, gateway: gateway)) {
+            loop.start(
+                .init(
+                    writer: writer, transport: transport, hosts: hosts, gateway: gateway, publisher: publisher
+                )
+            ) {
                 summary in
                 elections.take(summary)
                 onRole(summary)

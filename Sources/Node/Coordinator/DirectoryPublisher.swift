@@ -14,8 +14,8 @@ import TokenHostLink
 
 /// Publishes the directory of one node. `consider` is called on the node's queue.
 final class DirectoryPublisher: @unchecked Sendable {
-    // Safe: `inputs`, `tracker`, `published` and `previous` are touched only on the node's queue; `pulse`, `epoch`,
-    // `lists` and `isWritten` only on `writing`, which is serial.
+    // Safe: `inputs`, `tracker`, `published`, `previous` and `lineage` are touched only on the node's queue; `pulse`,
+    // `epoch`, `lists` and `isWritten` only on `writing`, which is serial.
 
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
@@ -52,6 +52,8 @@ final class DirectoryPublisher: @unchecked Sendable {
     private var published: Directory?
     /// The directory of the previous run, until the catalog has caught up with it.
     private var previous: Directory?
+    /// The lineage of `published`. It outlasts the time in which a rejoining node has none.
+    private(set) var lineage: UInt64?
     private var pulse: PulseFile?
     private var epoch: UInt64 = 0
     private var isWritten = false
@@ -73,6 +75,8 @@ final class DirectoryPublisher: @unchecked Sendable {
         lists = ObjectListFiles(runDirectory: runDirectory)
         previous = previous.map(lists.joined)
         published = previous
+        // An earlier version wrote no lineage; assuming the first one at worst restarts the epochs once.
+        lineage = previous.map { $0.topology?.lineage ?? 0 }
         let pulse = try PulseFile(path: runDirectory + "/" + PulsePage.fileName)
         epoch = pulse.epoch
         self.pulse = pulse
@@ -81,7 +85,13 @@ final class DirectoryPublisher: @unchecked Sendable {
     /// Publishes a new directory if something in it has changed.
     func consider(_ node: Node) {
         policy.consider(node, mayBeBehind: !isConfirmed)
-        if let previous, node.appliedIndex.rawValue >= Directory.applied(in: previous.epoch) {
+        let isNewLineage = lineage != nil && node.lineage != nil && lineage != node.lineage
+        lineage = node.lineage ?? lineage
+        if isNewLineage {
+            // Log indexes of the former lineage would make this node look newer than it is.
+            writing.async { self.epoch = 0 }
+        }
+        if let previous, isNewLineage || node.appliedIndex.rawValue >= Directory.applied(in: previous.epoch) {
             endCatchingUp()
         }
         let now = Inputs(node)
@@ -89,6 +99,7 @@ final class DirectoryPublisher: @unchecked Sendable {
         inputs = now
         var directory = Self.directory(configuration, node)
         directory.topology = now.topology
+        directory.topology?.lineage = lineage
         directory.slots = now.partitions.slots(cluster: configuration.cluster)
         var changes = tracker.changes(in: node.catalog, endpoints: directory.endpoints.map(\.name))
         if let previous {
@@ -137,6 +148,8 @@ final class DirectoryPublisher: @unchecked Sendable {
         isWritten = false
         var directory = directory
         directory.epoch = Directory.epoch(after: epoch, applied: applied.rawValue)
+        // Readers notice only an epoch that differs from the last one.
+        if directory.epoch == pulse?.epoch { directory.epoch += 1 }
         let path = runDirectory + "/" + PulsePage.directoryFileName
         do {
             try lists.write(&directory)

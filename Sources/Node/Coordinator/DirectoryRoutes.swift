@@ -18,7 +18,7 @@ extension RouteTopology {
             nodes: served.sorted { $0.key < $1.key }.prefix(DirectoryLimits.attributes).map {
                 RouteTopology.Node(
                     id: $0.key.rawValue, site: node.site(of: $0.key) ?? "", endpoints: $0.value)
-            })
+            }, lineage: node.lineage)
     }
 }
 

@@ -27,6 +27,8 @@ struct GatewayBridge: GatewayCluster {
         let deadline = DispatchTime.now() + .milliseconds(Self.readMilliseconds)
         let fresh = Identifier128.fresh()
         loop.queue.async {
+            // Otherwise every search would wait for an election that cannot succeed.
+            guard !loop.lacksQuorum else { return completion(false) }
             let id = loop.ask(.confirmRead, fresh: fresh) { reply in
                 guard case .committed(let index) = reply else { return completion(false) }
                 loop.queue.async { publish(index, by: deadline, completion) }
@@ -50,7 +52,7 @@ struct GatewayBridge: GatewayCluster {
     ) {
         let node = loop.snapshot
         if node.appliedIndex >= index { return publisher.publish(current: node, completion: completion) }
-        guard DispatchTime.now() < deadline else { return completion(false) }
+        guard DispatchTime.now() < deadline, node.health == .healthy else { return completion(false) }
         loop.queue.asyncAfter(deadline: .now() + .milliseconds(Self.pollMilliseconds)) {
             publish(index, by: deadline, completion)
         }

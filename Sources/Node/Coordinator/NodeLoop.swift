@@ -52,6 +52,9 @@ final class NodeLoop: @unchecked Sendable {
     private var roleObserver: (@Sendable (RoleSummary) -> Void)?
     /// Why this node has stopped taking part, or nil.
     private(set) var haltReason: String?
+    private var isObsolete = false
+    /// What the gateway was last told.
+    private var toldCondition: NodeCondition?
 
     /// The last tick, in nanoseconds of the monotonic clock; `Int64.max` once halted. Read from other threads.
     private let lastTick = Atomic<Int64>(.max)
@@ -69,6 +72,7 @@ final class NodeLoop: @unchecked Sendable {
         var transport: ClusterTransport
         var hosts: EndpointHosts
         var gateway: ApplicationGateway
+        var publisher: DirectoryPublisher
     }
 
     init(
@@ -90,6 +94,7 @@ final class NodeLoop: @unchecked Sendable {
         dispatchPrecondition(condition: .onQueue(queue))
         self.outside = outside
         applyRevocations()
+        publishCondition()
         roleObserver = onRole
         let timer = DispatchSource.makeTimerSource(queue: queue)
         let tick = Int(node.settings.tick.wholeMilliseconds)
@@ -104,6 +109,7 @@ final class NodeLoop: @unchecked Sendable {
             if node.lineage != toldLineage, let transport = self.outside?.transport {
                 updatePeers(of: transport)
             }
+            publishCondition()
             let isTimeForDuties = ticks % Self.ticksBetweenDuties == 0
             guard isTimeForDuties || node.appliedIndex != appliedAtLook else { return }
             appliedAtLook = node.appliedIndex
@@ -129,6 +135,7 @@ final class NodeLoop: @unchecked Sendable {
             completion(.failure(EndpointFailure(.tokenHostLost, detail: reason)))
         }
         routedCalls = [:]
+        publishCondition()
         roleObserver?(summary)
         let transport = outside?.transport
         // `stop` waits for descriptors to close, and must not do so on the queue that events are delivered on.
@@ -184,8 +191,18 @@ final class NodeLoop: @unchecked Sendable {
     /// of a cluster that was given up.
     private func overtaken() {
         guard haltReason == nil else { return }
-        onOvertaken?()
+        isObsolete = true
         halt(StoppedNode.overtakenText)
+        // Older providers do not compare lineages, and would use this node's keys and permissions.
+        outside?.gateway.rejectApplications("node \(node.settings.id) has obsolete state; rejoin it")
+        onOvertaken?()
+    }
+
+    private func publishCondition() {
+        let condition = NodeCondition(lineage: outside?.publisher.lineage, isHealthy: health == .healthy)
+        guard condition != toldCondition else { return }
+        toldCondition = condition
+        outside?.gateway.update(condition)
     }
 
     private func take(_ frame: Frame, from peer: NodeID) {
@@ -398,12 +415,14 @@ final class NodeLoop: @unchecked Sendable {
         node.endpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
     }
     var isLeading: Bool { node.isLeader }
+    var health: NodeHealth { isObsolete ? .obsolete : haltReason != nil ? .halted : node.health }
+    var lacksQuorum: Bool { node.lacksQuorum }
     var isRemoved: Bool { node.isRemoved }
 
     var summary: RoleSummary {
         RoleSummary(
             role: node.log.role, term: node.log.term, leader: node.log.leader,
-            isRemoved: node.isRemoved, isStorageFull: node.isStorageFull, haltReason: haltReason)
+            health: health, haltReason: haltReason)
     }
 }
 
@@ -414,19 +433,21 @@ package struct RoleSummary: Hashable, Sendable {
     package var term: Term
     /// The leader it knows.
     package var leader: NodeID?
-    /// Whether the node was removed from the cluster.
-    package var isRemoved: Bool
-    /// Whether the node's disk has no room, so that it takes no writes.
-    package var isStorageFull: Bool
+    package var health: NodeHealth
     /// Why the node does not take part any more, if so.
     package var haltReason: String?
 
     /// One line, for sd_notify's STATUS.
     package var statusLine: String {
         if let haltReason { return "halted: \(haltReason)" }
-        if isRemoved { return "removed from the cluster: stop this node" }
+        if health == .removed { return "removed from the cluster: stop this node" }
         let following = leader.map { role == .leader ? "" : ", leader is node \($0)" } ?? ", no leader"
-        let storage = isStorageFull ? "; disk full: read-only until space is freed" : ""
+        let storage =
+            switch health {
+            case .diskFull: "; disk full: read-only until space is freed"
+            case .diskStalled: "; disk stalled: read-only until it completes writes"
+            default: ""
+            }
         return "\(role.rawValue) in term \(term)\(following)\(storage)"
     }
 }

@@ -12,6 +12,8 @@ struct RouteReports: Sendable {
     /// True when the routes have to be recomputed at the end of this step.
     var isStale = true
     var offers: [RouteReport.Offer] = []
+    /// The health that the next report announces.
+    var health: NodeHealth?
     var sequences = Counter()
     /// When the next report is sent; nil for the next tick.
     var due: Instant?
@@ -34,6 +36,8 @@ extension Node {
         var last = routeReports.received[peer]
         if let last, last.incarnation == report.incarnation, last.sequence >= report.sequence { return }
         last?.sequence = report.sequence
+        last?.appliedIndex = report.appliedIndex
+        if let index = report.appliedIndex { monitor.peerApplied(index) }
         if last != report { routeReports.isStale = true }
         routeReports.received[peer] = report
         routeReports.lastPlacements[peer] = report.placement
@@ -89,7 +93,8 @@ extension Node {
         routeReports.due = moment.now + settings.routeReportPeriod
         let report = RouteReport(
             incarnation: life, sequence: routeReports.sequences.next(), placement: settings.placement,
-            offers: routeReports.offers, hasVault: settings.hasVault)
+            offers: routeReports.offers, hasVault: settings.hasVault, health: routeReports.health?.rawValue,
+            appliedIndex: appliedIndex.rawValue)
         for peer in topologyMembers where linkedPeers.contains(peer) {
             effects.send.append(PeerEnvelope(to: peer, message: .routes(report)))
         }

@@ -21,6 +21,9 @@ package struct RouteReport: Hashable, Sendable, Codable {
     var offers: [Offer]
     /// Whether the sender has the passphrase of the software key store.
     var hasVault: Bool
+    /// The raw value of the sender's `NodeHealth`, and its applied index. Absent in reports from earlier versions.
+    var health: String?
+    var appliedIndex: UInt64?
 }
 
 /// Asks a peer to call an endpoint.

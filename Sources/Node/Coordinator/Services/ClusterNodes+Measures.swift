@@ -96,6 +96,12 @@ extension NodeLoop {
         }
         if isRemoved { return NodeFitness(obstacle: "it was removed from the cluster", isLeader: isLeader) }
         let node = snapshot
+        if health != .healthy, node.hasHealthyPeer {
+            return NodeFitness(
+                obstacle:
+                    "its health is '\(health.rawValue)' and its keys may be out of date; use another node",
+                isLeader: isLeader)
+        }
         let serving = node.catalog.endpointsInService
         let (local, reached) = (serving.count(where: node.isReady), serving.count(where: node.isReachable))
         var fitness = NodeFitness(

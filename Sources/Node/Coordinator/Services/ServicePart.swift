@@ -38,10 +38,10 @@ extension ServicePart {
 
     /// This node as it is now, as a report for people.
     func report() async -> StatusReport {
-        let (node, haltReason) = await onLoop { ($0.snapshot, $0.haltReason) }
+        let (node, health, haltReason) = await onLoop { ($0.snapshot, $0.health, $0.haltReason) }
         return StatusReport(
-            configuration: configuration, node: node, haltReason: haltReason, validity: handle.validity(),
-            unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints)
+            configuration: configuration, node: node, health: health, haltReason: haltReason,
+            validity: handle.validity(), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints)
     }
 
     /// Waits until this node has applied everything that was committed before the call. If its catalog is stalled, the

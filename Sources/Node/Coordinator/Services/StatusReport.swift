@@ -14,6 +14,7 @@ import TransportSecurity
 struct StatusReport {
     var configuration: NodeConfiguration
     var node: Node
+    var health: NodeHealth
     var haltReason: String?
     var validity: CertificateValidity
     var unreachableEtcdEndpoints: [String]
@@ -126,6 +127,7 @@ struct StatusReport {
                 ? node.log.lastIndex : node.log.peers.first { $0.id == voter.id }?.matchIndex)
         status.site = node.site(of: voter.id)
         status.witness = node.isWitness(voter.id) ? true : nil
+        status.health = health(of: voter.id)?.rawValue
         return status
     }
 
@@ -289,17 +291,7 @@ struct StatusReport {
                     : "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be "
                         + "reached; this status may be out of date")
         }
-        if node.isStorageFull {
-            warnings.append(
-                "the disk of node \(node.settings.id) is full: the node is read-only and cannot "
-                    + "lead; it resumes automatically when you free space for "
-                    + "\(configuration.stateDirectory)")
-        }
-        let full = node.fullVoters.filter { $0 != node.settings.id }
-        if !full.isEmpty {
-            let names = full.map(\.description).joined(separator: ", ")
-            warnings.append("the disk of node \(names) is full: free space there")
-        }
+        warnings += listedNodes.compactMap { healthWarning(of: $0.id) }
         let outdated = node.members(olderThan: node.settings.commandVersion).map(\.description)
         if !outdated.isEmpty {
             warnings.append(
@@ -322,6 +314,32 @@ struct StatusReport {
 }
 
 extension StatusReport {
+    private func health(of id: NodeID) -> NodeHealth? {
+        if id == node.settings.id { return health }
+        // An earlier version reports a full disk only to the leader.
+        return haltReason != nil
+            ? nil : node.health(of: id) ?? (node.fullVoters.contains(id) ? .diskFull : nil)
+    }
+
+    /// Nil for the states that have a warning of their own.
+    private func healthWarning(of id: NodeID) -> String? {
+        let isLocal = id == node.settings.id
+        return switch health(of: id) {
+        case .diskFull where isLocal:
+            "the disk of node \(id) is full: the node is read-only and cannot lead; it resumes "
+                + "automatically when you free space for \(configuration.stateDirectory)"
+        case .diskFull: "the disk of node \(id) is full: free space there"
+        case .diskStalled:
+            "the disk of node \(id) is not completing writes: the node is read-only and cannot lead "
+                + "until it does; check the device of its state directory"
+        case .lagging:
+            "node \(id) is behind the other nodes: if this lasts, check its disk and its link to the leader"
+        case .noQuorum where !isLocal && node.log.leader != nil:
+            "node \(id) has no contact with the leader: check its link to the leader"
+        case .obsolete, .halted, .removed, .noQuorum, .healthy, nil: nil
+        }
+    }
+
     /// What is still to be done about who may do what.
     private var accessWarnings: [String] {
         let access = node.catalog.access

@@ -5,13 +5,13 @@ import ManagementModel
 
 enum Tables {
     static func nodes(_ nodes: [NodeStatus]) -> String {
-        var table = Table("NODE", "ROLE", "MEMBER", "STATE", "TERM", "MATCH", "ADDRESS")
+        var table = Table("NODE", "ROLE", "MEMBER", "STATE", "TERM", "MATCH", "ADDRESS", "HEALTH")
         for node in nodes {
             table.add(
                 node.isLocal ? "\(node.id) (queried)" : "\(node.id)", node.role.rawValue,
                 (node.membership?.rawValue ?? "-") + (node.witness == true ? " (witness)" : ""),
                 node.state.rawValue, node.term.map(\.description) ?? "-",
-                node.matchIndex.map(\.description) ?? "-", node.address)
+                node.matchIndex.map(\.description) ?? "-", node.address, node.health ?? "-")
         }
         return table.text(otherwise: "no nodes")
     }

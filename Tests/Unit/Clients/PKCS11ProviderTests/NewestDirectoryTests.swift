@@ -29,6 +29,23 @@ import Testing
         #expect(newest.directory?.clusterName == "own")
     }
 
+    @Test func aHigherLineageCountsHoweverShortItsLogIs() throws {
+        func published(_ applied: UInt64, lineage: UInt64?) throws -> Directory {
+            var result = directory(applied)
+            result.topology = RouteTopology(publisher: 1, nodes: [], lineage: lineage)
+            return try Directory(decoding: result.encode())
+        }
+        let (obsolete, recovered) = (try published(900, lineage: 0), try published(5, lineage: 7))
+        var newest = NewestDirectory(obsolete)
+        newest.consider(local: obsolete, remote: recovered, at: second(0))
+        #expect(newest.directory == recovered)
+        newest.consider(local: nil, remote: obsolete, at: second(1))
+        #expect(newest.directory == recovered)
+        // A node of an earlier version can be compared only by its index.
+        newest.consider(local: nil, remote: try published(6, lineage: nil), at: second(2))
+        #expect(newest.directory?.epoch == directory(6).epoch)
+    }
+
     @Test func nobodyGoesBackToANodeThatLagsOrIsCutOff() {
         var newest = NewestDirectory(directory(9))
         for time in 0..<1_000 {

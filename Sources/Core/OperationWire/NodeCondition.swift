@@ -1,0 +1,28 @@
+/// What a node tells its applications about itself.
+package struct NodeCondition: Hashable, Sendable {
+    /// Identifies the history behind the node's directory; a forced recovery or a restore starts a higher one. Nil if
+    /// the node has no state yet or runs an earlier version.
+    package var lineage: UInt64?
+    /// If false, the node's keys and permissions may be out of date, and other nodes are preferred.
+    package var isHealthy: Bool
+
+    private static let prefix = "@lineage="
+
+    package init(lineage: UInt64? = nil, isHealthy: Bool = true) {
+        self.lineage = lineage
+        self.isHealthy = isHealthy
+    }
+
+    /// Reads the entries of a status frame. A node of an earlier version counts as healthy.
+    package init(_ statuses: [ApplicationHostStatus]) {
+        let status = statuses.first { $0.endpoint.hasPrefix(Self.prefix) }
+        lineage = status.flatMap { UInt64($0.endpoint.dropFirst(Self.prefix.count)) }
+        isHealthy = status?.isReady ?? true
+    }
+
+    /// The entry for a status frame. Older providers ignore it, because no endpoint has its name.
+    package var status: ApplicationHostStatus {
+        ApplicationHostStatus(
+            endpoint: Self.prefix + (lineage.map { String($0) } ?? ""), isReady: isHealthy, outstanding: 0)
+    }
+}

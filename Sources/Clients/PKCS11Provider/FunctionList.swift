@@ -18,7 +18,10 @@ public typealias AttributePointer = UnsafeMutablePointer<CK_ATTRIBUTE>?
 /// Runs a function's body and turns what it throws into its return value.
 func call(_ body: (Library) throws(Refusal) -> Void) -> CK_RV {
     do throws(Refusal) {
-        try body(try Library.entered())
+        let library = try Library.entered()
+        library.network.beginCall()
+        defer { library.network.endCall() }
+        try body(library)
         return CKR_OK
     } catch { return error.code }
 }

@@ -65,8 +65,11 @@ package protocol HostNetwork: AnyObject, Sendable {
     func synchronize(until end: Instant) -> Bool
     /// Keeps the application's objects on a token host when the connection to it is lost.
     func retain(_ route: any HostRoute)
-    /// A monotonic clock.
+    /// A monotonic clock. It leaves out pauses of the process between `beginCall` and `endCall`.
     func now() -> Instant
+    /// A thread enters or leaves a PKCS#11 function.
+    func beginCall()
+    func endCall()
     /// Passes on, for people to read, how often the application has turned away from an endpoint so far.
     func note(failovers: UInt64, from route: any HostRoute)
     /// Sleeps on the caller's thread.
@@ -77,6 +80,8 @@ package protocol HostNetwork: AnyObject, Sendable {
 
 extension HostNetwork {
     package var localNode: UInt64? { nil }
+    package func beginCall() {}
+    package func endCall() {}
     package func seekNewerDirectory() {}
     package func synchronize(until end: Instant) -> Bool { true }
     package func retain(_ route: any HostRoute) {}

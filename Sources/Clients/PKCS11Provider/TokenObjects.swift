@@ -235,8 +235,13 @@ extension Library {
         var remade: Set<Int> = []
         var last = Refusal.device
         var crashes = 0
+        var mayReconnect = true
         func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
             hosts.removeFirst()
+            if hosts.isEmpty, refusal == .device, mayReconnect {
+                // All connections may have been lost at once, as while the application was paused.
+                (hosts, mayReconnect) = ([host], false)
+            }
             guard refusal.isCrash else { return }
             crashes += 1
             guard crashes < RoutedCall.crashLimit else {

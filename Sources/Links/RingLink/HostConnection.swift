@@ -127,7 +127,7 @@ final class HostConnection: Sendable {
 
     /// When the client stops waiting, in nanoseconds of `RingClock`. Whatever it says only concerns itself.
     func deadline(_ lane: Int) -> Int64 {
-        Int64(bitPattern: rings.load64(RingLayout.header(lane) + RingLayout.deadline))
+        RingClock.own(Int64(bitPattern: rings.load64(RingLayout.header(lane) + RingLayout.deadline)))
     }
 
     /// The processor on which the client waits awake for a claimed request; nil when it sleeps, or does not say.

@@ -130,7 +130,7 @@ package final class RingClient: Sendable {
         request.withUnsafeBytes { rings.put($0, at: RingLayout.request(lane)) }
         rings.store32(header + RingLayout.requestLength, UInt32(request.count))
         rings.store32(header + RingLayout.processor, UInt32(clamping: CSharedMemory_processor() + 1))
-        rings.store64(header + RingLayout.deadline, UInt64(bitPattern: deadline))
+        rings.store64(header + RingLayout.deadline, UInt64(bitPattern: RingClock.shared(deadline)))
         rings.store32(header + RingLayout.replyState, ReplyState.awaited)
         _ = rings.setBits(RingLayout.pending, 1 << UInt64(lane))
         if isBatched { needsBell.store(true, ordering: .relaxed) } else if !page.isWatched { ring() }

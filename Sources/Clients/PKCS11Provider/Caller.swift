@@ -80,8 +80,15 @@ extension Library {
         guard left > 0 else { throw .device }
         var request = try encode(operation, number: number, session: session, nanoseconds: left)
         defer { request.wipe() }
-        return try exchange(
-            request, with: endpoint, of: view, replyBytes: operation.replyEstimate, nanoseconds: left)
+        do throws(Refusal) {
+            return try exchange(
+                request, with: endpoint, of: view, replyBytes: operation.replyEstimate, nanoseconds: left)
+        } catch {
+            if operation.allocates {
+                tell(.cancel(request: number), session: session, to: endpoint, of: view)
+            }
+            throw error
+        }
     }
 
     func exchange(
@@ -189,15 +196,6 @@ extension WireMechanism {
 }
 
 extension Operation {
-    /// It makes session objects.
-    var makesObjects: Bool {
-        switch self {
-        case .derive, .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .createObject, .copyObject:
-            true
-        default: false
-        }
-    }
-
     /// It looks for prime numbers, which takes as long as chance wants: of pairs for RSA, DSA and DH, and of their
     /// parameters.
     var takesLong: Bool {

@@ -53,7 +53,7 @@ extension Library {
             var operation = ActiveOperation(
                 function: .digest, mechanism: FlatMechanism(mechanism: WireMechanism(CKM.SHA_1, .none)))
             defer { self.abandon(operation, session) }
-            try self.digest(&operation, key: source, &state, session)
+            _ = try self.advanceStream(&operation, by: .key(source), &state, session)
             let hash = try self.advance(&operation, by: .end(signature: []), &state, session)
             return Array(hash.prefix(Self.checkValueBytes))
         }

@@ -9,6 +9,8 @@ internal import OperationWire
 /// One step of a multi-part operation.
 enum StreamStep {
     case update([UInt8])
+    /// C_DigestKey.
+    case key(KeySource)
     case end(signature: [UInt8])
 
     var isEnd: Bool { if case .end = self { true } else { false } }
@@ -102,7 +104,8 @@ extension Library {
 
     /// Has a third HSM repeat the operation, so that the cluster can tell which of the two is faulty.
     private func reportDispute(
-        _ first: ActiveOperation, _ second: ActiveOperation, repeating step: StreamStep, after kept: [UInt8]?,
+        _ first: ActiveOperation, _ second: ActiveOperation, repeating step: StreamStep,
+        after kept: KeptInput?,
         _ state: inout SessionState, _ session: Session
     ) {
         var steps = [first.lastStep, second.lastStep].compactMap { $0 }

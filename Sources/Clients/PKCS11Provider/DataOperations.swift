@@ -4,8 +4,8 @@ internal import Synchronization
 
 // Sign, verify, encrypt, decrypt and digest (PKCS#11 v2.40 §5.8 to §5.12). C_…Init costs nothing: it is sent together
 // with the data. Pieces of a signature or a digest are kept and sent as one operation, up to
-// `ProviderLimits.keptInputBytes`; beyond that, and for encryption in pieces, the operation runs as a stream on one
-// endpoint (Streams.swift).
+// `ProviderLimits.pieceBytes`. Beyond that, the provider hashes them if it can (Prehashing.swift). Otherwise, and for
+// encryption in pieces, the operation runs as a stream on one endpoint (Streams.swift).
 
 extension DataFunction {
     /// The flag that a key needs.
@@ -23,6 +23,11 @@ extension DataFunction {
 
     /// True when pieces give output on the way, so that they cannot be kept back.
     var givesOutputOnTheWay: Bool { self == .encrypt || self == .decrypt }
+}
+
+extension ActiveOperation {
+    /// The whole input of a signature or digest, as long as none of it has been sent or hashed.
+    var bufferedInput: [UInt8]? { stream == nil && !function.givesOutputOnTheWay ? kept?.tail : nil }
 }
 
 extension Library {
@@ -146,7 +151,7 @@ extension Library {
         var output: [UInt8] = []
         var rest = data[...]
         while !rest.isEmpty {
-            let piece = Array(rest.prefix(ProviderLimits.keptInputBytes))
+            let piece = Array(rest.prefix(ProviderLimits.pieceBytes))
             rest = rest.dropFirst(piece.count)
             if operation.function.givesOutputOnTheWay {
                 output += try advance(&operation, by: .update(piece), &state, session)
@@ -160,14 +165,16 @@ extension Library {
     /// How often an operation that is longer than a message is begun.
     private static var longAttempts: Int { 3 }
 
-    fileprivate func oneMessage(
-        _ operation: ActiveOperation, _ input: [UInt8], signature: [UInt8], _ state: inout SessionState,
-        _ session: Session
+    /// - Parameter hsm: The HSM to try first.
+    func oneMessage(
+        _ operation: ActiveOperation, _ input: [UInt8], signature: [UInt8], preferring hsm: String? = nil,
+        _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
         let view = try view(&state)
         let hasKey = operation.key != nil
         let done = try perform(
-            session: session.handle, in: view, sources: operation.sources, using: operation.mechanism
+            session: session.handle, in: view, sources: operation.sources, using: operation.mechanism,
+            preferring: hsm.map { view.routes(toHSMs: [$0]) }
         ) { references in
             .data(
                 operation.function, key: hasKey ? references[0] : nil,
@@ -191,6 +198,8 @@ extension Library {
             var operation = try state.operation(function)
             guard operation.pending == nil else { throw .operationActive }
             operation.isMultipart = true
+            // Otherwise each piece would copy the kept input.
+            state.operations[function] = nil
             do throws(Refusal) {
                 _ = try self.takeAll(&operation, data, &state, session)
                 state.operations[function] = operation
@@ -210,7 +219,8 @@ extension Library {
             let source = try self.source(handle, in: view)
             operation.isMultipart = true
             do throws(Refusal) {
-                try self.digest(&operation, key: source, &state, session)
+                operation.prehash = nil
+                _ = try self.advanceStream(&operation, by: .key(source), &state, session)
                 state.operations[.digest] = operation
             } catch {
                 state.operations[.digest] = operation
@@ -223,13 +233,14 @@ extension Library {
     private func take(
         _ operation: inout ActiveOperation, _ piece: [UInt8], _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
-        if operation.stream == nil, let kept = operation.kept,
-            kept.count + piece.count <= ProviderLimits.keptInputBytes
-        {
-            operation.kept?.append(contentsOf: piece)
-            return
+        if let count = operation.bufferedInput?.count {
+            if count + piece.count <= ProviderLimits.pieceBytes {
+                _ = operation.kept?.append(piece, within: replayBudget)
+                return
+            }
+            try beginPrehash(&operation, &state, session)
         }
-        _ = try advance(&operation, by: .update(piece), &state, session)
+        _ = try advanceHashing(&operation, by: .update(piece), &state, session)
     }
 
     /// C_SignFinal, C_DigestFinal, C_EncryptFinal and C_DecryptFinal.
@@ -273,10 +284,10 @@ extension Library {
         _ operation: inout ActiveOperation, signature: [UInt8], _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        if operation.stream == nil, !operation.function.givesOutputOnTheWay, let kept = operation.kept {
-            return try oneMessage(operation, kept, signature: signature, &state, session)
+        if let input = operation.bufferedInput {
+            return try oneMessage(operation, input, signature: signature, &state, session)
         }
-        return try advance(&operation, by: .end(signature: signature), &state, session)
+        return try advanceHashing(&operation, by: .end(signature: signature), &state, session)
     }
 
     /// C_EncryptUpdate and C_DecryptUpdate.

@@ -95,13 +95,11 @@ extension Library {
         guard !operation.lacksLogin else { return }
         let arguments = initArguments(of: operation, in: view)
         guard !arguments.looksSuitable, arguments != state.acceptedInit else { return }
-        var trial = operation
-        try beginStream(&trial, &state, session)
-        abandon(trial, session)
+        try tryInitialization(of: operation, &state, session)
         if arguments.keyBytes != 0 { state.acceptedInit = arguments }
     }
 
-    private func initArguments(of operation: ActiveOperation, in view: DirectoryView) -> InitArguments {
+    func initArguments(of operation: ActiveOperation, in view: DirectoryView) -> InitArguments {
         let mechanism = operation.mechanism.mechanism
         var arguments = InitArguments(function: operation.function, mechanism: mechanism.type)
         if case .bytes(let bytes) = mechanism.parameter { arguments.parameterBytes = bytes.count }

@@ -21,8 +21,8 @@ struct Flight {
     var step: Step
     var pending: any PendingReply
     var number: UInt64
-    /// It makes an object there, which is to be destroyed again when another endpoint was quicker.
-    var makesObjects: Bool
+    /// The session that owns the objects or the stream that it creates. Nil if it creates nothing.
+    var owner: UInt64?
 }
 
 /// One operation while it looks for an endpoint.
@@ -92,7 +92,7 @@ struct Journey {
         }
     }
 
-    /// What is still on its way is not waited for. What it may make there goes when the session is closed.
+    /// Cancels the requests that are still in flight.
     mutating func end() {
         for (endpoint, flight) in way.finish(at: library.network.now()) { letGo(flight, from: endpoint) }
         guard way.vote.isDisputed else { return }
@@ -143,12 +143,12 @@ struct Journey {
     }
 
     private func letGo(_ flight: Flight, from endpoint: Int) {
-        library.noteTouch(endpoint, of: view, by: session)
-        guard flight.makesObjects else { return library.network.abandon(flight.pending) }
+        guard let owner = flight.owner else { return library.network.abandon(flight.pending) }
+        library.tell(.cancel(request: flight.number), session: owner, to: endpoint, of: view)
         library.expect(
             LateReply(
                 pending: flight.pending, number: flight.number, endpoint: endpoint, view: view,
-                session: session, until: library.network.now() + ProviderLimits.latePatience))
+                session: owner, until: library.network.now() + ProviderLimits.latePatience))
     }
 
     /// Waits for whatever is under way, or for better times when nothing is.
@@ -240,7 +240,7 @@ struct Journey {
             return false
         }
         view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
-        send(&request, number, as: step, to: endpoint, replyBytes: 1_024, makesObjects: false)
+        send(&request, number, as: step, to: endpoint, replyBytes: 1_024, owner: nil)
         return true
     }
 
@@ -257,14 +257,16 @@ struct Journey {
             operation, number: number, session: session,
             nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds,
             check: check.role ?? way.checkRole(on: endpoint))
+        // Even a request that fails may open a session on the HSM.
+        if operation.allocates { library.noteTouch(endpoint, of: view, by: session) }
         send(
             &request, number, as: step, to: endpoint, replyBytes: operation.replyEstimate,
-            makesObjects: operation.makesObjects)
+            owner: operation.allocates ? session : nil)
     }
 
     private mutating func send(
         _ request: inout [UInt8], _ number: UInt64, as step: Flight.Step, to endpoint: Int, replyBytes: Int,
-        makesObjects: Bool
+        owner: UInt64?
     ) {
         defer { request.wipe() }
         do throws(HostUnreachable) {
@@ -273,7 +275,7 @@ struct Journey {
                 connectBy: Instant(nanoseconds: share()), deadline: way.deadline)
             tried.insert(endpoint)
             way.sent(
-                Flight(step: step, pending: pending, number: number, makesObjects: makesObjects), to: endpoint
+                Flight(step: step, pending: pending, number: number, owner: owner), to: endpoint
             )
         } catch {
             let isBusy = error.isBusy
@@ -312,7 +314,9 @@ struct Journey {
             return nil
         }
         guard let reply, reply.number == flight.number else {
-            library.noteTouch(endpoint, of: view, by: session)
+            if let owner = flight.owner {
+                library.tell(.cancel(request: flight.number), session: owner, to: endpoint, of: view)
+            }
             forgetPlacements(on: endpoint)
             let lost = AttemptOutcome.failure(Classification(returnValue: nil, failureClass: .gone))
             ended(endpoint, reply?.isCrashNotice == true ? .crashed : lost)

@@ -54,8 +54,7 @@ extension Library {
         guard done.reply.body.objects.count == made.count else { throw .device }
         for (endpoint, reply) in [(done.endpoint, done.reply)] + done.copies {
             for (object, reference) in zip(made, reply.body.objects) {
-                noteTouch(endpoint, of: view, by: object.owner)
-                object.placements.withLock { $0[view.endpoints[endpoint].name] = reference }
+                object.place(reference, on: view.endpoints[endpoint])
             }
         }
     }
@@ -193,13 +192,9 @@ extension Library {
 
     /// Destroys a session object on all token hosts other than `kept`.
     func destroyCopies(of object: SessionObject, except kept: [String] = [], in view: DirectoryView) {
-        let placements = object.placements.withLock { placements in
-            defer { placements = placements.filter { kept.contains($0.key) } }
-            return placements
-        }
-        for (index, endpoint) in view.endpoints.enumerated() where !kept.contains(endpoint.name) {
-            guard let reference = placements[endpoint.name] else { continue }
-            tell(.destroyObject(reference), session: object.owner, to: index, of: view)
+        for copy in object.removeCopies(except: kept) {
+            guard let position = view.endpoints.firstIndex(where: { $0 === copy.endpoint }) else { continue }
+            tell(.destroyObject(copy.reference), session: object.owner, to: position, of: view)
         }
     }
 

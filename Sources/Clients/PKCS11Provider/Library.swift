@@ -27,6 +27,8 @@ final class Library: Sendable {
     /// Replies that came too late; see Tidying.swift.
     let lateReplies = Mutex<[LateReply]>([])
     let hasLate = Atomic<Bool>(false)
+    let unconfirmed = UnconfirmedRequests()
+    let replayBudget = ReplayBudget()
     let pendingLogout = PendingLogout()
     /// Counts the calls from which `resultChecks.sample` is drawn.
     let sampledCalls = Atomic<UInt64>(0)
@@ -87,6 +89,7 @@ final class Library: Sendable {
     ) throws(Refusal) {
         let before = current.load(ordering: .acquiring)
         if let library = latest(), library.isRunning { throw Refusal(CKR_CRYPTOKI_ALREADY_INITIALIZED) }
+        if let library = latest(), library.process != getpid() { RingClock.forgetCalls() }
         let library = Library(
             network: try network(inheritedDirectory), settings: settings, slot: Partition.defaultSlot,
             slots: SlotTable(makeNetwork: network))
@@ -161,6 +164,8 @@ final class Library: Sendable {
                 if let view = directories.view() { placeDependents(of: .session(object), in: view) }
             }
             retainSources(ofClosedSession: session.handle)
+            // The token hosts destroy them with the session.
+            for (_, object) in owned { _ = object.removeCopies() }
         }
         session.state.withLock { $0 = SessionState() }
         let touched = session.touched.withLock { $0 }

@@ -46,8 +46,7 @@ extension Library {
         throws(Refusal)
     {
         guard let reference = reply.body.objects.first else { throw .device }
-        let name = view.endpoints[endpoint].name
-        object.placements.withLock { $0[name] = reference }
+        object.place(reference, on: view.endpoints[endpoint])
         object.isPackageDisputed.store(false, ordering: .relaxed)
     }
 

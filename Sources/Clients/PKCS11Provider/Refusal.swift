@@ -55,8 +55,12 @@ enum ProviderLimits {
     static let sessions = 65_536
     /// The most session objects of one application.
     static let sessionObjects = 65_536
-    /// Input of a multi-part operation that is kept, so that it can be begun anew on another endpoint.
-    static let keptInputBytes = 262_144
+    /// The largest piece of a stream. A signature or digest with no more input than this is sent as one request.
+    static let pieceBytes = 262_144
+    /// The most input of one stream that is kept, so that the stream can be replayed on another endpoint.
+    static let replayBytes = 32 << 20
+    /// The same for all streams of a slot together.
+    static let totalReplayBytes = 128 << 20
     /// The most input of one call; longer data is taken in pieces where the function allows it.
     static let callBytes = 1 << 30
     /// The most attributes of a template.
@@ -73,6 +77,9 @@ enum ProviderLimits {
     static let untold = 4_096
     /// How much of that is told in one passing.
     static let toldAtOnce = 8
+    /// How often such a request is repeated after it was lost, and how often the replies are read, in nanoseconds.
+    static let tellRepetitions = 3
+    static let confirmNanoseconds: Int64 = 20_000_000
     /// The most replies with objects that came too late, and how long each is waited for.
     static let lateReplies = 256
     static let latePatience = Duration.seconds(30)

@@ -30,6 +30,9 @@ final class RingConnection: HostRoute {
 
     init(path: String) { ring = Mutex(StandingRing(path: path)) }
 
+    /// Whether a request is in shared memory, where nothing but the end of its token host can lose it.
+    static func hasDelivered(_ pending: any PendingReply) -> Bool { pending is RingPending }
+
     /// How the host is, and a step towards a connection where there is none.
     func condition() -> RouteCondition {
         let client = ring.withLockIfAvailable { ring in ring.step() }

@@ -57,7 +57,9 @@ struct ActiveOperation {
     /// True after the first C_…Update.
     var isMultipart = false
     /// The input so far; nil once it is too much to be kept.
-    var kept: [UInt8]? = []
+    var kept: KeptInput? = KeptInput()
+    /// The provider's own hash of a long input; see Prehashing.swift.
+    var prehash: Prehash?
     var stream: Stream?
     var pending: PendingOutput?
     /// The routes whose token hosts crashed during one of its steps.

@@ -97,6 +97,15 @@ struct FlatMechanism: Sendable {
 
 /// A session object of this application.
 final class SessionObject: Sendable {
+    /// An object that was created on a token host and has not been destroyed.
+    struct Copy {
+        var endpoint: Endpoint
+        var reference: ObjectReference
+    }
+
+    /// Threads that fail over together each create a copy and may still use it, so only the oldest ones are destroyed.
+    private static let copiesPerEndpoint = 64
+
     let handle: UInt64
     /// The session that made it: it dies with that one.
     let owner: UInt64
@@ -105,6 +114,8 @@ final class SessionObject: Sendable {
     let recipe: Mutex<Recipe>
     /// What it is called on the endpoints where it stands, by their names.
     let placements = Mutex<[String: ObjectReference]>([:])
+    /// Oldest first. Includes those that `placements` has lost after a failure, because they may still exist.
+    private let copies = Mutex<[Copy]>([])
     /// CKA_VALUE of a key that was derived only to be read; see ReadKeys.swift.
     let value = Mutex<[UInt8]?>(nil)
     /// Set when a source of the recipe is destroyed and cannot be recreated.
@@ -123,6 +134,36 @@ final class SessionObject: Sendable {
     deinit {
         recipe.withLock { $0.wipe() }
         forgetValue()
+        // A recipe or an operation may have recreated the object after the application destroyed it.
+        for copy in removeCopies() { release(copy) }
+    }
+
+    /// Records a new copy, which later requests to that token host use.
+    func place(_ reference: ObjectReference, on endpoint: Endpoint) {
+        let surplus: Copy? = copies.withLock { copies in
+            copies.append(Copy(endpoint: endpoint, reference: reference))
+            placements.withLock { $0[endpoint.name] = reference }
+            let here = copies.indices.filter { copies[$0].endpoint === endpoint }
+            return here.count > Self.copiesPerEndpoint ? copies.remove(at: here[0]) : nil
+        }
+        if let surplus { release(surplus) }
+    }
+
+    /// Forgets all copies but those in use on the named token hosts. The caller has them destroyed.
+    func removeCopies(except kept: [String] = []) -> [Copy] {
+        copies.withLock { copies in
+            let remaining: [String: ObjectReference] = placements.withLock { placements in
+                placements = placements.filter { kept.contains($0.key) }
+                return placements
+            }
+            let removed = copies.filter { remaining[$0.endpoint.name] != $0.reference }
+            copies.removeAll { remaining[$0.endpoint.name] != $0.reference }
+            return removed
+        }
+    }
+
+    private func release(_ copy: Copy) {
+        copy.endpoint.enqueue(Untold(operation: .destroyObject(copy.reference), session: owner))
     }
 
     /// True when it can be made anew on an endpoint where it does not stand.

@@ -4,17 +4,22 @@ internal import Failover
 internal import OperationWire
 internal import Synchronization
 
-// A multi-part operation that runs on one endpoint. When the endpoint is lost, it is begun anew on another
-// one and given all input again, as long as that was kept; what was given out before must come out the same
-// again, else the operation fails (CKR_FUNCTION_FAILED). Once the input is more than is kept, a lost endpoint
-// ends the operation (CKR_DEVICE_ERROR).
+// A multi-part operation that runs on one endpoint. When the endpoint is lost, the operation begins again on another
+// one, which is given the kept input. Its output must equal what the application has received, or the operation fails
+// with CKR_FUNCTION_FAILED. If the input was too long to keep, a lost endpoint ends it with CKR_DEVICE_ERROR.
 
 extension Library {
-    /// Initializes the operation on an endpoint.
-    func beginStream(
-        _ operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
-    ) throws(Refusal) {
-        try begin(&operation, excluding: EndpointSet(), with: [], isTrial: true, &state, session)
+    /// Has an HSM initialize the operation, and abandons it. This does not count as a use of the key.
+    /// - Returns: The name of that HSM.
+    @discardableResult
+    func tryInitialization(
+        of operation: ActiveOperation, _ state: inout SessionState, _ session: Session
+    ) throws(Refusal) -> String? {
+        var trial = operation
+        trial.role = .repetition
+        try begin(&trial, excluding: EndpointSet(), with: [], &state, session)
+        abandon(trial, session)
+        return trial.stream.map { $0.view.table.routes[$0.endpoint].name.endpoint }
     }
 
     /// One step on one stream. After the end the stream is gone, whatever comes of it.
@@ -22,21 +27,16 @@ extension Library {
         _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
+        let output = try step(&operation, by: next, &state, session)
         switch next {
         case .update(let piece):
-            let output = try step(&operation, &state, session) { .streamUpdate($0, piece) }
-            if let kept = operation.kept, kept.count + piece.count <= ProviderLimits.keptInputBytes {
-                operation.kept?.append(contentsOf: piece)
-            } else {
-                operation.kept = nil
-            }
+            if operation.kept?.append(piece, within: replayBudget) != true { operation.kept = nil }
             operation.stream?.gaveOut(output)
-            return output
-        case .end(let signature):
-            let output = try step(&operation, &state, session) { .streamEnd($0, signature: signature) }
-            operation.stream = nil
-            return output
+        case .key(let key):
+            if operation.kept?.append(key, within: replayBudget) != true { operation.kept = nil }
+        case .end: operation.stream = nil
         }
+        return output
     }
 
     /// What was more than one reply holds.
@@ -51,36 +51,6 @@ extension Library {
         }
     }
 
-    /// The value of a key as the next piece of a digest. It cannot be kept.
-    func digest(
-        _ operation: inout ActiveOperation, key: KeySource, _ state: inout SessionState, _ session: Session
-    ) throws(Refusal) {
-        var lost = EndpointSet()
-        var failure: Refusal?
-        while true {
-            let isNew = operation.stream == nil
-            do throws(Refusal) {
-                if isNew { try begin(&operation, excluding: lost, with: [key], &state, session) }
-            } catch { throw failure ?? error }
-            guard let stream = operation.stream else { throw .device }
-            do throws(Refusal) {
-                if isNew { try replay(&operation, session) }
-                let done = try perform(
-                    session: session.handle, in: stream.view, sources: [key], only: stream.endpoint
-                ) { .streamUpdateKey(stream.number, $0[0]) }
-                guard CK_RV(clamping: done.reply.returnValue) == CKR_OK else { throw .device }
-                operation.kept = nil
-                return
-            } catch {
-                // Beginning a digest does not name the key, so the token host may be one that has not heard of it.
-                guard error == .keyHandle || error == .device, operation.kept != nil else { throw error }
-                abandon(operation, session)
-                (operation.stream, failure) = (nil, error)
-                lost.insert(stream.endpoint)
-            }
-        }
-    }
-
     /// Tells the endpoint that a stream is given up.
     func abandon(_ operation: ActiveOperation, _ session: Session) {
         for second in operation.comparison { abandon(second, session) }
@@ -88,30 +58,38 @@ extension Library {
         tell(.streamAbandon(stream.number), session: session.handle, to: stream.endpoint, of: stream.view)
     }
 
-    /// One step of a stream, with a new beginning elsewhere if the endpoint is lost.
+    /// One step of a stream, which begins again elsewhere if its endpoint is lost.
     private func step(
-        _ operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session,
-        _ make: (StreamNumber) -> Operation
+        _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
+        _ session: Session
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
+        var mayReconnect = true
         // The stream that has given the application its output so far, once that is lost.
         var previous: Stream?
-        // The rejection of a piece by an HSM, while another is tried.
+        // The rejection of the step by an HSM, while another is tried.
         var rejection: Refusal?
         while true {
             let isNew = operation.stream == nil
-            do throws(Refusal) {
-                if isNew { try begin(&operation, excluding: lost, with: [], &state, session) }
-            } catch { throw rejection ?? error }
+            if isNew {
+                guard let kept = operation.kept else { throw .device }
+                do throws(Refusal) {
+                    try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
+                } catch { throw rejection ?? error }
+            }
             guard let stream = operation.stream else { throw .device }
+            var timesOutAt = stream.deadline(from: network.now())
             let refusal: Refusal
             do throws(Refusal) {
                 if isNew { try replay(&operation, session) }
                 if let previous, operation.stream?.hasSameOutput(as: previous) != true { break }
                 var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
                 defer { operation.lastStep = record }
-                return try send(make(stream.number), stream, session, &record.receipt)
+                timesOutAt = stream.deadline(from: network.now())
+                return try send(next, stream, session, &record.receipt)
             } catch { refusal = error }
+            // The step may only be slow, and its stream holds a session of the HSM.
+            dropStream(of: &operation, session)
             if !isNew { previous = stream }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
@@ -119,31 +97,61 @@ extension Library {
                 throw .crash
             }
             if refusal.isInferred {
-                operation.stream = nil
                 operation.blamingHSMs.append(stream.view.table.routes[stream.endpoint].name.endpoint)
                 guard !operation.hasInvalidInput else { throw Refusal(refusal.code) }
-                guard operation.kept != nil else { throw .device }
                 continue
             }
             if refusal.isAboutLength, operation.kept != nil {
                 // Some tokens accept only whole blocks in each piece.
-                (rejection, operation.stream) = (refusal, nil)
+                rejection = refusal
                 lost = lost.union(stream.view.router.device(at: stream.endpoint))
                 continue
+            }
+            let isLoss = refusal == .device || refusal == .operationMissing
+            if !next.keys.isEmpty, !isLoss, !refusal.isCrash {
+                // Beginning a digest does not name the key, so the token host may be one that has not heard of it.
+                guard refusal == .keyHandle else { throw refusal }
+                rejection = refusal
             }
             // Wrong input is wrong everywhere.
             let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
                 .failureClass
             guard failureClass != .badRequest else { throw refusal }
+            if isLoss, mayReconnect, network.now() < timesOutAt {
+                // Perhaps only the connection was lost, and this route may be the only one.
+                mayReconnect = false
+                continue
+            }
             guard operation.kept != nil, !lost.contains(stream.endpoint),
                 lost.count + 1 < stream.view.endpoints.count
             else { throw refusal == .keyHandle ? refusal : .device }
             lost.insert(stream.endpoint)
-            operation.stream = nil
         }
-        abandon(operation, session)
-        operation.stream = nil
+        dropStream(of: &operation, session)
         throw rejection ?? Refusal(CKR_FUNCTION_FAILED)
+    }
+
+    private func dropStream(of operation: inout ActiveOperation, _ session: Session) {
+        guard let stream = operation.stream else { return }
+        tell(.streamAbandon(stream.number), session: session.handle, to: stream.endpoint, of: stream.view)
+        operation.stream = nil
+    }
+
+    private func send(_ step: StreamStep, _ stream: Stream, _ session: Session, _ receipt: inout [UInt8])
+        throws(Refusal) -> [UInt8]
+    {
+        switch step {
+        case .update(let piece):
+            return try send(.streamUpdate(stream.number, piece), stream, session, &receipt)
+        case .end(let signature):
+            return try send(.streamEnd(stream.number, signature: signature), stream, session, &receipt)
+        case .key(let key):
+            // The key may have to be created there first.
+            _ = try perform(session: session.handle, in: stream.view, sources: [key], only: stream.endpoint) {
+                .streamUpdateKey(stream.number, $0[0])
+            }
+            return []
+        }
     }
 
     /// Sends one request of a stream: to its endpoint only, and once, since a piece that was lost on the way
@@ -151,8 +159,8 @@ extension Library {
     private func send(_ request: Operation, _ stream: Stream, _ session: Session, _ receipt: inout [UInt8])
         throws(Refusal) -> [UInt8]
     {
-        let end = network.now().nanoseconds + Int64(stream.view.directory.deadlineMilliseconds) * 1_000_000
         let sentAt = network.now()
+        let end = stream.deadline(from: sentAt).nanoseconds
         func note(_ outcome: AttemptOutcome) {
             stream.view.router.observed(outcome, on: stream.endpoint, sentAt: sentAt, at: network.now())
         }
@@ -186,7 +194,7 @@ extension Library {
     /// Begins a stream on the best endpoint.
     private func begin(
         _ operation: inout ActiveOperation, excluding lost: EndpointSet, with extra: [KeySource],
-        isTrial: Bool = false, _ state: inout SessionState, _ session: Session
+        _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
         let view = try view(&state)
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
@@ -208,10 +216,7 @@ extension Library {
         let able = own.reduce(view.usable.subtracting(excluded)) { $0.intersection(view.able($1)) }
             .intersection(view.endpoints(with: mechanism.mechanism.type))
         if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
-        // A trial of the initialization has no result to check.
-        let check =
-            isTrial || operation.role != nil
-            ? CallCheck(role: operation.role, isOptional: operation.isOptional) : nil
+        let check = operation.role.map { CallCheck(role: $0, isOptional: operation.isOptional) }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,
             check: check
@@ -220,16 +225,17 @@ extension Library {
                 number, function, key: hasKey ? references[0] : nil,
                 mechanism.wire(references[..<own.count].dropFirst(hasKey ? 1 : 0)))
         }
-        noteTouch(done.endpoint, of: view, by: session.handle)
         operation.stream = Stream(number: number, endpoint: done.endpoint, view: view)
     }
 
     /// Gives a new stream the input that was kept.
     private func replay(_ operation: inout ActiveOperation, _ session: Session) throws(Refusal) {
-        guard let stream = operation.stream, let kept = operation.kept, !kept.isEmpty else { return }
+        guard let stream = operation.stream, let kept = operation.kept else { return }
         var receipt: [UInt8] = []
-        let output = try send(.streamUpdate(stream.number, kept), stream, session, &receipt)
-        operation.stream?.gaveOut(output)
+        for step in kept.steps {
+            let output = try send(step, stream, session, &receipt)
+            operation.stream?.gaveOut(output)
+        }
     }
 
     private func forget(_ sources: [KeySource], on endpoint: Int, of view: DirectoryView) {
@@ -249,7 +255,7 @@ extension ActiveOperation {
 }
 
 extension DirectoryView {
-    fileprivate func routes(toHSMs names: [String]) -> EndpointSet {
+    func routes(toHSMs names: [String]) -> EndpointSet {
         guard !names.isEmpty else { return EndpointSet() }
         return table.routes.indices.reduce(EndpointSet()) {
             names.contains(table.routes[$1].name.endpoint) ? $0.union(EndpointSet($1)) : $0
@@ -257,7 +263,15 @@ extension DirectoryView {
     }
 }
 
+extension StreamStep {
+    fileprivate var keys: [KeySource] { if case .key(let key) = self { [key] } else { [] } }
+}
+
 extension Stream {
+    fileprivate func deadline(from start: Instant) -> Instant {
+        start + .milliseconds(Int64(view.directory.deadlineMilliseconds))
+    }
+
     fileprivate func hasSameOutput(as other: Stream) -> Bool {
         outputCount == other.outputCount && outputHash == other.outputHash
     }

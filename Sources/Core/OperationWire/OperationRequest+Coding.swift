@@ -41,6 +41,15 @@ extension OperationRequest {
         try reader.end()
     }
 
+    /// Whether an encoded request continues a stream that needs further requests. Decodes nothing else.
+    package static func continuesStream(_ encoded: [UInt8]) -> Bool {
+        // The tag follows the version, the number, the session, the deadline and the output limit.
+        switch encoded.dropFirst(1 + 8 + 8 + 4 + 4).first.flatMap({ Tag(rawValue: $0) }) {
+        case .streamUpdate?, .streamUpdateKey?, .streamRest?: true
+        default: false
+        }
+    }
+
     /// Reads a request from an array.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         self = try decodeBytes(bytes) { raw throws(WireError) in try OperationRequest(decoding: raw) }

@@ -108,12 +108,25 @@ package enum Operation: Hashable, Sendable {
     case listObjects(page: UInt32)
     /// Which applications are connected. Replied to with `.bytes`, a list of `ClientReport`.
     case clients
-    /// The client no longer waits for this request; work not yet begun is dropped.
+    /// The client no longer waits for this request. Its session objects and its stream are released, whether it has
+    /// finished or not. Older token hosts ignore this.
     case cancel(request: UInt64)
     /// A hash that identifies the value of a session key that comes from a master key. Replied to with `.bytes`.
     case fingerprint(ObjectReference)
     /// Returns the receipt of a result that differs from another HSM's, or that no other HSM has confirmed.
     case reportResult(receipt: [UInt8], isDisputed: Bool)
+}
+
+extension Operation {
+    /// It creates session objects or a stream, which occupy the HSM until they are released.
+    package var allocates: Bool {
+        switch self {
+        case .derive, .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .restore, .createObject,
+            .copyObject, .streamBegin:
+            true
+        default: false
+        }
+    }
 }
 
 /// An operation and who waits for it until when.

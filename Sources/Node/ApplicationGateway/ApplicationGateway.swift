@@ -90,6 +90,19 @@ package final class ApplicationGateway: Sendable {
         }
     }
 
+    /// Directs new calls to other nodes, and waits while multi-part operations continue here. One that is too long to
+    /// be replayed would fail when the gateway stops.
+    package func drain() {
+        mailbox.post(.drain)
+        let limits = settings.limits
+        let end = RingClock.now() + limits.drainNanoseconds
+        while RingClock.now()
+            < min(end, mailbox.streamStepAt.load(ordering: .relaxed) + limits.drainIdleNanoseconds)
+        {
+            usleep(10_000)
+        }
+    }
+
     /// Closes the port and all connections; waits for the threads, a second at most.
     package func stop() {
         door.stop()

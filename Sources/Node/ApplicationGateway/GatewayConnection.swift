@@ -190,6 +190,7 @@ final class GatewayConnection {
     }
 
     private func begin(_ call: HostCall, for client: HostClient, origin: String) {
+        state.note(call)
         guard let node = state.otherNode(of: call.route) else {
             if let response = calls.begin(call, for: client, state.directory) { send(response) }
             return

@@ -78,6 +78,7 @@ final class GatewayLoop {
             connection.isListed = connection.isActive
             return !connection.isListed
         }
+        mailbox.streamStepAt.store(state.streamStepAt, ordering: .relaxed)
         // One read serves all requests that arrived before it began.
         if !isSynchronizing, active.count(where: { $0.beginSynchronization() }) > 0 {
             isSynchronizing = true
@@ -135,6 +136,7 @@ final class GatewayLoop {
         case .revoked(let certificates):
             revoked = certificates
             swept.at = 0
+        case .drain: state.isDraining = true
         case .stop: isStopped = true
         }
     }

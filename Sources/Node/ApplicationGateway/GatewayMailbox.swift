@@ -16,6 +16,7 @@ enum GatewayEvent: Sendable {
     case rejectApplications(reason: String)
     case revoked(Set<CertificateID>)
     case synchronized(isConfirmed: Bool)
+    case drain
     case stop
 }
 
@@ -23,6 +24,8 @@ enum GatewayEvent: Sendable {
 final class GatewayMailbox: Sendable {
     let pipe = WakePipe()
     let connectionCount = Atomic<Int>(0)
+    /// See `GatewayState.streamStepAt`.
+    let streamStepAt = Atomic<Int64>(.min)
     let routes = Mutex<[ApplicationHostStatus]>([])
     private let events = Mutex<[GatewayEvent]>([])
 

@@ -28,6 +28,9 @@ package struct GatewayLimits: Hashable, Sendable {
     package var relayedBytes = 6 << 20
     /// The most disconnected clients whose objects are retained, each for `idleNanoseconds`.
     package var retainedClients = 1_024
+    /// How long a stopping node serves multi-part operations at most, and after their last step, in nanoseconds.
+    package var drainNanoseconds: Int64 = 10_000_000_000
+    package var drainIdleNanoseconds: Int64 = 2_000_000_000
     /// The longest that an operation may take, in milliseconds.
     package var longestCallMilliseconds: UInt32 = 120_000
 

@@ -20,6 +20,10 @@ final class GatewayState {
     }
     /// Counts the changes in `condition` and in which routes are ready.
     private(set) var statusGeneration: UInt64 = 1
+    /// The node is about to stop. It reports no route as ready, so that new calls go elsewhere, but serves them all.
+    var isDraining = false
+    /// When a call last continued a multi-part operation.
+    private(set) var streamStepAt = Int64.min
     /// One connection to each token host, to read its health page.
     private var monitors: [String: StandingRing] = [:]
     private var checkedAt: Int64 = 0
@@ -42,6 +46,11 @@ final class GatewayState {
     /// The other node that a route leads through; nil for this node's own token hosts.
     func otherNode(of route: RouteName) -> UInt64? { route.node == settings.node.rawValue ? nil : route.node }
 
+    /// Call for each call of an application or a peer.
+    func note(_ call: HostCall) {
+        if OperationRequest.continuesStream(call.request) { streamStepAt = call.startedAt }
+    }
+
     /// Sends a call to another node. `respond` is called once.
     func relay(
         _ call: HostCall, for client: GatewayClient, origin: String,
@@ -63,7 +72,8 @@ final class GatewayState {
         guard isDue else { return }
         checkedAt = now
         clients.expire(at: now)
-        let latest = ownHosts + peers.sorted { $0.key < $1.key }.flatMap(\.value.routes)
+        var latest = ownHosts + peers.sorted { $0.key < $1.key }.flatMap(\.value.routes)
+        for index in latest.indices where isDraining { latest[index].isReady = false }
         if Self.differ(routes, latest) { statusGeneration += 1 }
         routes = latest
     }
@@ -76,7 +86,8 @@ final class GatewayState {
             if let client, client.isUnnoted { client.note(origin: "node \(settings.node), health check") }
             let health = client?.health
             return ApplicationHostStatus(
-                endpoint: endpoint, isReady: health?.state == .serving, outstanding: health?.outstanding ?? 0)
+                endpoint: endpoint, isReady: health?.state == .serving && !isDraining,
+                outstanding: health?.outstanding ?? 0)
         }
     }
 

@@ -90,6 +90,7 @@ final class PeerRelay {
         case .failed(let number, let failure): finish(number) { .failed(number: $0, failure) }
         case .call:
             guard let call = HostCall(message.frame, state.settings.limits, at: now) else { return }
+            state.note(call)
             var response: ApplicationFrame? = .failed(number: call.number, .busy)
             if let client = client(of: message) {
                 response = incoming.begin(call, for: client, state.directory)

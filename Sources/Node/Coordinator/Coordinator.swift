@@ -302,9 +302,10 @@ package final class Coordinator: Sendable {
     package var isResponsive: Bool { loop.isResponsive }
 
     /// Hands leadership over, stops taking part and closes the stores. Token hosts go on, to be found again,
-    /// unless `stopTokenHosts`. Blocks for a few seconds at most.
+    /// unless `stopTokenHosts`. Blocks for about 20 seconds at most.
     package func stop(stopTokenHosts: Bool = false) {
         handOverLeadership()
+        gateway.drain()
         transport.stop()
         gateway.stop()
         loop.queue.sync { loop.halt("the node is shutting down", at: .info) }

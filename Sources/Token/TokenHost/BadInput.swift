@@ -50,7 +50,7 @@ extension DataWorker {
         for case .hostObject(let number, _) in objects {
             guard let owned = client.owned(UInt(number)) else { continue }
             client.forget(UInt(number))
-            if let owner = try? owner(owned.session, client) { destroy([owned.handle], in: owner) }
+            destroy(owned, client)
         }
     }
 

@@ -59,6 +59,16 @@ final class DataClient: Sendable {
         var supplied = SuppliedKey()
         var provenance = KeyProvenance()
         var lineage: Lineage?
+        /// The number of the request that created it.
+        var request: UInt64?
+    }
+
+    private struct OpenStream {
+        /// The session of the application that it belongs to.
+        var owner: UInt64
+        var stream: Monitor<DataStream>
+        /// The number of the request that began it.
+        var request: UInt64?
     }
 
     /// Clients name objects by numbers that are never reused. Modules reuse handles, so a stale handle could select
@@ -68,8 +78,8 @@ final class DataClient: Sendable {
     private struct State {
         var owners: [UInt64: Monitor<DataSession>] = [:]
         var objects: [UInt: Owned] = [:]
-        /// Operations in pieces, each with the application's session that it belongs to.
-        var streams: [UInt64: (owner: UInt64, stream: Monitor<DataStream>)] = [:]
+        var streams: [StreamNumber: OpenStream] = [:]
+        var unwanted = UnwantedRequests()
         var isGone = false
         var login: UserLogin?
         /// Set by the first login. A connection never changes its partition, so its session objects cannot either.
@@ -141,6 +151,39 @@ final class DataClient: Sendable {
         }
     }
 
+    /// The session that owns an object; nil if it has been closed, and the object with it.
+    func owner(of owned: Owned) -> Monitor<DataSession>? { shared.look { $0.owners[owned.session] } }
+
+    /// See `UnwantedRequests.begin`.
+    func begin(_ request: OperationRequest) -> UInt64? { shared.change { $0.unwanted.begin(request) } }
+
+    /// Records what a request has created, so that it can be cancelled later.
+    func end(_ ticket: UInt64, objects: [ObjectReference], stream: StreamNumber?) -> UnwantedRequests.Running?
+    {
+        shared.change { state in
+            let ended = state.unwanted.end(ticket)
+            for case .hostObject(let number, _) in objects {
+                state.objects[UInt(number)]?.request = ended?.number
+            }
+            if let stream { state.streams[stream]?.request = ended?.number }
+            return ended
+        }
+    }
+
+    /// Ends the stream that a request has begun. Returns its objects, which the caller destroys.
+    func cancel(request: UInt64) -> [Owned] {
+        let (objects, streams) = shared.change { state in
+            state.unwanted.cancel(request: request)
+            let objects = state.objects.filter { $0.value.request == request }
+            let streams = state.streams.filter { $0.value.request == request }
+            for number in objects.keys { state.objects[number] = nil }
+            for number in streams.keys { state.streams[number] = nil }
+            return (objects, streams)
+        }
+        withExtendedLifetime(streams) {}
+        return Array(objects.values)
+    }
+
     /// Records objects and returns their numbers; nil if there are too many or the client is gone.
     func remember(_ objects: [Owned]) -> [UInt64]? {
         shared.change { state in
@@ -158,7 +201,7 @@ final class DataClient: Sendable {
         shared.change { state in
             guard !state.isGone, state.streams.count < DataLimits.streams, state.streams[number] == nil
             else { return false }
-            state.streams[number] = (session, stream)
+            state.streams[number] = OpenStream(owner: session, stream: stream)
             return true
         }
     }
@@ -316,8 +359,14 @@ final class DataClient: Sendable {
         shared.change { $0.objects[object]?.sealedPackage = sealed }
     }
 
-    /// Closes the session behind a session of the application; its objects are gone with it.
-    func close(_ session: UInt64) {
+    /// Closes a session of the application, also for the earlier requests that have not finished.
+    func close(_ session: UInt64, by request: UInt64) {
+        shared.change { $0.unwanted.close(session: session, by: request) }
+        release(session)
+    }
+
+    /// Closes the module's session behind a session of the application; its objects are gone with it.
+    func release(_ session: UInt64) {
         let owner = shared.change { state in
             state.objects = state.objects.filter { $0.value.session != session }
             let streams = state.streams.filter { $0.value.owner == session }

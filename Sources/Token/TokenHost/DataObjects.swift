@@ -38,7 +38,7 @@ extension DataWorker {
         guard !requested.flag(CKA.TOKEN), requested.value(CKA.UNWRAP_TEMPLATE) == nil
         else { throw DataRefusal(.attributeReadOnly) }
         let sealed = try owned.sealedPackage.map { try repackage($0, changing: template) }
-        try run(owner(owned.session, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
+        try run(owner(of: owned, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
         guard let sealed else { return .none }
         client.setPackage(sealed, of: number)
         return .bytes(sealed)
@@ -49,6 +49,12 @@ extension DataWorker {
         return try client.owner(session) { () throws(PKCS11Error) in
             DataSession(try token.openSession(readWrite: true))
         }
+    }
+
+    /// Never opens a session: one that replaced a closed session would stay open.
+    func owner(of owned: DataClient.Owned, _ client: DataClient) throws(DataRefusal) -> Monitor<DataSession> {
+        guard let owner = client.owner(of: owned) else { throw .objectHandle }
+        return owner
     }
 
     /// Runs `body` with a session that no other thread uses meanwhile. A token seldom loses only one session, so after
@@ -113,6 +119,11 @@ extension DataWorker {
     /// An object that cannot be destroyed now is unreachable and ends with its session.
     func destroy(_ handles: [ObjectHandle], in owner: Monitor<DataSession>) {
         owner.look { owner in for handle in handles { try? owner.session.destroyObject(handle) } }
+    }
+
+    /// The same for an object that the client has had.
+    func destroy(_ owned: DataClient.Owned, _ client: DataClient) {
+        try? run(owner(of: owned, client)) { try $0.session.destroyObject(owned.handle) }
     }
 
     /// C_CreateObject, in the form that the HSM accepts.

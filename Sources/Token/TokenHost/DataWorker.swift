@@ -115,7 +115,9 @@ final class DataWorker: RingWorker {
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
                 (usedKey, streamReceipt) = (nil, [])
-                let body = try perform(request, client, until: deadline)
+                let body = try releasingIfUnwanted(request, client) {
+                    try perform(request, client, until: deadline)
+                }
                 if let usedKey {
                     service.count(
                         usedKey.count, usesOf: usedKey.identifier, by: client,
@@ -368,9 +370,11 @@ final class DataWorker: RingWorker {
                         ?? result
                 })
         case .closeSession:
-            client.close(request.session)
+            client.close(request.session, by: request.number)
             return .none
-        case .cancel: return .none
+        case .cancel(let number):
+            cancel(number, client)
+            return .none
         case .fingerprint(let reference): return .bytes(try fingerprint(of: reference, client))
         case .reportResult(let receipt, let isDisputed):
             let caller = client.caller(among: service.nodes)
@@ -386,9 +390,7 @@ final class DataWorker: RingWorker {
         // Answered by `DataLogin`.
         case .logIn: return .none
         case .logOut:
-            for owned in client.logOut() {
-                try? run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
-            }
+            for owned in client.logOut() { destroy(owned, client) }
             return .none
         case .unwrap: return try unwrap(request.operation, session: request.session, client)
         case .derive, .generateKey, .generateKeyPair, .createObject, .copyObject:
@@ -411,7 +413,7 @@ final class DataWorker: RingWorker {
             return .attributes(try attributes(made[0], [CKA.VALUE]))
         case .destroyObject(let reference):
             let (number, owned) = try ownObject(reference, client)
-            try run(owner(owned.session, client)) { try $0.session.destroyObject(owned.handle) }
+            try run(owner(of: owned, client)) { try $0.session.destroyObject(owned.handle) }
             client.forget(number)
             return .none
         case .setAttributes(let reference, let template):

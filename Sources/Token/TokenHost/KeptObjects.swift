@@ -77,7 +77,7 @@ extension DataWorker {
         }
         for attribute in actual { content.template.set(attribute) }
         content.template.set(ObjectAttribute(CKA.EXTRACTABLE, true))
-        let owner = try owner(owned.session, client)
+        let owner = try owner(of: owned, client)
         copy.handle = try instantiate(content, in: owner)
         _ = try register([copy], in: owner, client)
         return copy

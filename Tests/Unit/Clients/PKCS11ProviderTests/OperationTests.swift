@@ -43,7 +43,7 @@ extension ProviderTests {
             #expect(signature == wanted)
         }
 
-        @Test(arguments: [10, ProviderLimits.keptInputBytes - 1, ProviderLimits.keptInputBytes + 70_000])
+        @Test(arguments: [10, ProviderLimits.pieceBytes - 1, ProviderLimits.pieceBytes + 70_000])
         func piecesSignAsTheWhole(count: Int) throws {
             let application = try Application()
             let data = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 7) }

@@ -56,11 +56,13 @@ struct Application {
 
     static var soon: Int64 { RingClock.now() + 30_000_000_000 }
 
-    func call(_ operation: OperationWire.Operation, session: UInt64 = 1, slot: SlotNumber? = nil) throws
+    func call(
+        _ operation: OperationWire.Operation, session: UInt64 = 1, slot: SlotNumber? = nil, number: UInt64 = 7
+    ) throws
         -> OperationReply
     {
         let request = OperationRequest(
-            number: 7, session: session, deadlineMilliseconds: 30_000,
+            number: number, session: session, deadlineMilliseconds: 30_000,
             outputLimit: slot ?? UInt32(OperationLimits.dataBytes), operation: operation)
         guard case .streamRest = operation else {
             return try OperationReply(decoding: try client.call(try request.encode(), deadline: Self.soon))

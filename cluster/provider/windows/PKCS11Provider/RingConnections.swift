@@ -3,6 +3,7 @@ internal import Failover
 // Sources/Clients/PKCS11Provider/RingConnections.swift for Windows, which has no token hosts.
 
 final class RingConnection: HostRoute {
+    static func hasDelivered(_ pending: any PendingReply) -> Bool { false }
     func condition() -> RouteCondition { RouteCondition(isReady: false) }
     func look() -> (client: RingConnection?, isConnecting: Bool) { (nil, false) }
     func note(failovers: UInt64) {}

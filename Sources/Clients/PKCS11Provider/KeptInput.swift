@@ -1,0 +1,86 @@
+internal import OperationWire
+internal import Synchronization
+
+// The input of a multi-part operation is kept in memory, so that another endpoint can repeat the operation.
+
+/// Limits the memory that all operations of a slot use for that.
+final class ReplayBudget: Sendable {
+    private let used = Atomic<Int>(0)
+
+    func reserve(_ bytes: Int) -> Bool {
+        guard used.add(bytes, ordering: .relaxed).newValue > ProviderLimits.totalReplayBytes else {
+            return true
+        }
+        release(bytes)
+        return false
+    }
+
+    func release(_ bytes: Int) { used.subtract(bytes, ordering: .relaxed) }
+}
+
+/// The input of one operation so far. Copies share all of it but the tail.
+struct KeptInput: Sendable {
+    /// A step whose memory counts against the budget until the last copy is gone.
+    private final class Entry: Sendable {
+        let step: Mutex<StreamStep>
+        private let bytes: Int
+        private let budget: ReplayBudget
+
+        init(_ step: StreamStep, bytes: Int, _ budget: ReplayBudget) {
+            self.step = Mutex(step)
+            self.bytes = bytes
+            self.budget = budget
+        }
+
+        deinit {
+            budget.release(bytes)
+            step.withLock { step in
+                guard case .update(var piece) = step else { return }
+                step = .update([])
+                piece.wipe()
+            }
+        }
+    }
+
+    private var entries: [Entry] = []
+    /// The input after `entries`; at most one piece, which needs no budget.
+    private(set) var tail: [UInt8] = []
+    private var count = 0
+
+    /// The keys that were digested.
+    private(set) var keys: [KeySource] = []
+
+    /// The steps that repeat the input. Data is cut into whole pieces, because some tokens accept only whole blocks.
+    var steps: [StreamStep] {
+        entries.map { entry in entry.step.withLock { $0 } } + (tail.isEmpty ? [] : [.update(tail)])
+    }
+
+    /// False if the input has become too long. This value is then incomplete and must be dropped.
+    mutating func append(_ piece: [UInt8], within budget: ReplayBudget) -> Bool {
+        count += piece.count
+        guard count <= ProviderLimits.replayBytes else { return false }
+        var rest = piece[...]
+        while !rest.isEmpty {
+            guard tail.count < ProviderLimits.pieceBytes || closeTail(within: budget) else { return false }
+            let part = rest.prefix(ProviderLimits.pieceBytes - tail.count)
+            tail += part
+            rest = rest.dropFirst(part.count)
+        }
+        return true
+    }
+
+    /// The same for C_DigestKey.
+    mutating func append(_ key: KeySource, within budget: ReplayBudget) -> Bool {
+        guard tail.isEmpty || closeTail(within: budget) else { return false }
+        entries.append(Entry(.key(key), bytes: 0, budget))
+        keys.append(key)
+        return true
+    }
+
+    private mutating func closeTail(within budget: ReplayBudget) -> Bool {
+        guard budget.reserve(tail.count) else { return false }
+        entries.append(Entry(.update(tail), bytes: tail.count, budget))
+        tail = []
+        return true
+    }
+}

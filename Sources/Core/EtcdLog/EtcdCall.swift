@@ -12,6 +12,7 @@ package struct EtcdCall: LogCall {
         case grantLease(seconds: Int)
         case renewLease(Int64)
         case revokeLease(Int64)
+        case readLeaseTime(Int64)
         /// Replaces the previous watch. Yields any number of `changes`, and then at most one failure.
         case watch(Range<String>, revision: Int64)
         /// Has no response.
@@ -31,6 +32,8 @@ package struct EtcdResult: LogCallResult {
         case transaction(succeeded: Bool, revision: Int64, values: [String: [UInt8]])
         /// Nil if the lease no longer exists, also in response to a transaction that uses it.
         case lease(Int64?)
+        /// The time that etcd granted; nil if the lease no longer exists.
+        case leaseTime(Duration?)
         /// A nil value is a deletion.
         case changes([(key: String, value: [UInt8]?)])
         case encoded([UInt8])

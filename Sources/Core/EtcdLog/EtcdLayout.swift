@@ -31,11 +31,9 @@ package enum EtcdLimits {
     package static let batchesPerRead = 64
     /// Each deleted key is an event for every watcher.
     static let entriesPerDeletion = 2_048
-    /// The shortest lease that etcd grants with its default election timeout.
+    /// The lease to ask for. etcd grants at least 1.5 times its election timeout; see `EtcdLog.leaseTime`.
     static let leaseSeconds = 2
     static let pollPeriod = Duration.milliseconds(500)
-    /// Longer than an election in etcd.
-    static let longestSilence = Duration.seconds(3)
     static let bulkTimeout = Duration.seconds(10)
     /// Numbers read from etcd must leave room for arithmetic and fit SQLite's integers.
     static let largestNumber: UInt64 = 1 << 62

@@ -11,8 +11,9 @@ extension EtcdLog {
         case empty, earlierGeneration, rolledBack, diverged
     }
 
-    /// A leader key that lasts this long is being renewed.
-    private static let occupationLimit = Duration.seconds(10)
+    /// A leader key that lasts this long is being renewed. Each new leader of etcd restarts a lease, and adds its
+    /// election timeout.
+    private var occupationLimit: Duration { leaseTime * 3 + .seconds(4) }
 
     mutating func initialize(_ state: PrefixState, because cause: Cause) {
         stopWatch()
@@ -20,8 +21,8 @@ extension EtcdLog {
             // The decision is final: a failover in the other cluster must not let a restore drill replace its log.
             let since = occupiedSince ?? clock
             occupiedSince = since
-            isOccupied = clock - since > Self.occupationLimit
-            return suspend(Problem.occupied)
+            if clock - since > occupationLimit { isOccupied = true }
+            return suspend(isOccupied ? Problem.occupied : Problem.possiblyOccupied)
         }
         occupiedSince = nil
         let voters = local.isEmpty ? settings.voters : configuration.voters
@@ -29,7 +30,7 @@ extension EtcdLog {
         let awaited = voters.filter { voter in voter != settings.id && !claims.contains { $0.node == voter } }
         let hasDiverged = cause == .diverged || claims.contains(where: \.hasDiverged)
         let hasLostEntries = local.end.index > controlPlane.index
-        if hasLostEntries || clock > EtcdLimits.longestSilence {
+        if hasLostEntries || clock > longestSilence {
             contentProblem =
                 hasDiverged ? Problem.diverged : Problem.waiting(for: awaited, hasLostEntries: hasLostEntries)
         } else {

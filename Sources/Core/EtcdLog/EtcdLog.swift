@@ -10,7 +10,7 @@ import NodeCore
 package struct EtcdLog: ReplicatedLog {
     /// Why a call was made.
     enum Purpose: Sendable {
-        case poll, watch, grant, renewal, fetch, append, download, upload, trim
+        case poll, watch, grant, renewal, leaseTime, fetch, append, download, upload, trim
         /// A write whose effect the next poll shows.
         case announcement
     }
@@ -32,6 +32,9 @@ package struct EtcdLog: ReplicatedLog {
     /// The end of the local log when the last poll was sent. The watch may overtake the poll's result.
     private(set) var endAtPoll = LogPosition.start
     var lease: Int64?
+    /// What etcd granted for the latest leader key. It is read again for each new lease, and after an interruption.
+    private(set) var leaseTime = Duration.seconds(EtcdLimits.leaseSeconds)
+    private var timedLease: Int64?
 
     /// The result of the last poll.
     var prefix: PrefixState?
@@ -39,7 +42,7 @@ package struct EtcdLog: ReplicatedLog {
     var upload: Upload?
     var download: Download?
     var reports: [NodeID: (report: ControlPlaneReport, at: Duration)] = [:]
-    /// Since when a leader of an earlier generation has been seen.
+    /// Since when a leader of an earlier generation has been seen without interruption.
     var occupiedSince: Duration?
     var isOccupied = false
 
@@ -141,7 +144,7 @@ package struct EtcdLog: ReplicatedLog {
     private mutating func tick() {
         clock += settings.tick
         if !local.hasWritten, !local.isEmpty { store([]) }
-        if clock - polledAt > EtcdLimits.longestSilence, connectionProblem == nil {
+        if clock - polledAt > longestSilence, connectionProblem == nil {
             disconnected(lastFailure ?? "etcd does not respond, or has no quorum")
         }
         if clock >= pollDue { poll() }
@@ -188,8 +191,16 @@ package struct EtcdLog: ReplicatedLog {
         switch (purpose, result.response) {
         case (_, .failed(let failure)): failed(purpose, failure)
         case (.poll, .transaction(_, let revision, let values)):
+            // etcd may have elected a leader meanwhile, which extends all leases.
+            if clock - polledAt > leaseTime / 2 + EtcdLimits.pollPeriod {
+                (occupiedSince, timedLease) = (nil, nil)
+            }
             (polledAt, connectionProblem, lastFailure) = (clock, nil, nil)
             guard let state = PrefixState(values, revision: revision) else { return suspend(Problem.invalid) }
+            if let held = state.leader?.lease, held != timedLease {
+                timedLease = held
+                call(.readLeaseTime(held), for: .leaseTime)
+            }
             if leadership == nil { follow(state) } else { confirmLeadership(state) }
         case (.watch, .changes(let changes)):
             calls[result.id] = .watch
@@ -197,6 +208,8 @@ package struct EtcdLog: ReplicatedLog {
         case (.grant, .lease(let granted?)):
             (lease, renewalDue) = (granted, clock + EtcdLimits.pollPeriod)
             pollAgain()
+        case (.leaseTime, let response):
+            if case .leaseTime(let granted?) = response { leaseTime = granted }
         case (_, .lease(nil)): resign()
         case (.fetch, .transaction(_, let revision, let values)): fetched(values, revision: revision)
         case (.append, .transaction(let succeeded, _, let values)): appended(succeeded, values)
@@ -223,6 +236,7 @@ package struct EtcdLog: ReplicatedLog {
         case .download:
             download = nil
             if !failure.isTransient { contentProblem = failure.reason }
+        case .leaseTime: if failure.isTransient { timedLease = nil }
         case .watch, .renewal, .fetch, .trim: break
         }
     }
@@ -253,6 +267,9 @@ package struct EtcdLog: ReplicatedLog {
         lease = nil
         forget(.grant, .renewal)
     }
+
+    /// Longer than an election in etcd, which takes up to twice its election timeout.
+    var longestSilence: Duration { leaseTime * 3 / 2 }
 
     func nextTerm(after term: Term) -> Term { max(term, local.highest.term).next(atSecond: wallClock) }
 
@@ -302,7 +319,7 @@ package struct EtcdLog: ReplicatedLog {
     }
 
     /// etcd extends all leases when it elects a leader of its own.
-    package var electionDelay: Duration { .seconds(2 * EtcdLimits.leaseSeconds) }
+    package var electionDelay: Duration { leaseTime * 2 }
     package func quorum(of voters: Int) -> Int { 1 }
     package func isResponsive(_ peer: PeerStatus) -> Bool {
         peer.hasAnswered && settings.tick * peer.silentTicks < .seconds(1)

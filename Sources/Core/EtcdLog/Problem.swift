@@ -11,6 +11,9 @@ enum Problem {
     static let occupied =
         "a running cluster is using the etcd prefix. Stop its nodes or set another controlPlane.etcd.prefix, "
         + "and restart this node"
+    static let possiblyOccupied =
+        "either a running cluster is using the etcd prefix, or the lease of its last leader has not expired yet. "
+        + "Waiting for the lease to expire"
     static let superseded =
         "the cluster was restored or recovered without this node. Stop the node, run 'hsmclusterd rejoin' and start it"
     static let diverged =

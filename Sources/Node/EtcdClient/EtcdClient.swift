@@ -14,8 +14,6 @@ package final class EtcdClient: EtcdExecutor {
     private struct State {
         var connection: Result<EtcdConnection, EtcdFailure>
         var member = 0
-        /// Shared by concurrent calls, because checking a password is expensive for etcd.
-        var login: (token: EventLoopFuture<String?>, member: Int, isDone: Bool)?
         var watch: HTTPClient.Task<Void>?
         var clusterID: String?
         var unreachable: Set<Int> = []
@@ -26,6 +24,7 @@ package final class EtcdClient: EtcdExecutor {
     private let node: NodeID
     private let json: GatewayJSON
     private let state: Mutex<State>
+    private let login: EtcdLogin
     /// Separate from the API's threads, so that a busy API does not delay the renewal of the lease.
     private static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
@@ -35,6 +34,7 @@ package final class EtcdClient: EtcdExecutor {
         self.cluster = cluster
         self.node = node
         json = GatewayJSON(prefix: configuration.prefix)
+        login = EtcdLogin(user: configuration.user?.name, on: Self.loop)
         state = Mutex(State(connection: .failure(EtcdFailure("not connected", isTransient: true))))
         reloadCredentials()
     }
@@ -50,7 +50,7 @@ package final class EtcdClient: EtcdExecutor {
     }
 
     package func checkEndpoints() {
-        guard configuration.user == nil || state.withLock({ $0.login?.isDone == true }) else { return }
+        guard login.isComplete else { return }
         for member in configuration.endpoints.indices {
             post("kv/txn", json.body(EtcdProbe.ping), to: member, .seconds(2), mayRenewToken: false)
                 .whenComplete { (result: Result<GatewayJSON.Transaction, any Error>) in
@@ -71,7 +71,8 @@ package final class EtcdClient: EtcdExecutor {
             let credentials = try EtcdConnection.Credentials(configuration)
             guard credentials != current?.credentials else { return }
             let connection = try EtcdConnection(credentials, on: Self.loop)
-            state.withLock { ($0.connection, $0.login) = (.success(connection), nil) }
+            state.withLock { $0.connection = .success(connection) }
+            login.reset()
         } catch {
             if current == nil { state.withLock { $0.connection = .failure(error) } }
         }
@@ -105,6 +106,12 @@ package final class EtcdClient: EtcdExecutor {
             send("lease/revoke", #"{"ID":"\#(id)"}"#, .seconds(1), completion) { (_: GatewayJSON.Lease) in
                 .lease(nil)
             }
+        case .readLeaseTime(let id):
+            send("lease/timetolive", #"{"ID":"\#(id)"}"#, .seconds(2), completion) {
+                (lease: GatewayJSON.Lease) in
+                let seconds = lease.grantedSeconds.flatMap { Int32($0) } ?? 0
+                return .leaseTime(seconds > 0 ? .seconds(seconds) : nil)
+            }
         case .watch(let keys, let revision): watch(json.watch(keys, revision: revision), completion)
         case .stopWatch: replaceWatch(with: nil)
         case .encode(let catalog, let metadata):
@@ -119,7 +126,7 @@ package final class EtcdClient: EtcdExecutor {
 
     private func send<Value: Decodable & Sendable>(
         _ path: String, _ body: String, _ timeout: Duration, _ completion: @escaping Completion,
-        failures: [Int: EtcdFailure] = [:], _ response: @escaping @Sendable (Value) -> EtcdResult.Response
+        failures: [Int: MemberFailure] = [:], _ response: @escaping @Sendable (Value) -> EtcdResult.Response
     ) {
         let (count, preferred) = (configuration.endpoints.count, state.withLock { $0.member })
         guard let member = (0..<count).map({ (preferred + $0) % count }).first(where: { failures[$0] == nil })
@@ -127,10 +134,12 @@ package final class EtcdClient: EtcdExecutor {
             let reasons = failures.sorted { $0.key < $1.key }.map {
                 "\(configuration.endpoints[$0]): \($1.reason)"
             }
+            let remedies = Set(failures.values.compactMap(\.remedy)).sorted()
             return completion(
                 .failed(
                     EtcdFailure(
-                        "etcd is unavailable (\(reasons.joined(separator: "; ")))",
+                        (["etcd is unavailable (\(reasons.joined(separator: "; ")))"] + remedies).joined(
+                            separator: ". "),
                         isTransient: failures.values.contains(where: \.isTransient))))
         }
         post(path, body, to: member, timeout).whenComplete { (result: Result<Value, any Error>) in
@@ -151,7 +160,7 @@ package final class EtcdClient: EtcdExecutor {
                 self.leave(member)
                 self.send(
                     path, body, timeout, completion,
-                    failures: failures.merging([member: EtcdFailure(error)]) { $1 }, response)
+                    failures: failures.merging([member: MemberFailure(error)]) { $1 }, response)
             }
         }
     }
@@ -171,48 +180,22 @@ package final class EtcdClient: EtcdExecutor {
     ) -> EventLoopFuture<Value> {
         Self.loop.makeCompletedFuture(state.withLock { $0.connection }.mapError { $0 }).flatMap {
             connection in
-            let token = self.token(connection, member)
-            return token.flatMap {
-                connection.post(self.url(path, member), body, token: $0, timeout: timeout)
-            }.flatMapError { error in
-                guard mayRenewToken, (error as? Rejection)?.needsNewToken == true else {
+            self.token(connection, member).flatMap { token in
+                connection.post(self.url(path, member), body, token: token, timeout: timeout).flatMapError {
+                    error in
+                    if mayRenewToken, (error as? Rejection)?.needsNewToken == true {
+                        self.login.rejected(token)
+                        return self.post(path, body, to: member, timeout, mayRenewToken: false)
+                    }
+                    if mayRenewToken, MemberFailure.isTimeout(error) { self.login.timedOut(token) }
                     return Self.loop.makeFailedFuture(error)
                 }
-                self.discard(token)
-                return self.post(path, body, to: member, timeout, mayRenewToken: false)
             }
         }
     }
 
-    // MARK: Authentication
-
     private func token(_ connection: EtcdConnection, _ member: Int) -> EventLoopFuture<String?> {
-        guard let name = configuration.user?.name,
-            let body = try? JSONEncoder().encode(["name": name, "password": connection.credentials.password])
-        else {
-            return Self.loop.makeSucceededFuture(nil)
-        }
-        if let login = state.withLock({ $0.login }), login.isDone || login.member == member {
-            return login.token
-        }
-        let token = connection.post(
-            url("auth/authenticate", member), String(decoding: body, as: UTF8.self), token: nil,
-            timeout: .seconds(3)
-        )
-        .map { (response: GatewayJSON.Token) -> String? in response.token }
-        state.withLock { $0.login = (token, member, false) }
-        token.whenSuccess { _ in
-            self.state.withLock { if $0.login?.token === token { $0.login?.isDone = true } }
-        }
-        token.whenFailure { error in
-            guard (error as? Rejection)?.remedy != nil else { return self.discard(token) }
-            Self.loop.scheduleTask(in: .seconds(5)) { self.discard(token) }
-        }
-        return token
-    }
-
-    private func discard(_ token: EventLoopFuture<String?>) {
-        state.withLock { if $0.login?.token === token { $0.login = nil } }
+        login.token(from: url("auth/authenticate", member), over: connection)
     }
 
     // MARK: Watch

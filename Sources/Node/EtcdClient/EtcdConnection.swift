@@ -141,10 +141,13 @@ final class EtcdConnection: Sendable {
 struct Rejection: Error {
     var status: UInt
     var message: String
+    /// The gateway wrote the response, and not a proxy in front of it.
+    private var isFromGateway: Bool
 
     init(status: UInt, body: Data) {
         self.status = status
         let text = (try? JSONDecoder().decode(GatewayJSON.Status.self, from: body))?.message
+        isFromGateway = text != nil
         message = String(
             decoding: (text.map { Data($0.utf8) } ?? body).prefix(200).filter { (0x20..<0x7F).contains($0) },
             as: UTF8.self)
@@ -154,6 +157,9 @@ struct Rejection: Error {
         status == 401 || message.contains("revision of auth store is old")
             || message.contains("revision in header is old") || message.contains("user name is empty")
     }
+
+    /// The gateway is a gRPC client of its own member. gRPC's messages vary; etcd's own have a prefix.
+    var isGatewayDisconnected: Bool { status == 503 && isFromGateway && !message.hasPrefix("etcdserver:") }
 
     /// Set for errors that every member would return.
     var remedy: String? {
@@ -170,36 +176,4 @@ struct Rejection: Error {
         "request is too large": "Set etcd's --max-request-bytes to at least 1 MiB",
         "too many operations": "Set etcd's --max-txn-ops to at least 16",
     ]
-}
-
-extension EtcdFailure {
-    init(_ error: any Error) {
-        switch error {
-        case let failure as EtcdFailure: self = failure
-        case let rejection as Rejection where rejection.status == 404:
-            self.init(
-                "no JSON gateway at /v3; use etcd 3.4 or later with enable-grpc-gateway", isTransient: false)
-        case let rejection as Rejection:
-            self.init(
-                rejection.message,
-                isTransient: rejection.status >= 500 || [401, 408, 429].contains(rejection.status))
-        case is DecodingError: self.init("unexpected response", isTransient: true)
-        case let error as NIOConnectionError:
-            self =
-                error.connectionErrors.first.map { Self($0.error) }
-                ?? Self("the host name cannot be resolved", isTransient: false)
-        case let error as IOError:
-            self.init(
-                String(cString: strerror(error.errnoCode)).lowercased(),
-                isTransient: [ECONNRESET, EPIPE].contains(error.errnoCode))
-        case NIOSSLError.uncleanShutdown: self.init("connection closed", isTransient: true)
-        case is NIOSSLError, is NIOSSLExtraError, is BoringSSLError:
-            let cause = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)|(failedToValidateHostname)/).flatMap
-            { $0.1 ?? $0.2 }
-            self.init("TLS failed (\(cause ?? "handshake")); check controlPlane.etcd.tls", isTransient: false)
-        case let error as HTTPClientError where error == .remoteConnectionClosed:
-            self.init("connection closed", isTransient: true)
-        default: self.init("no response", isTransient: true)
-        }
-    }
 }

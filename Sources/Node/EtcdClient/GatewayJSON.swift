@@ -66,10 +66,12 @@ struct GatewayJSON: Sendable {
         var id: String?
         /// Absent if the lease has expired.
         var seconds: String?
+        var grantedSeconds: String?
 
         enum CodingKeys: String, CodingKey {
             case id = "ID"
             case seconds = "TTL"
+            case grantedSeconds = "grantedTTL"
         }
     }
 

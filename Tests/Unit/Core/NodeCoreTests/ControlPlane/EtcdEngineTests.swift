@@ -18,6 +18,40 @@ import WireFormat
         test.verify()
     }
 
+    @Test func aChangeWaitsForTheLongLeaseOfACrashedLeader() {
+        useLongLeases()
+        let survivor = test.follower
+        test.cluster.crash(test.leader)
+        let count = test.acknowledged.count
+        _ = test.beginWrite(through: survivor)
+        test.wait("the write") { test.acknowledged.count > count }
+    }
+
+    @Test(arguments: [false, true]) func onlyARenewedLeaseOccupiesThePrefix(isRenewed: Bool) {
+        useLongLeases()
+        let successor = EngineCluster(.builtin)
+        let migration = successor.prepareMigration()
+        successor.etcd.restore(test.etcd.contents)
+        #expect(successor.ask(migration, of: successor.leader) == .done)
+        for _ in 0..<45 {
+            // A restore restarts the leases.
+            if isRenewed { successor.etcd.restore(test.etcd.contents) }
+            successor.cluster.run(milliseconds: 1_000)
+        }
+        guard isRenewed else { return successor.verify() }
+        successor.cluster.run(milliseconds: 15_000)
+        #expect(successor.ids.allSatisfy { successor.outage(on: $0) == Problem.occupied })
+    }
+
+    /// Elects a leader whose lease lasts 12 s.
+    private func useLongLeases() {
+        test.etcd.shortestLease = 12_000
+        test.cluster.crash(test.leader)
+        test.cluster.run(milliseconds: 4_000)
+        test.heal()
+        test.verify()
+    }
+
     @Test func anIdleClusterWritesNothing() {
         test.cluster.run(milliseconds: 2_000)
         let before = test.etcd.bytesWritten

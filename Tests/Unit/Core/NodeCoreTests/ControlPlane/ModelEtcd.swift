@@ -22,6 +22,8 @@ final class ModelEtcd {
     var compactsAtOnce = false
     var stallsWatches = false
     var isFull = false
+    /// In milliseconds. Real etcd derives it from its election timeout.
+    var shortestLease: Int64 = 2_000
     private(set) var bytesWritten = 0
     private(set) var violations: [String] = []
     private var generator: SeededGenerator
@@ -86,12 +88,14 @@ final class ModelEtcd {
         case .transaction(let transaction): return perform(transaction)
         case .grantLease(let seconds):
             lastLease += 1
-            contents.leases[lastLease] = (now + Int64(seconds) * 1_000, Int64(seconds) * 1_000)
+            let life = max(Int64(seconds) * 1_000, shortestLease)
+            contents.leases[lastLease] = (now + life, life)
             return .lease(lastLease)
         case .renewLease(let id):
             guard let lease = contents.leases[id] else { return .lease(nil) }
             contents.leases[id] = (now + lease.life, lease.life)
             return .lease(id)
+        case .readLeaseTime(let id): return .leaseTime(contents.leases[id].map { .milliseconds($0.life) })
         case .revokeLease(let id):
             revoke(id)
             return .lease(nil)

@@ -274,6 +274,7 @@ let package = Package(
             name: "ClusterSimulator",
             dependencies: [
                 "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore", "Linearizability",
+                "Failover", "OperationWire",
             ], path: "Tests/Support/ClusterSimulator"),
         .executableTarget(
             name: "hsmcluster-simulator", dependencies: ["ClusterSimulator", arguments],

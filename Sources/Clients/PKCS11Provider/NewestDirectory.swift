@@ -60,12 +60,4 @@ struct NewestDirectory {
 
 extension Directory {
     fileprivate var applied: UInt64 { Self.applied(in: epoch) }
-
-    /// Nil if its node runs an earlier version.
-    var lineage: UInt64? { topology?.lineage }
-
-    fileprivate func precedes(_ other: Directory) -> Bool {
-        if let lineage, let theirs = other.lineage, lineage != theirs { return lineage < theirs }
-        return applied < other.applied
-    }
 }

@@ -26,3 +26,14 @@ package struct NodeCondition: Hashable, Sendable {
             endpoint: Self.prefix + (lineage.map { String($0) } ?? ""), isReady: isHealthy, outstanding: 0)
     }
 }
+
+extension Directory {
+    /// Nil if its node runs an earlier version.
+    package var lineage: UInt64? { topology?.lineage }
+
+    /// Whether the other one is newer. A higher lineage is, however short its log.
+    package func precedes(_ other: Directory) -> Bool {
+        if let lineage, let theirs = other.lineage, lineage != theirs { return lineage < theirs }
+        return Self.applied(in: epoch) < Self.applied(in: other.epoch)
+    }
+}

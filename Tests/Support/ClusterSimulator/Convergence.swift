@@ -77,6 +77,7 @@ extension Simulation {
             finalRequests(core, by: start + bound + 60_000_000)
             finalTransfer(core, by: start + bound + 120_000_000)
             checkAvailability(core)
+            checkPartialFailures(core) { whyNotDone(core) }
             checkCorruptionIsDetected()
             return endWithPartialConnectivity()
         }
@@ -155,6 +156,9 @@ extension Simulation {
                 continue
             }
             if nodes[number].node?.appliedIndex != checker.applied { return "node \(id) lags behind" }
+            if let health = nodes[number].node?.health, health != .healthy {
+                return "node \(id) reports '\(health.rawValue)'"
+            }
             let isVoter =
                 configuration.isVoter(id) || checker.catalog.membership?.demoted?.contains(id) == true
             if isVoter, nodes[number].node?.raft.isUnderRepair == true {

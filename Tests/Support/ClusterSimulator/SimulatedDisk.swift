@@ -62,6 +62,8 @@ struct SimulatedDisk {
     var rowsQueue: [RowsJob] = []
     var rowsWork: [RowsJob] = []
     var stalledUntil: VirtualTime = 0
+    /// Added to every job of a slow disk.
+    var extraTime: VirtualTime = 0
     /// What a disk that lies about syncs goes back to.
     var beforeLastWrite: (hardState: HardState, log: [LogEntry])?
 
@@ -189,7 +191,7 @@ extension Simulation {
             length += dice.between(100_000, 3_000_000)
             fault(.slowWrite, for: length)
         }
-        return max(now, nodes[number].disk.stalledUntil) + length
+        return max(now, nodes[number].disk.stalledUntil) + length + nodes[number].disk.extraTime
     }
 
     func logWritten(_ number: Int) {

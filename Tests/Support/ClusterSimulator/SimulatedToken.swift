@@ -33,6 +33,7 @@ struct SimulatedToken {
     /// What it can do for keys; nil for everything, as token hosts of earlier versions have it.
     var profile: EndpointProfile?
     var marker: OwnerMarker?
+    var degradation: PartialFailure?
     /// Counts zeroizations, each of which leads to a new transport key.
     var generation: UInt8 = 0
 
@@ -145,14 +146,15 @@ extension Simulation {
         let epoch = nodes[number].hosts[endpoint].epoch
         nodes[number].hosts[endpoint].outstanding[call.id] = call
         let deadline = call.deadline.wholeNanoseconds / 1_000
+        let (fails, delay) = degradation(of: endpoint)
         let length = min(
-            dice.between(swarm.callTime.lowerBound, swarm.callTime.upperBound), deadline - 1)
+            dice.between(swarm.callTime.lowerBound, swarm.callTime.upperBound) + delay, deadline - 1)
         let faults = swarm.callFaults
         var fault = isFaulty && !faults.isEmpty && dice.chance(swarm.callFault) ? dice.pick(faults) : nil
         if isFaulty, call.request.unguarded.isGenerate, dice.chance(swarm.races.generateFault) {
             fault = dice.pick([.hang, .replyLost, .lateEffect, .errorAfterEffect])
         }
-        fault = destroyFault(call.request.unguarded) ?? fault
+        fault = fails ? .deviceError : destroyFault(call.request.unguarded) ?? fault
         loseMaker(endpoint, call.request.unguarded, madeAfter: length / 2 + 1)
         count("call \(call.request.name)")
         if let fault {

@@ -69,6 +69,7 @@ package final class Simulation {
     var applicationDice: Dice
     /// For cut routes and rolled-back disks.
     var availabilityDice: Dice
+    var partialDice: Dice
     var keyActionDice: Dice
     /// For the order of search results.
     var searchDice: Dice
@@ -140,6 +141,7 @@ package final class Simulation {
         keyActionDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 9)
         swarm.keyActionPause = keyActionDice.pick([0, 0, 0, 0, 300_000, 1_000_000])
         searchDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 10)
+        partialDice = Dice(seed: options.seed &* 0xA076_1D64_78BD_642F &+ 13)
         if options.everyFault { swarm.turnEverythingOn(&faultDice) }
         corruption = Corruption(
             seed: options.seed &* 0xA076_1D64_78BD_642F &+ 11, minimumReplicas: swarm.minimumReplicas)

@@ -49,7 +49,7 @@ import Testing
             "start finishes an installation", "transfer: done", "operator corrects PIN", "orphan",
             "read: catalog", "retry login: done", "single routes", "disk rolled back",
             "move key: done", "delete key: done", "undelete key: done", "handles renumbered",
-            "stale handle read",
+            "stale handle read", "key used during partial failures",
         ]
         #expect(wanted.filter { coverage[$0] == nil } == [])
     }

@@ -1,0 +1,108 @@
+import ClusterModel
+import KeyCatalog
+import NodeCore
+
+// Two partial failures at a time, in a cluster that has converged. An application uses the newest key throughout, and
+// no use may fail, because one HSM with the key is always spared. Afterwards the cluster must recover by itself.
+
+/// A part that is alive but does not do its job.
+enum PartialFailure: String, CaseIterable {
+    case slowDisk = "slow disk"
+    case stalledDisk = "stalled disk"
+    case fullDisk = "full disk"
+    case flakyHSM = "flaky HSM"
+    case slowHSM = "slow HSM"
+    case pausedApplication = "paused application"
+    case obsoleteNode = "obsolete node"
+}
+
+extension Simulation {
+    private static let failureTime: VirtualTime = 12_000_000
+    /// The share of calls that a flaky or slow HSM affects.
+    private static let affectedShare = 0.2
+
+    /// - Parameter whyNotDone: What the cluster still lacks for full health.
+    func checkPartialFailures(_ core: [Int], until whyNotDone: () -> String?) {
+        let voters = core.filter { checker.configuration.isVoter(nodes[$0].id) }
+        guard violation == nil, !isHeldBack, voters.count >= 3,
+            voters.count == checker.configuration.voters.count,
+            checker.catalog.activeKeyStore?.isSoftware == false, partialDice.chance(0.8),
+            awaitRecovery(whyNotDone), let key = newestKey(in: checker.catalog),
+            let spared = tokens.first(where: { $0.profile == nil && key.verifiedEndpoints.contains($0.name) })
+        else { return }
+        let application = SimulatedProvider(nodes: voters, spared: spared.number, seed: options.seed)
+        let failures = (0..<2).map { _ in partialDice.pick(PartialFailure.allCases) }
+        // The leader is affected first.
+        var intact =
+            voters.filter { nodes[$0].node?.isLeader != true }
+            + voters.filter { nodes[$0].node?.isLeader == true }
+        for failure in failures { begin(failure, &intact, application) }
+        count("partial failures")
+
+        let end = now + Self.failureTime
+        planUses(of: application, until: end)
+        ask(
+            .generate(.init(requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256)),
+            of: intact[0], client: nil)
+        if intact.count > voters.count / 2 {
+            expect(of: intact[0], by: end) { _ in .retryLogin(spared.number) }
+        }
+        run(until: end + 3_000_000)
+
+        note("the partial failures end")
+        for number in voters {
+            (nodes[number].disk.stalledUntil, nodes[number].disk.extraTime) = (0, 0)
+            emptyDisk(number)
+            start(number)
+        }
+        for endpoint in tokens.indices { tokens[endpoint].degradation = nil }
+        _ = awaitRecovery(whyNotDone)
+    }
+
+    private func begin(_ failure: PartialFailure, _ intact: inout [Int], _ application: SimulatedProvider) {
+        note("partial failure: \(failure.rawValue)")
+        count("partial failure: \(failure.rawValue)")
+        switch failure {
+        case .slowDisk: nodes[intact.removeLast()].disk.extraTime = 400_000
+        case .stalledDisk: nodes[intact.removeLast()].disk.stalledUntil = now + Self.failureTime
+        case .fullDisk: nodes[intact.removeLast()].disk.space.isFull = true
+        case .flakyHSM, .slowHSM:
+            let others = tokens.indices.filter { $0 != application.spared }
+            if !others.isEmpty { tokens[partialDice.pick(others)].degradation = failure }
+        case .pausedApplication:
+            plan(after: partialDice.between(1_000_000, 5_000_000), "application pause") { simulation in
+                application.pause(at: simulation.now, for: 3_000_000)
+            }
+        case .obsoleteNode:
+            let number = intact.removeLast()
+            crash(number, restartAfter: nil)
+            application.obsolete.append(number)
+        }
+    }
+
+    private func awaitRecovery(_ whyNotDone: () -> String?) -> Bool {
+        let end = now + options.livenessBound.wholeNanoseconds / 1_000
+        while violation == nil {
+            run(until: now + 500_000)
+            checker.compareAll(self)
+            guard let reason = whyNotDone() else { return violation == nil }
+            if now > end { fail("availability: no recovery from partial failures: \(reason)") }
+        }
+        return false
+    }
+
+    /// What a degraded HSM does to one call.
+    func degradation(of endpoint: Int) -> (fails: Bool, delay: VirtualTime) {
+        guard let kind = tokens[endpoint].degradation, partialDice.chance(Self.affectedShare) else {
+            return (false, 0)
+        }
+        return kind == .flakyHSM ? (true, 0) : (false, 600_000)
+    }
+
+    /// The newest usable key on the HSMs; with `endpoint`, the newest that this one has.
+    func newestKey(in catalog: Catalog, on endpoint: EndpointName? = nil) -> ManagedKey? {
+        catalog.keysInOrder.last { key in
+            key.state == .usable && !key.isDeleted && key.verifiedEndpoints.contains { $0 == endpoint ?? $0 }
+        }
+    }
+}

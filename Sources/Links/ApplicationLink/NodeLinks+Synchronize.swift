@@ -27,7 +27,7 @@ extension NodeLinks {
     package func synchronize(until end: Int64, hasLocalNode: Bool) -> DirectoryFreshness {
         let askAllAt = RingClock.now() + Self.firstNodeNanoseconds
         var unasked: [NodeLink] = links.filter { hasLocalNode || !$0.dialer.isLocal }
-        unasked = unasked.filter(\.isHealthy) + unasked.filter { !$0.isHealthy }
+        unasked = unasked.filter { $0.isHealthy } + unasked.filter { !$0.isHealthy }
         var calls: [NodeCall] = []
         var result = DirectoryFreshness.unknown
         defer { for call in calls { abandon(call) } }

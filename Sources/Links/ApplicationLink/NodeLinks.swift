@@ -99,8 +99,11 @@ package final class NodeLinks: Sendable {
     /// Makes the next step shorten the backoff of links that are down, although another link is up.
     package func expedite() { isExpedited.store(true, ordering: .relaxed) }
 
-    /// Some node is connected.
-    package var isReady: Bool { links.contains { $0.isUp } }
+    /// Some node that is not obsolete is connected.
+    package var isReady: Bool {
+        let lineage = currentLineage
+        return links.contains { $0.isUp && !$0.precedes(lineage) }
+    }
 
     /// Some node may be connected in a moment.
     package var isConnecting: Bool { links.contains { $0.isConnecting } }

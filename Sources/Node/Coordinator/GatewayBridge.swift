@@ -5,35 +5,55 @@ import ClusterTransport
 import Dispatch
 import NodeCore
 import OperationWire
+import Synchronization
 import TransportSecurity
 
 // The gateway knows nothing of consensus or of the peer transport, so that it can be tested without them.
 
 /// Gives the gateway access to the peer links and to linearizable reads.
-struct GatewayBridge: GatewayCluster {
-    let transport: ClusterTransport
-    let loop: NodeLoop
-    let publisher: DirectoryPublisher
+final class GatewayBridge: GatewayCluster {
+    private let transport: ClusterTransport
+    private let loop: NodeLoop
+    private let publisher: DirectoryPublisher
+    private let overdueReads = Atomic(0)
 
     /// Long enough for an election, and shorter than the default deadline of an application's call.
     private static let readMilliseconds = 1_700
     private static let pollMilliseconds = 2
 
+    init(transport: ClusterTransport, loop: NodeLoop, publisher: DirectoryPublisher) {
+        self.transport = transport
+        self.loop = loop
+        self.publisher = publisher
+    }
+
     func send(_ message: [UInt8], to node: NodeID) -> Bool {
         transport.send(Frame(kind: RelayMessage.kind, payload: message), to: node)
     }
 
+    /// Answers by the deadline. If a read is overdue or cannot succeed, it answers at once, so that an outage does not
+    /// slow down every search. The overdue read stays pending, and its end shows that the outage is over.
     func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
         let deadline = DispatchTime.now() + .milliseconds(Self.readMilliseconds)
         let fresh = Identifier128.fresh()
-        loop.queue.async {
-            // Otherwise every search would wait for an election that cannot succeed.
-            guard !loop.lacksQuorum else { return completion(false) }
-            let id = loop.ask(.confirmRead, fresh: fresh) { reply in
-                guard case .committed(let index) = reply else { return completion(false) }
-                loop.queue.async { publish(index, by: deadline, completion) }
+        loop.queue.async { [self] in
+            guard overdueReads.load(ordering: .relaxed) == 0, !loop.lacksQuorum else {
+                return completion(false)
             }
-            loop.queue.asyncAfter(deadline: deadline) { loop.cancel(id) }
+            let isAnswered = Atomic(false)
+            let finish: @Sendable (Bool) -> Void = { [self] isConfirmed in
+                guard isAnswered.exchange(true, ordering: .relaxed) else { return completion(isConfirmed) }
+                overdueReads.subtract(1, ordering: .relaxed)
+            }
+            _ = loop.ask(.confirmRead, fresh: fresh) { [self] reply in
+                guard case .committed(let index) = reply else { return finish(false) }
+                loop.queue.async { self.publish(index, by: deadline, finish) }
+            }
+            loop.queue.asyncAfter(deadline: deadline) { [self] in
+                guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
+                overdueReads.add(1, ordering: .relaxed)
+                completion(false)
+            }
         }
     }
 
@@ -54,7 +74,7 @@ struct GatewayBridge: GatewayCluster {
         if node.appliedIndex >= index { return publisher.publish(current: node, completion: completion) }
         guard DispatchTime.now() < deadline, node.health == .healthy else { return completion(false) }
         loop.queue.asyncAfter(deadline: .now() + .milliseconds(Self.pollMilliseconds)) {
-            publish(index, by: deadline, completion)
+            self.publish(index, by: deadline, completion)
         }
     }
 }

@@ -91,20 +91,21 @@ class Job:
         print(f"fault: {name}")
         self.periods.append(Period(time.monotonic(), name, may_fail))
 
-    # One fault at a time
+    # Faults that leave a route to every key
 
     def serves_alone(self, node):
         status = self.cluster.try_json("status", node=node) or {"endpoints": []}
         seen = [one for endpoint in status["endpoints"] for one in endpoint.get("observedBy", [])]
         return any(one["node"] == node and one["state"] == "in service" for one in seen)
 
-    def endure(self, name):
-        """No use of a key may fail."""
+    def endure(self, *names):
+        """No use of a key may fail, and the cluster must recover by itself. Several faults begin in the given order."""
+        name = " + ".join(names)
         self.begin(name)
         if name == PREFORK:
             self.finish(self.start("prefork"))
             return
-        with EVENTS[name](self.cluster, self.rng):
+        with together(EVENTS[one](self.cluster, self.rng) for one in names):
             known = len(self.labels())
             self.finish(self.start("idle"), self.labels()[-1])
             time.sleep(HOLD_SECONDS)

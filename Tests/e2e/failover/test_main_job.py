@@ -1,7 +1,8 @@
 """Two remote CMS front ends create master keys, derive card keys and use known keys in three partitions.
 
-Every test requires 0 wrong results and no label twice. Under one fault at a time, no use of a key may fail; -s shows
-the longest stall for each. Under overlapping faults, a use may fail, and a corrupt HSM must leave service in time.
+Every test requires 0 wrong results and no label twice. Under one fault or two partial failures at a time, no use of a
+key may fail; -s shows the longest stall for each. Under other overlapping faults, a use may fail, and a corrupt HSM must
+leave service in time.
 """
 
 import itertools
@@ -16,7 +17,7 @@ from e2e.failover.verdict import problems, stall_table
 from e2e.support.actions import KEY_ACTIONS
 from e2e.support.cluster import MODULES, TOPOLOGIES
 from e2e.support.commands import Failure
-from e2e.support.faults import applicable
+from e2e.support.faults import DISKS, applicable, recover_by_force
 
 pytestmark = pytest.mark.stream(3)
 
@@ -29,6 +30,8 @@ GROUPS = [
     ],
     ["client-link-reset", "client-link-silent", "peer-link-reset", "peer-link-silent"],
 ]
+# Parts that are alive but broken. An application's pause comes last, so that the other fault is in effect during it.
+PARTIAL_FAILURES = ["obsolete-node", *DISKS, "hsm-failing", "hsm-slow", "applications-paused"]
 ACTIONS = ["drain-and-enable", "refill", *KEY_ACTIONS]
 
 
@@ -77,10 +80,22 @@ def test_front_ends_survive(new_cluster, pytestconfig):
     ("topology", "control_plane"), [*((topology, "builtin") for topology in TOPOLOGIES), ("shared", "etcd")]
 )
 def test_front_ends_survive_every_fault(new_cluster, topology, control_plane, pytestconfig):
-    options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology, control_plane=control_plane)
+    options, prepare = pytestconfig.option, recover_by_force if control_plane == "builtin" else None
+    cluster = new_cluster(faults=True, topology=topology, control_plane=control_plane, prepare=prepare)
     with checked_job(cluster, options.seed) as job:
         for name in applicable(cluster, options.faults or [*EVENTS, PREFORK]):
             job.endure(name)
+
+
+@pytest.mark.long
+@pytest.mark.limit(2400)
+def test_two_partial_failures_at_a_time(new_cluster, pytestconfig):
+    """Each HSM is attached to one node, so that a problem of a node is also one of an HSM."""
+    cluster = new_cluster(faults=True, topology="attached", prepare=recover_by_force)
+    with checked_job(cluster, pytestconfig.option.seed) as job:
+        names = pytestconfig.option.faults or PARTIAL_FAILURES
+        for pair in [*itertools.combinations(names, 2), *((name, name) for name in names if name in DISKS)]:
+            job.endure(*pair)
 
 
 # Each topology and each HSM occurs with both settings.

@@ -22,6 +22,13 @@ def fault_module():
     return module
 
 
+@functools.cache
+def disk_fault_library():
+    library = Path(_directory().name, "faulty-disk.so")
+    run("cc", "-O1", "-shared", "-fPIC", REPOSITORY / "Tests/Support/faulty-disk.c", "-o", library, "-ldl")
+    return library
+
+
 def _copy_token(name, source, target):
     shutil.rmtree(target / name / "tokens", ignore_errors=True)
     shutil.copytree(source / name / "tokens", target / name / "tokens")

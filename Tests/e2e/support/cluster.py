@@ -52,7 +52,8 @@ class Settings:
     endpoints: list | None = None
     # The implementation of all HSMs, from MODULES.
     hsm: str = "softhsm"
-    # Lets every link fail (faults.py): proxies carry TCP, and the fault module wraps each node's HSMs.
+    # Lets every link and disk fail (faults.py): proxies carry TCP, the fault module wraps each node's HSMs, and the
+    # nodes load faulty-disk.c.
     faults: bool = False
     # Whether the fault module makes SoftHSM reuse handles and shuffle search results. Too slow for large tokens.
     awkward: bool = True
@@ -89,6 +90,7 @@ class Cluster(ExitStack):
         self.bin, self.port = Path(programs).resolve(), port
         self.folder = Path(tempfile.mkdtemp(prefix="hsmcluster-", dir="/tmp"))
         self.fault_module = self.folder / "faulty.so"
+        self.disk_faults, self.node_variables = self.folder / "disk-faults", {}
         self.nodes = list(range(1, self.settings.nodes + 1))
         self.rules = dict(self.settings.vendors or {})
         # The names of the tokens that the cluster was created with.
@@ -130,6 +132,9 @@ class Cluster(ExitStack):
             cache.place_enrolled_tokens(self, self.tokens)
         if settings.faults or self.rules:
             shutil.copy(cache.fault_module(), self.fault_module)
+        if settings.faults:
+            self.disk_faults.write_bytes(bytes(10))
+            self.node_variables = {"LD_PRELOAD": cache.disk_fault_library(), "FAULTY_DISK": self.disk_faults}
         for name in self.rules:
             self.order(name)
         for node in self.nodes:
@@ -279,6 +284,7 @@ class Cluster(ExitStack):
     def script(self, name, *arguments, launcher=(), **options):
         """Runs a script of cluster/local, and returns its output."""
         path = REPOSITORY / "cluster/local" / name
+        options = self.node_variables | options
         return self.run(*(launcher or self.launcher), path, "--dir", self.folder, *arguments, **options).text
 
     def cli(self, *arguments, by=None, node=None, **options):
@@ -436,7 +442,9 @@ class Cluster(ExitStack):
         voters = [
             one for one in status["nodes"] if one["state"] == "alive" and one.get("membership", "voter") == "voter"
         ]
-        return usable >= set(self.routes) and len(voters) == len(self.nodes)
+        # Released programs report no health.
+        are_healthy = all(one.get("health", "healthy") == "healthy" for one in status["nodes"])
+        return usable >= set(self.routes) and len(voters) == len(self.nodes) and are_healthy
 
     # Applications
 

@@ -1,5 +1,6 @@
 """The faults that a cluster must hide from applications. Each is a context manager that repairs what it broke."""
 
+import os
 import shutil
 import time
 from contextlib import ExitStack, contextmanager
@@ -12,6 +13,10 @@ from e2e.support.commands import send, wait_for
 
 # Long enough for failure detection, elections and replacement of token hosts to take place.
 HOLD_SECONDS = 4
+# Longer than the deadline of a call, and than the time after which a silent link is closed.
+PAUSE_SECONDS = 3
+# The values of `enum fault` in faulty-disk.c.
+DISK_FAULTS = {"slow": 1, "stalled": 2, "full": 3}
 # What a network HSM's module cannot do without its link.
 REMOTE_FUNCTIONS = [
     "operations",
@@ -55,6 +60,16 @@ def paused(cluster, node, below=""):
         yield
     finally:
         send(SIGCONT, cluster.processes(node, below))
+
+
+@contextmanager
+def faulty_disk(cluster, node, fault):
+    with cluster.disk_faults.open("r+b", buffering=0) as file:
+        os.pwrite(file.fileno(), bytes([DISK_FAULTS[fault]]), node)
+        try:
+            yield
+        finally:
+            os.pwrite(file.fileno(), bytes(1), node)
 
 
 @contextmanager
@@ -150,13 +165,17 @@ def rolling_restart(cluster, _):
     yield
 
 
+def copy_state(source, target):
+    shutil.copytree(source, target, ignore=lambda folder, names: [n for n in names if Path(folder, n).is_socket()])
+
+
 @contextmanager
 def follower_rolled_back(cluster, rng):
     leader = cluster.leader()
     node = rng.choice([node for node in cluster.nodes if node != leader])
     state, snapshot = cluster.folder / f"node-{node}", cluster.folder / "snapshot"
     with paused(cluster, node):
-        shutil.copytree(state, snapshot, ignore=lambda folder, names: [n for n in names if Path(folder, n).is_socket()])
+        copy_state(state, snapshot)
     comment = ("masterkey", "comment", "CMS MK 4099", f"after snapshot {rng.getrandbits(32)}")
     wait_for("a write that the snapshot lacks", lambda: cluster.try_json(*comment))
     cluster.settle()
@@ -164,6 +183,62 @@ def follower_rolled_back(cluster, rng):
         (state / "log").rename(snapshot / "log")
         shutil.rmtree(state)
         snapshot.rename(state)
+    yield
+
+
+@contextmanager
+def disk_fault(cluster, _, fault):
+    """Affects the leader, or another node if the leader's disk has a fault already. A node notices at its next write."""
+    faults, leader = cluster.disk_faults.read_bytes(), (cluster.status() or {}).get("leader")
+    node = min((node for node in cluster.nodes if not faults[node]), key=lambda node: node != leader)
+    with faulty_disk(cluster, node, fault):
+        cluster.try_json("masterkey", "comment", "CMS MK 4099", f"{fault} disk", "--timeout", 3)
+        yield
+
+
+def recover_by_force(cluster):
+    """Starts a new lineage on the first node, and keeps the state of the last server for obsolete_node.
+
+    The first node misses some changes, so the obsolete state has the longer log.
+    """
+    first, *others = cluster.nodes
+    cluster.script("kill", "node", first)
+    for number in range(40):
+        wait_for("a change", lambda number=number: cluster.try_json("masterkey", "comment", "CMS MK 4099", number))
+    for node in others:
+        cluster.script("kill", "node", node)
+    copy_state(cluster.folder / f"node-{cluster.servers[-1]}", cluster.folder / "obsolete")
+    for node in cluster.nodes:
+        command = ["recover", "--yes"] if node == first else ["rejoin"]
+        cluster.run(cluster.bin / "hsmclusterd", *command, "--config", f"node-{node}/node.yaml")
+        cluster.script("start", "node", node)
+    wait_for("the recovery", lambda: cluster.try_json("masterkey", "recover", "--yes"))
+    cluster.settle()
+
+
+@contextmanager
+def obsolete_node(cluster, _):
+    """A node returns with its state from before recover_by_force. It reaches no peer, so it does not find that out."""
+    node = cluster.servers[-1]
+    state, current = cluster.folder / f"node-{node}", cluster.folder / "current"
+    with isolated(cluster, [node]):
+        with powered_off(cluster, [node]):
+            state.rename(current)
+            copy_state(cluster.folder / "obsolete", state)
+        yield
+        with powered_off(cluster, [node]):
+            shutil.rmtree(state)
+            current.rename(state)
+
+
+@contextmanager
+def applications_paused(cluster, _):
+    processes = [child.pid for child in cluster.children if child.poll() is None]
+    send(SIGSTOP, processes)
+    try:
+        time.sleep(PAUSE_SECONDS)
+    finally:
+        send(SIGCONT, processes)
     yield
 
 
@@ -209,6 +284,11 @@ def hsm_silent(cluster, rng):
 
 def hsm_failing(cluster, rng):
     return failing(cluster, rng.choice(cluster.endpoints))
+
+
+def hsm_slow(cluster, rng):
+    """One operation in five takes longer than the hedge time."""
+    return module_rules(cluster, cluster.routes_to(rng.choice(cluster.endpoints)), ["operations delay=600 share=200"])
 
 
 def handles_lost(cluster, rng, action):
@@ -306,7 +386,8 @@ def leader_paused(cluster, _):
     return paused(cluster, cluster.leader())
 
 
-FAULTS = {
+DISKS = {f"disk-{fault}": partial(disk_fault, fault=fault) for fault in DISK_FAULTS}
+FAULTS = DISKS | {
     fault.__name__.replace("_", "-"): fault
     for fault in (
         site_lost,
@@ -327,6 +408,9 @@ FAULTS = {
         hsm_restarted,
         hsm_silent,
         hsm_failing,
+        hsm_slow,
+        applications_paused,
+        obsolete_node,
         hsm_reconnected,
         hsm_renumbered,
         node_without_hsms,
@@ -345,4 +429,5 @@ def applicable(cluster, names):
     """The named faults, or all, as far as the topology and the HSMs have them."""
     names = [name for name in names or FAULTS if cluster.has_etcd or not name.startswith("etcd-")]
     names = [name for name in names if cluster.settings.hsm == "softhsm" or name not in ("refill", "hsm-renumbered")]
+    names = [name for name in names if (cluster.folder / "obsolete").exists() or name != "obsolete-node"]
     return [name for name in names if cluster.sites or name != "site-lost"]

@@ -253,7 +253,7 @@ extension ProviderTests {
             #expect(after[0] == before[0] && after[2] == before[2] && after[1] >= before[1] + 6)
             // What only others have is listed no more.
             var info = CK_MECHANISM_INFO()
-            #expect(cGetMechanismInfo(1, 0x1085, &info) == CKR_MECHANISM_INVALID)
+            #expect(cGetMechanismInfo(TestSlot.id, 0x1085, &info) == CKR_MECHANISM_INVALID)
             // No HSM has it: that is final.
             application.network.change { $0.offers[0].endpoints = [] }
             #expect(application.signInit() == CKR_OK)
@@ -281,7 +281,9 @@ extension ProviderTests {
                 for _ in 0..<8 {
                     group.addTask {
                         var session: CK_SESSION_HANDLE = 0
-                        guard cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session) == CKR_OK
+                        guard
+                            cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session)
+                                == CKR_OK
                         else {
                             return false
                         }
@@ -309,10 +311,12 @@ extension ProviderTests {
             _ = try Application()
             var sessions = [CK_SESSION_HANDLE](repeating: 0, count: 1_000)
             for index in sessions.indices {
-                #expect(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &sessions[index]) == CKR_OK)
+                #expect(
+                    cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &sessions[index])
+                        == CKR_OK)
             }
             #expect(Set(sessions).count == 1_000)
-            #expect(cCloseAllSessions(1) == CKR_OK)
+            #expect(cCloseAllSessions(TestSlot.id) == CKR_OK)
         }
     }
 }

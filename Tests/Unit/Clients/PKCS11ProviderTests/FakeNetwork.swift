@@ -103,7 +103,7 @@ final class FakeNetwork: HostNetwork {
     func abandon(_ pending: any PendingReply) {}
     func epoch() -> UInt64 { published.withLock { $0.epoch } }
     func directory() -> Directory? {
-        isSilent.load(ordering: .relaxed) ? nil : published.withLock { $0 }
+        isSilent.load(ordering: .relaxed) ? nil : published.withLock { TestSlot.publish($0, on: hosts) }
     }
     func now() -> Instant { Instant(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds)) }
     func sleep(nanoseconds: Int64) { usleep(UInt32(max(nanoseconds / 1_000, 0))) }
@@ -194,7 +194,8 @@ struct Application {
         _ = cFinalize(nil)
         try Library.start(LibrarySettings(defaultUser: Array("cms".utf8))) { _ throws(Refusal) in used }
         var session: CK_SESSION_HANDLE = 0
-        try Self.check(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION | CKF_RW_SESSION), nil, nil, &session))
+        try Self.check(
+            cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION | CKF_RW_SESSION), nil, nil, &session))
         self.session = session
         if logIn { try Self.check(Self.logIn(session, "cms:secret")) }
     }

@@ -70,7 +70,7 @@ private final class Hostile {
     var object: CK_OBJECT_HANDLE {
         chance(80) ? pick(objects, 0) : pick([0, .max, 3, 1 << 41, 1 << 62], 0)
     }
-    var slot: CK_SLOT_ID { chance(90) ? 1 : pick([0, 2, .max], 0) }
+    var slot: CK_SLOT_ID { chance(90) ? TestSlot.id : pick([0, TestSlot.id + 1, .max], 0) }
     var inputPointer: BytePointer { chance(90) ? input : nil }
     var inputLength: CK_ULONG {
         chance(90)
@@ -163,7 +163,7 @@ extension ProviderTests {
             #expect(outcomes.count > 12)
             for host in network.hosts { host.behave(.well) }
             network.change { $0.deadlineMilliseconds = 500 }
-            _ = cCloseAllSessions(1)
+            _ = cCloseAllSessions(TestSlot.id)
             #expect(try Application(network: network).mac([1]).count == 16)
         }
 

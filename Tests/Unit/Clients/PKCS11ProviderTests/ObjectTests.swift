@@ -60,12 +60,12 @@ extension ProviderTests {
             #expect(cCloseSession(application.session) == CKR_OK)
             #expect(cCloseSession(application.session) == CKR_SESSION_HANDLE_INVALID)
             var session: CK_SESSION_HANDLE = 0
-            #expect(cOpenSession(1, 0, nil, nil, &session) == CKR_SESSION_PARALLEL_NOT_SUPPORTED)
-            #expect(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session) == CKR_OK)
+            #expect(cOpenSession(TestSlot.id, 0, nil, nil, &session) == CKR_SESSION_PARALLEL_NOT_SUPPORTED)
+            #expect(cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session) == CKR_OK)
             var info = CK_SESSION_INFO()
             #expect(cGetSessionInfo(session, &info) == CKR_OK)
             #expect(info.state == CK_STATE(CKS_RO_PUBLIC_SESSION))
-            #expect(cCloseAllSessions(1) == CKR_OK)
+            #expect(cCloseAllSessions(TestSlot.id) == CKR_OK)
             #expect(cGetSessionInfo(session, &info) == CKR_SESSION_HANDLE_INVALID)
         }
 
@@ -146,7 +146,7 @@ extension ProviderTests {
             #expect(output == value)
             #expect(try application.find([WireAttribute(1, bytes: [0])]) == [derived])
             var other: CK_SESSION_HANDLE = 0
-            #expect(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &other) == CKR_OK)
+            #expect(cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &other) == CKR_OK)
             #expect(cCloseSession(application.session) == CKR_OK)
             var attribute = CK_ATTRIBUTE(type: 0, pValue: nil, ulValueLen: 0)
             #expect(cGetAttributeValue(other, derived, &attribute, 1) == CKR_OBJECT_HANDLE_INVALID)

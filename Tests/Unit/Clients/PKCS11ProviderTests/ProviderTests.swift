@@ -78,33 +78,33 @@ extension ProviderTests {
         @Test func tokenIdentityComesFromTheClusterAndStays() throws {
             let application = try Application()
             var info = CK_TOKEN_INFO()
-            #expect(cGetTokenInfo(1, &info) == CKR_OK)
+            #expect(cGetTokenInfo(TestSlot.id, &info) == CKR_OK)
             let before = withUnsafeBytes(of: info) { Array($0.prefix(96)) }
             application.network.change { directory in
                 directory.endpoints.removeLast()
                 directory.keys = []
             }
-            #expect(cGetTokenInfo(1, &info) == CKR_OK)
+            #expect(cGetTokenInfo(TestSlot.id, &info) == CKR_OK)
             #expect(withUnsafeBytes(of: info) { Array($0.prefix(96)) } == before)
             #expect(
                 String(decoding: before.prefix(32), as: UTF8.self) == "cms"
                     + String(repeating: " ", count: 29))
-            #expect(cGetTokenInfo(2, &info) == CKR_SLOT_ID_INVALID)
+            #expect(cGetTokenInfo(TestSlot.id + 1, &info) == CKR_SLOT_ID_INVALID)
         }
 
         @Test func listsFollowTheTwoCallConvention() throws {
             _ = try Application()
             var count: CK_ULONG = 0
-            #expect(cGetMechanismList(1, nil, &count) == CKR_OK)
+            #expect(cGetMechanismList(TestSlot.id, nil, &count) == CKR_OK)
             #expect(count == 11)
             var types = [CK_MECHANISM_TYPE](repeating: 0, count: 11)
             var little: CK_ULONG = 10
-            #expect(cGetMechanismList(1, &types, &little) == CKR_BUFFER_TOO_SMALL)
+            #expect(cGetMechanismList(TestSlot.id, &types, &little) == CKR_BUFFER_TOO_SMALL)
             #expect(little == 11)
-            #expect(cGetMechanismList(1, &types, &little) == CKR_OK)
+            #expect(cGetMechanismList(TestSlot.id, &types, &little) == CKR_OK)
             var info = CK_MECHANISM_INFO()
-            #expect(cGetMechanismInfo(1, 0x108A, &info) == CKR_OK)
-            #expect(cGetMechanismInfo(1, 0x999, &info) == CKR_MECHANISM_INVALID)
+            #expect(cGetMechanismInfo(TestSlot.id, 0x108A, &info) == CKR_OK)
+            #expect(cGetMechanismInfo(TestSlot.id, 0x999, &info) == CKR_MECHANISM_INVALID)
         }
 
         @Test func newerClientsFindTheFunctionsByInterface() throws {
@@ -144,7 +144,13 @@ extension ProviderTests {
             network.isSilent.store(true, ordering: .relaxed)
             let application = try Application(network: network, logIn: false)
             #expect(application.signInit() == CKR_TOKEN_NOT_PRESENT)
+            var (slot, token) = (CK_SLOT_INFO(), CK_TOKEN_INFO())
+            #expect(
+                cGetSlotInfo(TestSlot.id, &slot) == CKR_OK && slot.flags & CK_FLAGS(CKF_TOKEN_PRESENT) == 0)
+            #expect(cGetTokenInfo(TestSlot.id, &token) == CKR_TOKEN_NOT_PRESENT)
             network.isSilent.store(false, ordering: .relaxed)
+            #expect(
+                cGetSlotInfo(TestSlot.id, &slot) == CKR_OK && slot.flags & CK_FLAGS(CKF_TOKEN_PRESENT) != 0)
             #expect(Application.logIn(application.session, "cms:secret") == CKR_OK)
             #expect(try application.mac([1]) != [])
         }
@@ -160,7 +166,7 @@ extension ProviderTests {
                 guard (try? Library.start(LibrarySettings()) { _ throws(Refusal) in network }) != nil else {
                     return 3
                 }
-                guard cGetSlotList(1, nil, &count) == CKR_OK, count == 1 else { return 4 }
+                guard cGetSlotList(1, nil, &count) == CKR_OK, count == TestSlot.id else { return 4 }
                 return cFinalize(nil) == CKR_OK ? 0 : 5
             }
             #expect(child == 0)

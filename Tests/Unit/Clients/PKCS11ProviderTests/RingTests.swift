@@ -92,6 +92,7 @@ final class RingCluster {
             directory.endpoints[index].socketPath = host.path
             try host.start()
         }
+        directory = TestSlot.publish(directory, on: network.hosts)
         try Data(directory.encode()).write(to: URL(filePath: folder + "/directory"), options: .atomic)
         let local = LocalNetwork(runDirectory: folder)
         application = try Application(network: network, over: local)
@@ -239,7 +240,7 @@ extension ProviderTests {
         private static func sign(_ load: Load, _ wanted: [UInt8], isDeriving: Bool) -> Outcome {
             var outcome = Outcome()
             var session: CK_SESSION_HANDLE = 0
-            guard cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session) == CKR_OK else {
+            guard cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &session) == CKR_OK else {
                 return outcome
             }
             defer { _ = cCloseSession(session) }

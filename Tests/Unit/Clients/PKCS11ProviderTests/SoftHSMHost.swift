@@ -107,6 +107,8 @@ final class SoftHSMHost: Sendable {
 
     let name: String
     let state = Mutex(State())
+    /// See `TestSlot`.
+    let objectList = Mutex<[UInt8]>([])
     let softHSM: SoftHSM
     let session: CK_SESSION_HANDLE
     private let slot: CK_SLOT_ID
@@ -155,11 +157,19 @@ final class SoftHSMHost: Sendable {
             }
             switch request.operation {
             case .logIn(let user, let password):
-                guard user == Array("cms".utf8), password == Array("secret".utf8) else {
+                guard user == Array("cms".utf8), password == Array("secret".utf8),
+                    request.loginSlot == UInt32(TestSlot.id)
+                else {
                     return refuse(CKR_PIN_INCORRECT)
                 }
                 state.isLoggedIn = true
                 return OperationReply(number: request.number, returnValue: 0, origin: .tokenHost)
+            case .listObjects(let page):
+                guard state.isLoggedIn else { return refuse(CKR_USER_NOT_LOGGED_IN) }
+                let size = ObjectListHeader.pageBytes
+                let bytes = objectList.withLock { Array($0.dropFirst(Int(page) * size).prefix(size)) }
+                return OperationReply(
+                    number: request.number, returnValue: 0, origin: .tokenHost, body: .bytes(bytes))
             case .logOut:
                 state.isLoggedIn = false
                 return OperationReply(number: request.number, returnValue: 0, origin: .tokenHost)

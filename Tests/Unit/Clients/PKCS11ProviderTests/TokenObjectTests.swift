@@ -142,7 +142,7 @@ extension ProviderTests {
                 withTemplate(tokenKey) { cCreateObject(application.session, $0, $1, &handle) }
                     == CKR_TEMPLATE_INCOMPLETE)
             var readOnly: CK_SESSION_HANDLE = 0
-            #expect(cOpenSession(1, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &readOnly) == CKR_OK)
+            #expect(cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION), nil, nil, &readOnly) == CKR_OK)
             #expect(
                 withTemplate(tokenKey) { cCreateObject(readOnly, $0, $1, &handle) } == CKR_SESSION_READ_ONLY)
             #expect(

@@ -53,6 +53,11 @@ extension Routes {
         text.write(
             "hsmcluster_member_up", .gauge, "1 for each member that this node considers alive.",
             status.nodes.map { ([("member", "\($0.id)")], flag($0.state == .alive)) })
+        text.write(
+            "hsmcluster_member_healthy", .gauge, "1 if the member reports no problem, 0 if it reports one.",
+            status.nodes.compactMap { node in
+                node.health.map { ([("member", "\(node.id)")], flag($0 == "healthy")) }
+            })
         let last = status.nodes.compactMap(\.matchIndex).max() ?? status.commitIndex
         text.write(
             "hsmcluster_replication_lag_entries", .gauge,

@@ -47,7 +47,7 @@ extension Library {
 
     func slotInfo(_ slot: CK_SLOT_ID, _ info: UnsafeMutablePointer<CK_SLOT_INFO>?) throws(Refusal) {
         guard let info else { throw .arguments }
-        let isPresent = try checkSlot(slot) != nil
+        let isPresent = try view(ofSlot: slot) != nil
         var filled = CK_SLOT_INFO()
         pad(
             slot == ProviderLimits.slot ? "HSMCluster" : "HSMCluster slot \(slot)",

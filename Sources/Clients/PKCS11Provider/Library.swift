@@ -19,6 +19,8 @@ final class Library: Sendable {
     let login: LoginKeeper
     let slot: SlotNumber
     let slots: SlotTable
+    /// See Slots.swift.
+    private let isRoot: Bool
     /// Locked while the object list is fetched; see ObjectList.swift.
     let nextListAttempt = Mutex<Int64>(.min)
     /// Public keys of the cluster as session objects, by their numbers; see TokenObjects.swift.
@@ -46,7 +48,11 @@ final class Library: Sendable {
         static let finished = 2
     }
 
-    init(network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber, slots: SlotTable) {
+    init(
+        network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber, slots: SlotTable,
+        isRoot: Bool = false
+    ) {
+        self.isRoot = isRoot
         self.slot = slot
         self.slots = slots
         login = LoginKeeper(slot: slot)
@@ -92,7 +98,7 @@ final class Library: Sendable {
         if let library = latest(), library.process != getpid() { RingClock.forgetCalls() }
         let library = Library(
             network: try network(inheritedDirectory), settings: settings, slot: Partition.defaultSlot,
-            slots: SlotTable(makeNetwork: network))
+            slots: SlotTable(makeNetwork: network), isRoot: true)
         let address = Unmanaged.passRetained(library).toOpaque()
         let (exchanged, _) = current.compareExchange(
             expected: before, desired: UInt(bitPattern: address), ordering: .acquiringAndReleasing)
@@ -119,7 +125,7 @@ final class Library: Sendable {
         for other in others.values { try? other.finish() }
         closeAllSessions(tellHosts: true)
         finishLogout()
-        network.close()
+        if !others.values.contains(where: { $0.network === network }) { network.close() }
     }
 
     // MARK: Sessions
@@ -136,7 +142,7 @@ final class Library: Sendable {
         guard sessions.insert(Session(handle: handle, isReadWrite: readWrite), at: handle) else {
             throw Refusal(CKR_SESSION_COUNT)
         }
-        if slot != Partition.defaultSlot { _ = slots.owners.insert(self, at: handle) }
+        if !isRoot { _ = slots.owners.insert(self, at: handle) }
         return handle
     }
 
@@ -156,7 +162,7 @@ final class Library: Sendable {
     }
 
     private func discard(_ session: Session, tellHosts: Bool) {
-        if slot != Partition.defaultSlot { _ = slots.owners.remove(session.handle) }
+        if !isRoot { _ = slots.owners.remove(session.handle) }
         if objects.count > 0 {
             let owned = objects.all().filter { $0.1.owner == session.handle }
             for (handle, _) in owned { _ = objects.remove(handle) }

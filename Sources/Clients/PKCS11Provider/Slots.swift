@@ -4,7 +4,9 @@ internal import OperationWire
 internal import Synchronization
 
 // Each slot has its own `Library`, with its own login, objects and connections, so token hosts see it as a separate
-// client. The default slot's library exists from C_Initialize on; the others are created with their first session.
+// client. C_Initialize creates the root library, which describes the slots. The first slot that is opened takes over
+// its connections, so that an application in one partition needs no more of them than one in slot 1. If that is slot 1,
+// the root library also serves it; every other library is created with its first session.
 
 /// Connects to the cluster, given a directory to start with.
 typealias NetworkFactory = @Sendable (Directory?) throws(Refusal) -> any HostNetwork
@@ -15,16 +17,18 @@ final class SlotTable: Sendable {
     let nextObject = Atomic<UInt64>(1)
     /// See ObjectHandles.swift.
     let narrowHandles = Mutex(NarrowHandles())
-    /// The library of each session outside the default slot.
+    /// The library of each session that is not the root library's.
     let owners = HandleTable<Library>(limit: .max)
-    /// The libraries of the other slots. C_Finalize removes them.
+    /// The slot that has the root library's connections; 0 until one is opened.
+    let firstSlot = Atomic<SlotNumber>(0)
+    /// All libraries but the root. C_Finalize removes them.
     let libraries = Mutex<[SlotNumber: Library]>([:])
     let makeNetwork: NetworkFactory
 
     init(makeNetwork: @escaping NetworkFactory) { self.makeNetwork = makeNetwork }
 }
 
-// These are called on the default slot's library.
+// These are called on the root library.
 extension Library {
     func library(ofSession handle: CK_SESSION_HANDLE) -> Library {
         slots.owners.count == 0 ? self : slots.owners[UInt64(handle)] ?? self
@@ -32,26 +36,36 @@ extension Library {
 
     /// Nil if no session was ever opened in the slot.
     func existingLibrary(of id: CK_SLOT_ID) -> Library? {
-        id == ProviderLimits.slot ? self : slots.libraries.withLock { $0[SlotNumber(clamping: id)] }
+        if id == ProviderLimits.slot, slots.firstSlot.load(ordering: .acquiring) == slot { return self }
+        return slots.libraries.withLock { $0[SlotNumber(clamping: id)] }
     }
 
     func library(ofSlot id: CK_SLOT_ID) throws(Refusal) -> Library {
+        let number = SlotNumber(clamping: id)
+        let claim = slots.firstSlot.compareExchange(
+            expected: 0, desired: number, ordering: .acquiringAndReleasing)
         if let known = existingLibrary(of: id) { return known }
+        let isFirst = claim.exchanged || claim.original == number
         let made = Library(
-            network: try slots.makeNetwork(network.directory()), settings: settings,
-            slot: SlotNumber(clamping: id), slots: slots)
+            network: isFirst ? network : try slots.makeNetwork(network.directory()), settings: settings,
+            slot: number, slots: slots)
         let library = slots.libraries.withLock { libraries in
-            let first = libraries[made.slot] ?? made
-            libraries[made.slot] = first
+            let first = libraries[number] ?? made
+            libraries[number] = first
             return first
         }
-        if library !== made { made.network.close() }
+        if library !== made, !isFirst { made.network.close() }
         return library
+    }
+
+    /// Slot 1 is valid without waiting for a directory.
+    func checkSlot(_ id: CK_SLOT_ID) throws(Refusal) {
+        if id != ProviderLimits.slot { _ = try view(ofSlot: id) }
     }
 
     /// The directory that describes the slot's token. Nil if the token is absent, which includes that no node can say
     /// whether the partition exists: applications wait for an absent token, but give up on an invalid slot.
-    @discardableResult func checkSlot(_ id: CK_SLOT_ID) throws(Refusal) -> DirectoryView? {
+    func view(ofSlot id: CK_SLOT_ID) throws(Refusal) -> DirectoryView? {
         guard id >= ProviderLimits.slot, id <= CK_SLOT_ID(PartitionLimits.lastSlot) else {
             throw Refusal(CKR_SLOT_ID_INVALID)
         }
@@ -69,7 +83,7 @@ extension Library {
     }
 
     func tokenView(_ id: CK_SLOT_ID) throws(Refusal) -> DirectoryView {
-        guard let view = try checkSlot(id) else { throw Refusal(CKR_TOKEN_NOT_PRESENT) }
+        guard let view = try view(ofSlot: id) else { throw Refusal(CKR_TOKEN_NOT_PRESENT) }
         return view
     }
 

@@ -148,7 +148,8 @@ final class SoftHSMHost: Sendable {
     /// Carries a request out; nil when there will be no reply.
     func serve(_ request: OperationRequest) -> OperationReply {
         state.withLock { state in
-            state.requests += 1
+            // Tests count the application's calls, and a partition also reads its objects after each change.
+            if case .listObjects = request.operation {} else { state.requests += 1 }
             func refuse(_ value: CK_RV) -> OperationReply {
                 OperationReply(number: request.number, returnValue: UInt64(value), origin: .tokenHost)
             }

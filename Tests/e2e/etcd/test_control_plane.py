@@ -74,6 +74,15 @@ class Operator:
         outside = [key for key in self.etcdctl("get", "", "--prefix", "--keys-only").split() if PREFIX not in key]
         assert outside == sorted(NEIGHBOURS)
 
+    def restore(self, snapshot):
+        peers = {f"member-{number}": f"https://127.0.0.1:{self.port + 400 + number}" for number in (1, 2, 3)}
+        members = "--initial-cluster=" + ",".join(map("=".join, peers.items()))
+        with etcd_stopped(self.cluster, "all"):
+            for name, url in peers.items():
+                shutil.rmtree(folder := self.folder / "etcd" / name)
+                member = [f"--name={name}", f"--data-dir={folder}", f"--initial-advertise-peer-urls={url}"]
+                self.etcdctl("snapshot", "restore", snapshot, *member, members)
+
     def erase(self, node):
         for pattern in ("raft.*", "catalog.sqlite*"):
             for path in (self.folder / f"node-{node}").glob(pattern):
@@ -169,25 +178,9 @@ def test_etcd_restored(cluster, operator):
     snapshot = cluster.folder / "etcd.snapshot"
     operator.etcdctl("snapshot", "save", snapshot)
     operator.generate()
-    peers = {f"member-{number}": f"https://127.0.0.1:{cluster.port + 400 + number}" for number in (1, 2, 3)}
     with powered_off(cluster, [2]):
         operator.generate()
-        with etcd_stopped(cluster, "all"):
-            for name, url in peers.items():
-                shutil.rmtree(cluster.folder / "etcd" / name)
-                member = [
-                    f"--name={name}",
-                    f"--data-dir={cluster.folder}/etcd/{name}",
-                    f"--initial-advertise-peer-urls={url}",
-                ]
-                operator.etcdctl(
-                    "snapshot",
-                    "restore",
-                    snapshot,
-                    *member,
-                    "--initial-cluster",
-                    ",".join(map("=".join, peers.items())),
-                )
+        operator.restore(snapshot)
         operator.wait_for_warning("restored from an older snapshot")
         assert "Waiting for node 2" in operator.error(*GENERATE, node=1), "changes wait for the other node"
     operator.check_recovery()
@@ -256,6 +249,11 @@ def test_authentication(cluster, operator):
     operator.etcdctl("user", "add", f"hsmcluster:{password}")
     operator.etcdctl("user", "grant-role", "hsmcluster", "hsmcluster")
     assert password not in (cluster.folder / "node-1/log").read_text(), "no password in the log"
+    operator.check_recovery()
+    # A restored etcd does not reject the nodes' tokens. It waits until its log is as long as when it issued them.
+    operator.etcdctl("snapshot", "save", snapshot := cluster.folder / "with-users.snapshot")
+    operator.generate()
+    operator.restore(snapshot)
     operator.check_recovery()
 
 

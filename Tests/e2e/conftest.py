@@ -22,6 +22,7 @@ pytest.register_assert_rewrite(*(f"e2e.{path.parent.name}" for path in Path(__fi
 from e2e.support.actions import KEY_ACTIONS  # noqa: E402
 from e2e.support.cluster import Cluster  # noqa: E402
 from e2e.support.commands import REPOSITORY  # noqa: E402
+from e2e.support.cryptoki import PARTITION  # noqa: E402
 from e2e.support.faults import FAULTS  # noqa: E402
 
 pytest_plugins = ["e2e.support.runner", "e2e.support.releases"]
@@ -58,6 +59,8 @@ class Clusters:
         options = self.options
         self.current = Cluster(programs or options.bin, options.base_port, options.keep, **settings)
         self.current.create()
+        if PARTITION:
+            self.current.run(REPOSITORY / "Tests/Support/use-partition", self.current.folder, PARTITION)
         return self.current
 
     def close(self):
@@ -89,6 +92,8 @@ def pytest_collection_modifyitems(items):
     if wrong:
         raise pytest.UsageError("mark each of these tests either short or long:\n" + "\n".join(wrong))
     for item in items:
+        if PARTITION and (marker := item.get_closest_marker("slot_1")):
+            item.add_marker(pytest.mark.skip(reason=marker.args[0]))
         if item.get_closest_marker("root") and not has_namespaces():
             item.add_marker(pytest.mark.skip(reason="needs root, outside of a container"))
 

@@ -76,6 +76,7 @@ def test_always_authenticate_requires_a_login_for_each_signature(cluster, sessio
         session("C_SignInit", None, 0)
 
 
+@pytest.mark.slot_1("only slot 1 has master keys")
 def test_weak_and_duplicate_master_keys_are_rejected(session):
     for key_type, length in ("CKK_AES", 16), ("CKK_AES", 24), ("CKK_AES", 32), ("CKK_DES3", 24):
         assert outcome(session.import_key, "CMS MK 4200", bytes(length), key_type) == PROHIBITED
@@ -157,6 +158,7 @@ def allow_only_imports_by_admin(cluster):
 
 
 @pytest.mark.cluster(shared=False, nodes=1, start=False, prepare=allow_only_imports_by_admin)
+@pytest.mark.slot_1("only slot 1 has master keys")
 def test_master_key_rules_apply_to_every_interface(cluster, session):
     assert outcome(session.import_key, "CMS MK 4200", os.urandom(32)) == PROHIBITED
     session.import_key("ordinary", os.urandom(32))

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from e2e.support.commands import execute
+from e2e.support.cryptoki import PARTITION
 from e2e.support.proxy import background
 
 # Long enough for the client to send all that it can without a response, and shorter than any of its timeouts.
@@ -59,6 +60,7 @@ def switches_per_operation(cluster, threads):
             *arguments,
             *("--module", cluster.provider, "--pin-file", cluster.pin_file()),
             *("--operation", "aes-cmac"),
+            *(("--token", f"pkcs11:token={PARTITION}") if PARTITION else ()),
             HSMCLUSTER_PROVIDER_CONF=str(cluster.folder / "client/provider-remote.conf"),
         )
 

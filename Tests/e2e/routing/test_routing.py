@@ -5,14 +5,16 @@ import multiprocessing
 import os
 import re
 import time
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from e2e.routing.costs import rounds, switches_per_operation
 from e2e.support.commands import PATIENCE_SECONDS, execute, wait_for
-from e2e.support.cryptoki import OS_LOCKING, SOFTHSM, Buffer, Mechanism, Module, Words
+from e2e.support.cryptoki import OS_LOCKING, PARTITION, SOFTHSM, Buffer, Mechanism, Module, Words
 from e2e.support.faults import first_node_silent, isolated, powered_off, reconfigure, routes_cut, together
+from e2e.support.proxy import HOST
 from e2e.support.session import FIRST_KEY, KEY_GENERATION, SESSION_KEY, Session, software_encrypt
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, faults=True)]
@@ -44,8 +46,11 @@ def log_in(cluster, earlier):
 
 
 def new_master_key(cluster, node):
-    command = ("masterkey", "generate", "--algorithm", "aes256", "--yes", "--node", cluster.url(node))
-    return wait_for("a master key", lambda: cluster.try_json(*command))["label"]
+    command = ("masterkey", "generate", "--algorithm", "aes256", "--yes")
+    if PARTITION:
+        label = os.urandom(8).hex()
+        command = ("keys", "generate", label, "--partition", PARTITION, "--type", "aes256", "--use", "derive")
+    return wait_for("a master key", lambda: cluster.try_json(*command, node=node))["label"]
 
 
 def test_a_card_takes_three_round_trips(cluster):
@@ -65,7 +70,8 @@ def test_a_card_takes_three_round_trips(cluster):
         assert blocks == {software_encrypt(card_key(log_in(cluster, session)), bytes(16))}
     print(f"round trips per card: {counts}")
     # A busy machine can split a round in two, but cannot merge two.
-    assert min(counts[1:]) == 3
+    # A partition's keys can be renamed or destroyed, so each search there asks a node.
+    assert min(counts[1:]) == (4 if PARTITION else 3)
 
 
 def test_an_operation_takes_few_context_switches(cluster):
@@ -82,6 +88,7 @@ def test_the_installed_benchmark_reports_and_removes_its_keys(cluster):
         *(cluster.bin / "hsmcluster-bench", "compare", "--html", report, "--output", "json"),
         *("--module", SOFTHSM, "--pin-file", cluster.folder / "secrets/reference.pin"),
         *("--cluster-pin-file", cluster.folder / "secrets/application.pin"),
+        *(("--cluster-token", f"pkcs11:token={PARTITION}") if PARTITION else ()),
         *("--operations", "ecdsa-p256", "derive", "--threads", 2, "--rounds", 1, "--seconds", 0.5),
     )
     with cluster.application(environment) as session:
@@ -138,6 +145,40 @@ def test_an_unreachable_cluster_is_not_a_missing_key(cluster):
     cuts = [proxy.broken(silent=False) for proxy in cluster.client_proxies.values()]
     with cluster.application(cluster.client("cut")) as session, together(cuts):
         assert session.code("C_FindObjectsInit", {"LABEL": b"CMS MK 9999"}) == "CKR_DEVICE_ERROR"
+
+
+def test_an_application_that_starts_during_an_outage_waits_for_its_token(cluster):
+    with cluster.application() as session:
+        slot, expected = session.slot, card_key(session)
+    with ExitStack() as outage:
+        outage.enter_context(together(proxy.broken(silent=False) for proxy in cluster.client_proxies.values()))
+        with cluster.module() as module:
+            assert module.call("C_GetTokenInfo", slot, Words(26))[0] == "CKR_TOKEN_NOT_PRESENT"
+            session = Session(module, slot)
+            outage.close()
+            wait_for("a login", lambda: session.login("app", cluster.password) == "CKR_OK")
+            assert card_key(session) == expected
+            assert module.call("C_GetSlotInfo", 99, Words(14))[0] == "CKR_SLOT_ID_INVALID"
+
+
+def test_slots_are_opened_after_the_application_has_lost_access_to_its_key(cluster):
+    with cluster.application() as session:
+        expected = card_key(session)
+    key = cluster.folder / "client/application.key"
+    with cluster.module() as module, ExitStack() as cleanup:
+        cleanup.callback(key.rename(key.with_suffix(".hidden")).rename, key)
+        # Slot 1 takes the connections of C_Initialize, so that a partition needs new ones.
+        Session(module, 1)
+        assert card_key(Session(module, module.slot(), "app", cluster.password)) == expected
+
+
+def test_a_slow_name_lookup_outlasts_fork_finalize_and_dlclose(cluster):
+    library, environment = cluster.folder / "name-service.so", cluster.client("names", nodes=[1, 2])
+    execute("cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("name-service.c"))
+    file = Path(environment["HSMCLUSTER_PROVIDER_CONF"])
+    file.write_text(file.read_text().replace(HOST, "fast.test", 1).replace(HOST, "slow.test"))
+    environment |= {"LD_PRELOAD": str(library), "NAME_SERVICE_RELEASE": str(cluster.folder / "release")}
+    assert cluster.spawn("e2e.routing.slow_lookup", environment=environment).wait(PATIENCE_SECONDS) == 0
 
 
 def test_one_certificate_serves_500_workers_after_the_loss_of_a_node(cluster):

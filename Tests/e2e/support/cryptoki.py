@@ -1,11 +1,14 @@
 """A minimal ctypes binding of PKCS#11 that passes arguments on unchanged and returns codes by name."""
 
 import ctypes
+import os
 import re
 import struct
 from dataclasses import dataclass
 from pathlib import Path
 
+# If set, applications work in this partition instead of slot 1.
+PARTITION = os.environ.get("HSMCLUSTER_TEST_PARTITION")
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
 HEADER = Path("/usr/include/p11-kit-1/p11-kit/pkcs11.h")
 UNAVAILABLE = 2**64 - 1
@@ -161,10 +164,15 @@ class Module:
         return output
 
     def slot(self):
+        """The slot of the partition under test, if the module has it. Otherwise the first."""
         slots = self.require("C_GetSlotList", True, Buffer(8, 8))
         if not slots:
             raise TokenError("C_GetSlotList", "no token")
-        return struct.unpack_from("L", slots)[0]
+        slots = [slot for (slot,) in struct.iter_unpack("L", slots)]
+        return next((slot for slot in slots if PARTITION and self.token_label(slot) == PARTITION), slots[0])
+
+    def token_label(self, slot):
+        return struct.pack("4L", *self.require("C_GetTokenInfo", slot, Words(26))[:4]).decode().rstrip()
 
     def open_session(self):
         return self.require("C_OpenSession", self.slot(), READ_WRITE, None, None, Words())

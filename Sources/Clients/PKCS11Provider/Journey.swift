@@ -39,8 +39,8 @@ struct Journey {
     private var tried = EndpointSet()
     /// What an endpoint said that is well, and could not do it.
     private var unsuitable: Refusal?
-    /// The call derives a readable key, which the policy of only some HSMs may allow.
-    private var derivesReadableKey = false
+    /// Known once the operation itself has been sent.
+    private var keyUse: KeyUse?
     private var isRefusedByPolicy = false
     private let check: CallCheck
     /// The reply behind each of `way.vote.answers`.
@@ -248,11 +248,7 @@ struct Journey {
         _ operation: Operation, as step: Flight.Step, session: UInt64, to endpoint: Int
     ) throws(Refusal) {
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
-        switch operation {
-        case .derive(_, _, let template), .deriveValue(_, _, let template):
-            derivesReadableKey = SessionObject.maybeRead(template)
-        default: derivesReadableKey = false
-        }
+        if case .operation = step { keyUse = KeyUse(operation) }
         var request = try library.encode(
             operation, number: number, session: session,
             nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds,
@@ -347,21 +343,35 @@ struct Journey {
             unsuitable = .keyHandle
             ended(endpoint, .unsuitable)
         default:
+            if endsWithLocalRefusal(flight.step, reply, on: endpoint) { break }
             try failed(
                 Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin, reply: reply)
         }
         return nil
     }
 
+    /// Moves on to other HSMs if only this one's policy or replica may have forbidden the step.
+    private mutating func endsWithLocalRefusal(_ step: Flight.Step, _ reply: OperationReply, on endpoint: Int)
+        -> Bool
+    {
+        let cause: LocalRefusal? =
+            switch step {
+            case .placement(let object): object.localRefusal(in: reply)
+            case .operation: keyUse?.localRefusal(in: reply, with: sources)
+            case .login, .authentication: nil
+            }
+        guard let cause else { return false }
+        if cause == .policy || unsuitable == nil { unsuitable = Refusal(reply) }
+        if cause == .policy { isRefusedByPolicy = true }
+        way.refused(on: endpoint, at: library.network.now())
+        return true
+    }
+
     private mutating func failed(
         _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin, reply: OperationReply? = nil
     ) throws(Refusal) {
-        let isPolicy =
-            derivesReadableKey && origin == .module
-            && (refusal.code == CKR_ATTRIBUTE_VALUE_INVALID || refusal.code == CKR_TEMPLATE_INCONSISTENT)
-        if isPolicy || origin.isUnsuitable(UInt64(refusal.code)) {
-            isRefusedByPolicy = isPolicy
-            unsuitable = refusal
+        if origin.isUnsuitable(UInt64(refusal.code)) {
+            if !isRefusedByPolicy { unsuitable = refusal }
             return ended(endpoint, .unsuitable)
         }
         if refusal == .notLoggedIn {

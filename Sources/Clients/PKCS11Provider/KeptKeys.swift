@@ -189,6 +189,7 @@ extension Library {
 
     /// False for what the application has done wrong, which is wrong everywhere.
     func mayDoBetterElsewhere(_ refusal: Refusal, than host: Int, of view: DirectoryView) -> Bool {
+        if refusal.concernsOneHSM { return true }
         if refusal == Refusal(CKR_KEY_UNEXTRACTABLE) || refusal == .keyHandle || refusal.isInferred {
             return true
         }

@@ -67,7 +67,10 @@ extension Library {
                 case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
                 case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
                     mayLogIn = false
-                default: throw Refusal(reply)
+                default:
+                    var refusal = Refusal(reply)
+                    refusal.concernsOneHSM = object.localRefusal(in: reply) != nil
+                    throw refusal
                 }
             }
         }

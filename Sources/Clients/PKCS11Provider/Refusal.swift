@@ -11,6 +11,8 @@ struct Refusal: Error, Hashable {
     private(set) var isCrash = false
     /// The code blames the input for a device error, which another HSM has to confirm.
     private(set) var isInferred = false
+    /// It comes from the policy or the replica of one HSM, and another may allow the request.
+    var concernsOneHSM = false
     init(_ code: CK_RV) { self.code = code }
 
     init(_ reply: OperationReply) {

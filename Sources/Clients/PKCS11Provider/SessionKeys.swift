@@ -9,14 +9,35 @@ internal import Synchronization
 
 /// What earlier key generations of this application have shown.
 struct GenerationHistory {
-    /// The token host with the keys that have no package. New keys go there too, so that they can be used together.
-    var preferredHost: String?
-    /// When the application stops waiting for the cluster's storage key. It waits once.
+    private struct UnpackagedKey {
+        weak var object: SessionObject?
+        var host: String
+    }
+
+    /// Oldest first.
+    private var unpackaged: [UnpackagedKey] = []
+    private var sweepAt = 0
+    /// When the application stops waiting for an HSM that can package its keys. It waits once.
     var waitsUntil: Instant?
+
+    mutating func noteUnpackaged(_ object: SessionObject, on host: String) {
+        if unpackaged.count >= sweepAt {
+            unpackaged.removeAll { $0.object == nil }
+            sweepAt = 2 * unpackaged.count
+        }
+        unpackaged.append(UnpackagedKey(object: object, host: host))
+    }
+
+    /// The token host of the newest key that has no package and still exists. New keys go there too, so that they can
+    /// be used together.
+    mutating func preferredHost() -> String? {
+        while let last = unpackaged.last, last.object == nil { unpackaged.removeLast() }
+        return unpackaged.last?.host
+    }
 }
 
 extension Library {
-    private static let storageKeyPatience = Duration.seconds(5)
+    private static let packagePatience = Duration.seconds(5)
 
     /// Generates a secret key, or a key pair with the public key first.
     func generateSessionKey(
@@ -37,7 +58,8 @@ extension Library {
                     object.recipe.withLock { $0 = .restore(sealed, template: $0.template) }
                 }
             } else {
-                generations.withLock { $0.preferredHost = view.endpoints[done.endpoint].name }
+                let host = view.endpoints[done.endpoint].name
+                generations.withLock { history in for key in made { history.noteUnpackaged(key, on: host) } }
                 network.retain(view.routes[done.endpoint])
             }
             return made
@@ -47,32 +69,54 @@ extension Library {
         }
     }
 
+    /// A token host defers the request if it cannot package a key at the moment. A key without a package is accepted
+    /// only when all HSMs have done that.
     private func generate(
         _ generation: KeyGeneration, _ session: Session, in view: DirectoryView
     ) throws(Refusal) -> Performed {
-        var wantsPackage = !generation.mechanism.givesParameters
-        while true {
-            let history = generations.withLock { $0 }
-            let now = network.now()
-            let mayDefer = wantsPackage && (history.waitsUntil.map { now < $0 } ?? true)
-            let operation =
-                wantsPackage ? .generatePackaged(generation, mayDefer: mayDefer) : generation.operation
-            do throws(Refusal) {
-                let done = try perform(
-                    session: session.handle, in: view, sources: [],
-                    using: FlatMechanism(mechanism: generation.mechanism),
-                    preferring: view.endpoints.firstIndex { $0.name == history.preferredHost }.map {
-                        EndpointSet($0)
-                    }
-                ) { _ in operation }
-                guard mayDefer, case .none = done.reply.body else { return done }
-                generations.withLock { $0.waitsUntil = $0.waitsUntil ?? now + Self.storageKeyPatience }
-                network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
-            } catch {
-                // Older token hosts do not know packages.
-                guard wantsPackage, error == .unsupported else { throw error }
-                wantsPackage = false
-            }
+        let host = generations.withLock { $0.preferredHost() }
+        let preferred = view.endpoints.firstIndex { $0.name == host }.map { EndpointSet($0) }
+        func send(_ operation: Operation, preferring routes: EndpointSet?) throws(Refusal) -> Performed {
+            try perform(
+                session: session.handle, in: view, sources: [],
+                using: FlatMechanism(mechanism: generation.mechanism), preferring: routes
+            ) { _ in operation }
         }
+        guard !generation.mechanism.givesParameters else {
+            return try send(generation.operation, preferring: preferred)
+        }
+        let able = view.usable.intersection(view.endpoints(with: generation.mechanism.type))
+        do throws(Refusal) {
+            var untried = able
+            while true {
+                let done = try send(
+                    .generatePackaged(generation, mayDefer: true),
+                    preferring: untried == able ? preferred : untried)
+                guard case .none = done.reply.body else { return done }
+                // The router returns to an HSM that has deferred only if the others are unavailable.
+                let wasUntried = untried.contains(done.endpoint)
+                untried = untried.subtracting(view.router.device(at: done.endpoint))
+                if wasUntried, !untried.isEmpty { continue }
+                guard waitForPackaging() else { break }
+                untried = able
+            }
+            return try send(.generatePackaged(generation, mayDefer: false), preferring: preferred)
+        } catch {
+            // Older token hosts do not know packages.
+            guard error == .unsupported else { throw error }
+            return try send(generation.operation, preferring: preferred)
+        }
+    }
+
+    /// Pauses, unless the application has waited long enough.
+    private func waitForPackaging() -> Bool {
+        let now = network.now()
+        let end = generations.withLock { history in
+            let end = history.waitsUntil ?? now + Self.packagePatience
+            history.waitsUntil = end
+            return end
+        }
+        if now < end { network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest) }
+        return now < end
     }
 }

@@ -90,6 +90,13 @@ package struct Qualification: Hashable, Sendable, Codable {
     package var transportKeys: [[UInt8]] = []
     /// The median duration of a simple call.
     package var latencyMicroseconds: Int64 = 0
+    /// Set if a trial failed with an error that a faulty HSM also returns.
+    package var isDoubtful: Bool?
+    /// Set if the HSM is full, which prevents the trials with token objects.
+    package var fullError: String?
+
+    /// When to repeat trials with doubtful results: after a minute, then at doubling intervals of up to 34 hours.
+    package static func pause(afterDoubts count: Int) -> Duration { .seconds(60 << min(count, 11)) }
 
     package init(profile: EndpointProfile, usedTokenObjects: Bool) {
         self.profile = profile

@@ -42,7 +42,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .uniqueID: "the cluster does not need duplicate IDs"
         case .noTokenKeys: "no key can be generated on this HSM"
         case .noDestroy: "destroyed keys and orphans remain on this HSM"
-        case .invalidation: "a deleted replica cannot be restored until it is purged"
+        case .invalidation: "deleted keys occupy space, and restored replicas get another CKA_ID"
         }
     }
 
@@ -67,7 +67,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
                 + "or declare vendor replication with 'hsmcluster endpoints share'."
         case .noDestroy: "Allow object destruction, or have the HSM's administrator delete such objects."
         case .invalidation:
-            "Purge invalidated keys after a loss, or turn invalidation off (Primus: Key invalidation)."
+            "Purge invalidated keys regularly, or turn invalidation off (Primus: Key invalidation)."
         case .noDerive, .noPlainImport, .noOAEPWithSHA1, .alwaysPrivate, .alwaysModifiable, .noCopy,
             .uniqueID:
             nil

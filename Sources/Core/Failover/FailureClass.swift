@@ -78,6 +78,12 @@ extension FailureClass {
 
 /// One failed call, classified.
 package struct Classification: Hashable, Sendable {
+    /// The bad requests that depend on an HSM's policy or on its replica's attributes, so that another may allow them.
+    package static let policyValues: Set<UInt64> = [
+        CKR.KEY_FUNCTION_NOT_PERMITTED, CKR.ACTION_PROHIBITED, CKR.FUNCTION_REJECTED, CKR.KEY_UNEXTRACTABLE,
+        CKR.KEY_NOT_WRAPPABLE,
+    ]
+
     /// The CKR_ value; nil when there was none, as with a missed deadline.
     package var returnValue: UInt?
     /// What it says about the endpoint.

@@ -139,6 +139,12 @@ package struct RoutedOperation<Flight> {
         _ = router.ended(&call, on: endpoint, outcome, at: now)
     }
 
+    /// Records that the HSM does not allow the request, whichever route leads to it. Another HSM may.
+    package mutating func refused(on endpoint: Int, at now: Instant) {
+        ended(on: endpoint, .unsuitable, at: now)
+        call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
+    }
+
     /// Ends it, with an answer or without.
     /// - Returns: What is still in flight and has to be let go.
     package mutating func finish(at now: Instant) -> [(endpoint: Int, flight: Flight)] {

@@ -238,6 +238,8 @@ extension ObjectOutcome {
             switch refusal {
             case .catalog(let refusal): number(refusal)
             case .overloaded: CKR.DEVICE_MEMORY
+            case .generationFailed(_, let reason) where reason.hasPrefix(EndpointFailure.fullReason):
+                CKR.DEVICE_MEMORY
             case .hsmPolicy: CKR.ACTION_PROHIBITED
             default: CKR.DEVICE_ERROR
             }

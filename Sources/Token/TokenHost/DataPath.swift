@@ -118,6 +118,8 @@ final class DataService: RingService {
     /// Until this time of `RingClock`, device errors are not blamed on the input.
     let unreliableUntil = Atomic<Int64>(.min)
     let packaging = Monitor<[Int: PackagingSupport]>([:])
+    /// The endpoint has been a destination for packages since this process started.
+    let wasPackageDestination = Atomic(false)
     /// Counts the invalidations of `packaging`.
     let packagingEpoch = Atomic<UInt64>(0)
 

@@ -219,7 +219,7 @@ final class DataWorker: RingWorker {
             switch error.kind {
             case .keyNotFound, .keyMismatch: throw DataRefusal.keyHandle
             case .notLoggedIn: throw PKCS11Error(.deriveKey, .userNotLoggedIn)
-            case .returnValue:
+            case .returnValue, .tokenNotFound:
                 throw PKCS11Error(
                     .deriveKey, ReturnValue(rawValue: UInt(error.returnValue ?? CKR.FUNCTION_FAILED)))
             default: throw DataRefusal(.keyFunctionNotPermitted)
@@ -280,11 +280,8 @@ final class DataWorker: RingWorker {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
         if let known = handles[reference], known.isValid { return known }
         handles[reference] = nil
-        let template = Template {
-            $0[.objectClass] = ObjectClass(rawValue: UInt(objectClass))
-            $0[.id] = identifier
-        }
-        guard let found = try ownSession().session.findTokenObjects(matching: template, limit: 1).first else {
+        let objectClass = ObjectClass(rawValue: UInt(objectClass))
+        guard let found = try ownSession().session.findReplica(of: identifier, objectClass) else {
             return nil
         }
         // Without a policy there is no list of keys that would exclude the transport key.

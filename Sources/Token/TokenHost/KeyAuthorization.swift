@@ -206,17 +206,3 @@ extension OperationWire.Operation {
         }
     }
 }
-
-extension DataFunction {
-    fileprivate var permission: UInt64? {
-        switch self {
-        case .sign: CKA.SIGN
-        case .verify: CKA.VERIFY
-        case .signRecover: CKA.SIGN_RECOVER
-        case .verifyRecover: CKA.VERIFY_RECOVER
-        case .encrypt: CKA.ENCRYPT
-        case .decrypt: CKA.DECRYPT
-        case .digest: nil
-        }
-    }
-}

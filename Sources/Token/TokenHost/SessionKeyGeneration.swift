@@ -6,7 +6,8 @@ import TokenOperations
 
 // Generates a session key together with its package. The key is generated as extractable, wrapped, and given the
 // requested attributes before the client receives a handle. If the HSM rejects any step, that key is destroyed and a
-// new one is generated exactly as requested, without a package.
+// new one is generated exactly as requested, without a package. If the HSM only fails, or lacks the cluster's keys, the
+// request is deferred, so that the provider can ask another.
 
 /// What is known about packaging keys of one mechanism and template on this HSM.
 struct PackagingSupport {
@@ -14,17 +15,18 @@ struct PackagingSupport {
     var isExtractableByDefault: Bool?
     /// The HSM has restored such a package.
     var isVerified = false
-    /// Packaging failed and is not attempted until then.
-    var retryAt: HostInstant?
+    /// How the HSM has rejected packaging, and until when it is not attempted again.
+    var rejection: (failure: EndpointFailure, until: HostInstant)?
 }
 
 extension DataService {
     /// Discards what is cached for packaging while the HSM is drained or faulty. A fault may have damaged the wrapped
     /// intermediate keys, and no other HSM could then restore the session keys that it generates after its repair.
     func invalidatePackagingIfWithdrawn() {
-        guard packaging.look({ !$0.isEmpty }), policy?.current.transportKeys[endpoint.rawValue] == nil else {
-            return
+        guard policy?.current.transportKeys[endpoint.rawValue] == nil else {
+            return wasPackageDestination.store(true, ordering: .relaxed)
         }
+        guard packaging.look({ !$0.isEmpty }) else { return }
         packaging.change { $0 = [:] }
         packagingEpoch.add(1, ordering: .relaxed)
     }
@@ -35,6 +37,8 @@ extension DataWorker {
     private static let destinationLimit = 8
     private static let supportEntries = 1_024
     private static let packagingRetryMilliseconds: Int64 = 10_000
+    /// How many transient errors one request tolerates.
+    private static let transientAttempts = 3
     /// Attributes that would prevent the steps after generation if they were false.
     private static let locks = [CKA.MODIFIABLE, CKA.DESTROYABLE]
     /// Attributes whose defaults differ between HSMs, so the package records them.
@@ -57,13 +61,19 @@ extension DataWorker {
     func generatePackaged(
         _ generation: KeyGeneration, mayDefer: Bool, session: UInt64, _ client: DataClient
     ) throws -> OperationReply.Body {
-        let destinations = destinations()
+        func generateWithoutPackage() throws -> OperationReply.Body {
+            try make(generation.operation, session: session, client)
+        }
+        guard let destinations = destinations() else {
+            return mayDefer ? .none : try generateWithoutPackage()
+        }
         let kind = generation.kind
         var support = service.packaging.look { $0[kind] } ?? PackagingSupport()
-        let isPossible = !destinations.isEmpty && support.retryAt.map { $0 <= HostInstant.now } != false
+        let isPossible =
+            !destinations.isEmpty && support.rejection.map { $0.until <= HostInstant.now } != false
         switch isPossible ? try prepareStorageKey() : .unavailable {
         case .pending where mayDefer: return .none
-        case .pending, .unavailable: return try make(generation.operation, session: session, client)
+        case .pending, .unavailable: return try generateWithoutPackage()
         case .ready: break
         }
         defer {
@@ -72,27 +82,64 @@ extension DataWorker {
                 known[kind] = support
             }
         }
-        // A kind that has worked before gets a second attempt: the failure may be transient.
-        for _ in 0..<(support.isVerified ? 2 : 1) {
+        let earlier = support.rejection.take()?.failure
+        var failures: [EndpointFailure] = []
+        while true {
             do {
                 return try generate(generation, for: destinations, &support, session: session, client)
             } catch {
-                guard !isRecoverable(error) else { throw error }
+                guard !isRecoverable(error), error as? DataRefusal != DataRefusal(.deviceMemory) else {
+                    throw error
+                }
                 drop()
+                let failure = Self.failure(error)
+                failures.append(failure)
+                // An ambiguous error is a fault if packaging has worked before, or if the error changes.
+                var evidence = ErrorEvidence(failure)
+                if evidence == .ambiguous, support.isVerified || failure != failures[0] {
+                    evidence = .transient
+                }
+                switch evidence {
+                case .transient:
+                    guard failures.count >= Self.transientAttempts else { continue }
+                    guard mayDefer else { return try generateWithoutPackage() }
+                    guard stillWorks() else { throw error }
+                    return .none
+                case .ambiguous where failure != earlier && failures.count < ErrorEvidence.repetitions:
+                    continue
+                case .ambiguous, .rejection:
+                    // Throws if the request itself is invalid.
+                    let body = try generateWithoutPackage()
+                    support.rejection = (
+                        failure, HostInstant.now.adding(milliseconds: Self.packagingRetryMilliseconds)
+                    )
+                    return body
+                }
             }
         }
-        let body = try make(generation.operation, session: session, client)
-        support.retryAt = HostInstant.now.adding(milliseconds: Self.packagingRetryMilliseconds)
-        return body
     }
 
-    /// This endpoint and the first others by name, so that any two packages have destinations in common.
-    private func destinations() -> [String: TransportPublicKey] {
+    private static func failure(_ error: any Error) -> EndpointFailure {
+        switch error {
+        case let failure as EndpointFailure: failure
+        case let error as PKCS11Error: EndpointFailure(error, during: "package")
+        // The storage key has vanished, as on an HSM that is being emptied.
+        case let refusal as DataRefusal where refusal == .keyHandle:
+            EndpointFailure(.tokenNotFound, detail: "package: no storage key")
+        default: EndpointFailure(.mechanismMissing, detail: "package: \(error)")
+        }
+    }
+
+    /// This endpoint and the first others by name, so that any two packages have destinations in common. Empty if this
+    /// endpoint takes no packages, and nil if it has ceased to, as while it is drained or refilled.
+    private func destinations() -> [String: TransportPublicKey]? {
         let name = service.endpoint.rawValue
         guard let file = service.policy else { return [:] }
         var all = file.current.transportKeys
         if all[name] == nil { all = file.reload().transportKeys }
-        guard all[name] != nil else { return [:] }
+        guard all[name] != nil else {
+            return !all.isEmpty && service.wasPackageDestination.load(ordering: .relaxed) ? nil : [:]
+        }
         let first = all.keys.sorted().prefix(Self.destinationLimit - 1)
         return all.filter { $0.key == name || first.contains($0.key) }
     }

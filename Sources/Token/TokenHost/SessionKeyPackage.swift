@@ -66,7 +66,7 @@ extension DataWorker {
             handle = try instantiate(content, in: owner)
         } catch {
             // The package is authentic, so another HSM may accept it.
-            throw isRecoverable(error) ? error : DataRefusal(.functionNotSupported)
+            throw (error as? PKCS11Error)?.isTransient == true ? error : DataRefusal(.functionNotSupported)
         }
         let numbers = try register(
             [content.record(handle, session: session, sealed: sealed)], in: owner, client)

@@ -72,11 +72,14 @@ extension TokenOperator {
             let original = try foreignObject(foreign, key.kind?.isPair == true ? .privateKey : .secretKey)
             var expected = specification
             expected.isExtractable = try session.attribute(.extractable, of: original) == true
-            let copy = try duplicate(
-                original, as: expected.template(), secretBytes: key.secretBytes,
-                publicHalf: key.publicAttributes)
-            try confirmObject(copy, expected)
-            return copy
+            return try createReplica(of: specification.identity) { identifier in
+                expected.identity = identifier
+                let copy = try duplicate(
+                    original, as: expected.template(), secretBytes: key.secretBytes,
+                    publicHalf: key.publicAttributes)
+                try confirmObject(copy, expected)
+                return copy
+            }
         }
         if try finishReplica(.application(specification), create: copy) { return true }
         _ = try copy()
@@ -91,10 +94,13 @@ extension TokenOperator {
             var expected = specification
             expected.isExtractable = try session.attribute(.extractable, of: original) == true
             expected.label = try replicaLabel(specification)
-            let copy = try duplicate(
-                original, as: template(of: expected), secretBytes: specification.algorithm.keyBytes)
-            try confirm(copy, expected)
-            return copy
+            return try createReplica(of: specification.identity) { identifier in
+                expected.identity = identifier
+                let copy = try duplicate(
+                    original, as: template(of: expected), secretBytes: specification.algorithm.keyBytes)
+                try confirm(copy, expected)
+                return copy
+            }
         }
         guard try finishReplica(.master(specification), create: copy), let existing = try adopt(specification)
         else {
@@ -145,8 +151,12 @@ extension TokenOperator {
             $0[.id] = template[.id]
             for flag in flags where current[flag] != template[flag] { $0[flag] = template[flag] }
         }
-        if let copy = try unlessPolicyRefuses({ try session.copyObject(original, changing: changes) }) {
-            return copy
+        do throws(PKCS11Error) {
+            return try session.copyObject(original, changing: changes)
+        } catch {
+            guard EndpointFailure(error, during: "").isPolicyRefusal, !error.isPrimusDuplicate else {
+                throw error
+            }
         }
         guard template[.extractable] == true else {
             throw EndpointFailure(

@@ -98,7 +98,7 @@ extension TokenOperator {
         }
         let key = try create()
         // Another node's import may have come in between: leave one object (see ImportKey.swift).
-        guard try objects(specification).count > 1 else { return false }
+        guard try objects(specification, isExpected: false).count > 1 else { return false }
         try session.destroyObject(key)
         guard try adoptObject(specification) != nil else {
             throw EndpointFailure(
@@ -121,11 +121,11 @@ extension TokenOperator {
 
     // MARK: Finding
 
-    /// The token objects with exactly this CKA_ID and of the class of the secret key or private half.
-    func objects(_ specification: ObjectSpecification) throws -> [ObjectHandle] {
-        try keys(
-            specification.key.publicTemplateWasAsked ? .privateKey : .secretKey,
-            identity: specification.identity)
+    /// The token objects of the secret key or private half.
+    func objects(_ specification: ObjectSpecification, isExpected: Bool = true) throws -> [ObjectHandle] {
+        try replicas(
+            of: specification.identity, [specification.key.publicTemplateWasAsked ? .privateKey : .secretKey],
+            isExpected: isExpected)
     }
 
     /// One of them: of several, one that may be wrapped.
@@ -141,7 +141,7 @@ extension TokenOperator {
     }
 
     private func adoptObject(_ specification: ObjectSpecification) throws -> ObjectHandle? {
-        guard try !objects(specification).isEmpty else { return nil }
+        guard try !objects(specification, isExpected: false).isEmpty else { return nil }
         let key = try existingObject(specification)
         let attributes = try session.attributes(of: key, ObjectLimits.described)
         guard attributes[.sensitive] == true, attributes[.keyType] == (try specification.keyType()) else {

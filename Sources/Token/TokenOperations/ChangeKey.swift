@@ -6,7 +6,7 @@ import PKCS11
 extension TokenOperator {
     /// Sets CKA_EXTRACTABLE to false on the key `identity`, and reads it back.
     func restrict(identity: [UInt8]) throws {
-        let keys = try keys(identity: identity) + keys(.privateKey, identity: identity)
+        let keys = try replicas(of: identity, [.secretKey, .privateKey])
         guard !keys.isEmpty else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
@@ -24,14 +24,13 @@ extension TokenOperator {
         }
     }
 
-    /// Destroys the keys with exactly this CKA_ID and, but for a vendor's decoration, this label, with the public
+    /// Destroys the keys with exactly this identity and, but for a vendor's decoration, this label, with the public
     /// halves of applications' pairs; returns how many there were.
     func destroy(identity: [UInt8], label: String) throws -> Int {
         var count = 0
-        var keys = try keys(identity: identity)
-        if label.hasPrefix(ObjectLabel.prefix) {
-            keys += try self.keys(.privateKey, identity: identity) + self.keys(.publicKey, identity: identity)
-        }
+        let mayBePair = label.hasPrefix(ObjectLabel.prefix)
+        var keys = try replicas(of: identity, mayBePair ? [.secretKey, .privateKey] : [.secretKey])
+        if mayBePair { keys += try self.keys(.publicKey, identity: identity) }
         for key in keys {
             guard let found = key.identity[.label],
                 DecoratedLabel.plain(ReplicaLabel.original(found)) == DecoratedLabel.plain(label)

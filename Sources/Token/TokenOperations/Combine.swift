@@ -46,9 +46,11 @@ extension TokenOperator {
         var components = ceremony.components.map { $0.value.bytes() }
         defer { for index in components.indices { components[index].zero() } }
         // Parts of the way are plain secrets: nobody may correct the parity of a component.
-        let first = try? create(components[0], .genericSecret) {
-            $0[.encrypt] = false
-            $0[.derive] = true
+        let first = try unlessRejected {
+            try create(components[0], .genericSecret) {
+                $0[.encrypt] = false
+                $0[.derive] = true
+            }
         }
         guard var key = first else { return nil }
         for (index, component) in components.enumerated().dropFirst() {
@@ -60,8 +62,9 @@ extension TokenOperator {
             if !isLast || !algorithm.isTripleDES { template[.valueLength] = UInt(component.count) }
             let base = key
             defer { try? session.destroyObject(base) }
-            let derived = try? session.deriveKey(
-                from: base, using: .xorBaseAndData(component), template: template)
+            let derived = try unlessRejected {
+                try session.deriveKey(from: base, using: .xorBaseAndData(component), template: template)
+            }
             guard let derived else { return nil }
             key = derived
         }

@@ -154,7 +154,7 @@ extension TokenOperator {
             return try session.deriveKey(
                 from: master.handle, using: master.algorithm.derivation(data: data), template: template)
         } catch {
-            let canEncryptInstead = master.mayEncrypt && !Self.transient.contains(error.returnValue)
+            let canEncryptInstead = master.mayEncrypt && !error.isTransient
             guard Self.isAboutTheForm(error) || canEncryptInstead else { throw error }
             return nil
         }

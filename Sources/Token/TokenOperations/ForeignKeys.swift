@@ -52,10 +52,14 @@ extension TokenOperator {
             }
             if !foreign.identity.isEmpty { $0[.id] = foreign.identity }
         }
-        let found = try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            ReplicaLabel.original($0.identity[.label] ?? "") == foreign.label
-                && $0.identity[.id] ?? [] == foreign.identity
+        var found = try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates).filter {
+            $0.identity[.id] ?? [] == foreign.identity
         }
+        // Scans name a replica of another catalog by its identity, whichever CKA_ID it has.
+        if found.isEmpty, KeyIdentity(bytes: foreign.identity) != nil, objectClass != .publicKey {
+            found = try replicas(of: foreign.identity, [objectClass])
+        }
+        found.removeAll { ReplicaLabel.original($0.identity[.label] ?? "") != foreign.label }
         guard let object = found.first else {
             throw EndpointFailure(.keyNotFound, detail: "no key labelled '\(foreign.label)' with that CKA_ID")
         }

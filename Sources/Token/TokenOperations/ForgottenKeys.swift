@@ -58,9 +58,7 @@ extension TokenOperator {
 
     /// The key with this label and CKA_ID.
     private func forgottenObject(_ forgotten: ForeignKey) throws -> ObjectHandle {
-        let found = try [ObjectClass.secretKey, .privateKey].flatMap {
-            try keys($0, identity: forgotten.identity)
-        }
+        let found = try replicas(of: forgotten.identity, [.secretKey, .privateKey])
         guard
             let object = try found.first(where: {
                 try session.attribute(.label, of: $0).map(ReplicaLabel.original) == forgotten.label

@@ -22,7 +22,9 @@ extension TokenOperator {
     /// One that is extractable although none was asked for loses that.
     func adopt(_ specification: KeySpecification) throws -> ObjectHandle? {
         let identity = specification.identity
-        guard let key = try secretKey(identity: identity, algorithm: specification.algorithm) else {
+        guard
+            let key = try secretKey(identity: identity, algorithm: specification.algorithm, isExpected: false)
+        else {
             return nil
         }
         let attributes = try session.attributes(of: key, ObjectLimits.described)

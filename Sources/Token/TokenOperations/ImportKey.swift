@@ -37,7 +37,7 @@ extension TokenOperator {
     /// Two that do so at the same moment leave none: whoever sees that is told to repeat it, and what was already
     /// recorded is missed by the reconciler and copied again.
     private func yield(_ key: ObjectHandle, _ specification: KeySpecification) throws -> Bool {
-        guard try keys(identity: specification.identity).count > 1 else { return false }
+        guard try replicas(of: specification.identity, isExpected: false).count > 1 else { return false }
         try session.destroyObject(key)
         guard try adopt(specification) != nil else {
             throw EndpointFailure(
@@ -65,19 +65,25 @@ extension TokenOperator {
     /// Creates a token object of the key.
     func unwrapReplica(_ replica: ReplicaSpecification, _ wrapped: WrappedKey) throws -> ObjectHandle {
         switch replica {
-        case .master(let key):
+        case .master(var key):
             var template = try template(of: key)
             template[.label] = try replicaLabel(key)
-            let object = try unwrap(wrapped, template: template, secretBytes: key.algorithm.keyBytes)
-            try confirm(object, key)
-            return object
-        case .application(let specification):
-            let object = try unwrap(
-                wrapped, template: try template(of: specification),
-                secretBytes: specification.key.secretBytes,
-                publicHalf: specification.key.publicAttributes)
-            try confirmObject(object, specification)
-            return object
+            return try createReplica(of: replica.identity) { identifier in
+                (key.identity, template[.id]) = (identifier, identifier)
+                let object = try unwrap(wrapped, template: template, secretBytes: key.algorithm.keyBytes)
+                try confirm(object, key)
+                return object
+            }
+        case .application(var specification):
+            return try createReplica(of: replica.identity) { identifier in
+                specification.identity = identifier
+                let object = try unwrap(
+                    wrapped, template: try template(of: specification),
+                    secretBytes: specification.key.secretBytes,
+                    publicHalf: specification.key.publicAttributes)
+                try confirmObject(object, specification)
+                return object
+            }
         }
     }
 

@@ -101,6 +101,15 @@ extension TokenOperator {
                 try search(Template { $0[.id] = identity }, &inventory) { $0.identity == identity }
             }
             try read(Array(inventory.recent), &inventory, until: end)
+            // An unread object may be a replica with an alternative CKA_ID.
+            for identity in query.identities where inventory.unread > 0 {
+                guard !inventory.entries.values.contains(where: { $0.object?.identity == identity }) else {
+                    continue
+                }
+                for identifier in ReplicaIdentifier.alternatives(to: identity) where Inventory.now < end {
+                    try search(Template { $0[.id] = identifier }, &inventory) { _ in false }
+                }
+            }
             // A client may be waiting for a search.
             if query.labels.isEmpty || query.revision == nil { try warmUp(&inventory, until: end) }
             for turn in 0..<Inventory.routineReads {
@@ -203,7 +212,7 @@ extension TokenOperator {
             attributes = try session.attributes(of: handle, sized: ObjectLimits.inventoried)
         } catch {
             if error.returnValue == .objectHandleInvalid { return nil }
-            if Self.transient.contains(error.returnValue) { throw error }
+            if error.isTransient { throw error }
             // Some modules reject the whole call if the object lacks one of the attributes.
             let objectClass = try session.attribute(.objectClass, of: handle)
             guard objectClass == .secretKey || objectClass == .privateKey else {
@@ -212,7 +221,10 @@ extension TokenOperator {
             attributes = try session.attributes(of: handle, ObjectLimits.inventoried.map(\.type))
         }
         var entry = Inventory.Entry(objectClass: attributes[.objectClass])
-        let (label, identity) = (attributes[.label] ?? "", attributes[.id] ?? [])
+        note(attributes[.id] ?? [], isInUse: true)
+        let (label, identity) = (
+            attributes[.label] ?? "", ReplicaIdentifier.identity(of: attributes[.id] ?? [])
+        )
         guard max(label.utf8.count, identity.count) <= EndpointLimits.attributeBytes else { return entry }
         entry.object = KeyObject(
             label: ReplicaLabel.original(label), identity: identity, algorithm: attributes.algorithm,

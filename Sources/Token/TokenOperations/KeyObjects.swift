@@ -14,12 +14,12 @@ extension TokenOperator {
         return try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates)
     }
 
-    /// The secret key with this CKA_ID, which must be of `algorithm`. Nil when there is none.
+    /// The secret key with this identity, which must be of `algorithm`. Nil when there is none.
     ///
     /// An import that was repeated while the token did not yet show the first object leaves two of them. They
     /// count as one when they prove to be the same key; of those, one that may be wrapped is preferred.
-    func secretKey(identity: [UInt8], algorithm: KeyAlgorithm? = nil) throws -> ObjectHandle? {
-        let keys = try keys(identity: identity)
+    func secretKey(identity: [UInt8], algorithm: KeyAlgorithm?, isExpected: Bool) throws -> ObjectHandle? {
+        let keys = try replicas(of: identity, isExpected: isExpected)
         guard let key = keys.first else { return nil }
         if let algorithm { try demand(key, is: algorithm, identity: identity) }
         guard keys.count > 1 else { return key }
@@ -41,7 +41,7 @@ extension TokenOperator {
 
     /// The same, where its absence is a failure.
     func existingKey(identity: [UInt8], algorithm: KeyAlgorithm? = nil) throws -> ObjectHandle {
-        guard let key = try secretKey(identity: identity, algorithm: algorithm) else {
+        guard let key = try secretKey(identity: identity, algorithm: algorithm, isExpected: true) else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
         }

@@ -14,7 +14,7 @@ import SoftwareVault
 extension TokenOperator {
     /// The proof of the key `identity`. Several objects with that identity must all be the same key.
     func proof(identity: [UInt8], algorithm: KeyAlgorithm, challenge: [UInt8]) throws -> KeyProof {
-        let keys = try keys(identity: identity)
+        let keys = try replicas(of: identity)
         guard let first = keys.first else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
@@ -112,7 +112,7 @@ extension TokenOperator {
             derived = try session.deriveKey(
                 from: key, using: algorithm.derivation(data: challenge), template: template)
         } catch {
-            if Self.transient.contains(error.returnValue) { throw error }
+            if error.isTransient { throw error }
             guard try session.attribute(.encrypt, of: key) == true else {
                 cache.derivations.withLock { $0 = [:] }
                 throw error

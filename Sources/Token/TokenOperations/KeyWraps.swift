@@ -82,13 +82,6 @@ extension TokenOperator {
             }
         }
     }
-
-    /// What `body` says, or false when the token refuses it. A token that refuses and does not work otherwise either is
-    /// broken, which says nothing about what it can do.
-    func succeeds(_ body: () throws -> Bool) throws -> Bool {
-        var result = false
-        return try rejection { result = try body() } == nil && result
-    }
 }
 
 extension KeyWrap {

@@ -2,7 +2,8 @@ import ClusterModel
 import PKCS11
 
 // CKA_EXTRACTABLE cannot be set again, so a restricted replica becomes a source by being replaced. The new object is
-// unwrapped and verified before the old one is destroyed, so the token holds the key throughout.
+// unwrapped and verified before the old one is destroyed, so the token holds the key throughout. It gets an
+// alternative CKA_ID where two objects cannot share one.
 
 extension TokenOperator {
     func promote(

@@ -37,8 +37,20 @@ final class TrialRun {
             try tryTransport()
             try tryAttributes(key)
         }
-        if result.usedTokenObjects { try tryTokenObjects() }
+        try tryStorage()
         return result
+    }
+
+    /// A token that was full is tried even without permission to store, because a failure leaves nothing behind.
+    private func tryStorage() throws {
+        guard result.usedTokenObjects || hsm.cache.wasFull.load(ordering: .relaxed) else { return }
+        result.usedTokenObjects = true
+        do {
+            try tryTokenObjects()
+            hsm.cache.wasFull.store(false, ordering: .relaxed)
+        } catch let failure as EndpointFailure where failure.isFull {
+            (result.usedTokenObjects, result.fullError) = (false, failure.detail)
+        }
     }
 
     @discardableResult
@@ -47,7 +59,9 @@ final class TrialRun {
     {
         var trial = Qualification.Trial(name: name)
         let start = ContinuousClock.now
-        trial.error = try hsm.rejection(body)
+        let rejection = try hsm.rejection(body)
+        trial.error = rejection?.reason
+        if rejection?.isDoubtful == true { result.isDoubtful = true }
         trial.microseconds = Int64((ContinuousClock.now - start) / .microseconds(1))
         result.trials.append(trial)
         if trial.error != nil, let restriction { conclude(restriction) }
@@ -175,6 +189,7 @@ final class TrialRun {
     {
         var failure: PKCS11Error?
         let works = try trial(name, restriction) {
+            failure = nil
             do { try body() } catch {
                 failure = error as? PKCS11Error
                 throw error
@@ -189,11 +204,13 @@ final class TrialRun {
     private func tryTokenObjects() throws {
         let identity = try hsm.session.randomBytes(16)
         func store(isExtractable: Bool) throws -> ObjectHandle {
-            try generate {
-                $0[.token] = true
-                $0[.label] = Self.label
-                $0[.id] = identity
-                $0[.extractable] = isExtractable
+            try hsm.detectingFullToken(during: "store a key") {
+                try generate {
+                    $0[.token] = true
+                    $0[.label] = Self.label
+                    $0[.id] = identity
+                    $0[.extractable] = isExtractable
+                }
             }
         }
         // Another path to the same store may be running its trials, and cleaning up, at the same time.

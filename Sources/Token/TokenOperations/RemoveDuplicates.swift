@@ -11,7 +11,7 @@ extension TokenOperator {
     func removeDuplicates(
         _ specification: KeySpecification, challenge: [UInt8], proof expected: KeyProof
     ) throws -> Int {
-        let keys = try keys(identity: specification.identity).filter { key in
+        let keys = try replicas(of: specification.identity).filter { key in
             guard let label = key.identity[.label] else { return false }
             return DecoratedLabel.plain(ReplicaLabel.original(label))
                 == DecoratedLabel.plain(specification.label)
@@ -23,8 +23,9 @@ extension TokenOperator {
         let others = keys.filter { !preferred.contains($0) }
         let kept = try (preferred + others).first { key in
             guard try session.attribute(.sensitive, of: key) != false else { return false }
-            return (try? proof(of: key, specification.algorithm, challenge: challenge))?.matches(expected)
-                == true
+            return try succeeds {
+                try proof(of: key, specification.algorithm, challenge: challenge).matches(expected)
+            }
         }
         guard let kept else {
             throw EndpointFailure(
@@ -37,7 +38,7 @@ extension TokenOperator {
         var count = 0
         for key in keys where key != kept {
             // Another process may have chosen the other one.
-            guard try session.attribute(.id, of: kept) == specification.identity else { break }
+            guard try session.attribute(.id, of: kept) == kept.identity[.id] else { break }
             try session.destroyObject(key)
             count += 1
         }

@@ -27,11 +27,14 @@ extension TokenOperator {
         }
         let isTaken = try session.findObjects(matching: template, limit: ObjectLimits.duplicates).contains {
             object in
-            // Another node may be removing an object of an earlier attempt.
-            guard let attributes = try? session.attributes(of: object, [AttributeKey<[UInt8]>.id.type]) else {
+            let identity: [UInt8]
+            do throws(PKCS11Error) {
+                identity = ReplicaIdentifier.identity(of: try session.attribute(.id, of: object) ?? [])
+            } catch {
+                // Another node may be removing an object of an earlier attempt.
+                guard error.isInvalidHandle || !error.isTransient else { throw error }
                 return false
             }
-            let identity = attributes[.id] ?? []
             return identity != specification.identity && KeyIdentity(bytes: identity) == nil
         }
         return isTaken ? ReplicaLabel.alias(specification.label) : specification.label

@@ -3,14 +3,41 @@
 import ClusterModel
 import Synchronization
 
-/// Valid for as long as the token stays open.
+/// Valid for as long as the token stays open, unless a member says otherwise.
 package final class TokenCache: Sendable {
-    /// Whether the token derives by encrypting data, per cipher.
+    private struct Expiry {
+        var due: ContinuousClock.Instant?
+        var count = 0
+    }
+
+    /// Whether the token derives by encrypting data, per cipher. Cleared by `expireTrials`.
     let derivations = Mutex<[ApplicationKey.Kind: Bool]>([:])
-    /// Whether the token wraps correctly with RSA-OAEP and SHA-256.
+    /// Whether the token wraps correctly with RSA-OAEP and SHA-256. Cleared by `expireTrials`.
     let wrapsWithSHA256 = Mutex<Bool?>(nil)
     /// Held for a whole scan, so that scans do not mix their listings.
     let inventory = Mutex(Inventory())
+    /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.
+    let alternativeIdentifiers = Mutex<[[UInt8]: Set<[UInt8]>]>([:])
+    /// The token had no room for an object. Cleared when a trial has stored one.
+    let wasFull = Atomic(false)
+    private let expiry = Mutex(Expiry())
 
     package init() {}
+
+    /// Call after a doubtful rejection, so that the trials are repeated.
+    func scheduleExpiry() {
+        expiry.withLock { $0.due = $0.due ?? .now + Qualification.pause(afterDoubts: $0.count) }
+    }
+
+    /// Discards the results of trials if that is due, and returns how often they have been discarded.
+    @discardableResult
+    func expireTrials() -> Int {
+        expiry.withLock { expiry in
+            guard let due = expiry.due, .now >= due else { return expiry.count }
+            expiry = Expiry(count: expiry.count + 1)
+            derivations.withLock { $0 = [:] }
+            wrapsWithSHA256.withLock { $0 = nil }
+            return expiry.count
+        }
+    }
 }

@@ -26,8 +26,8 @@ package final class TokenOperator {
     /// Wraps session keys; generated on first use.
     var intermediateKey: IntermediateKey?
 
-    /// What the token can do for keys, once that is settled.
-    var settledProfile: EndpointProfile?
+    /// What the token can do for keys, once that is settled, and `TokenCache.expireTrials` at that time.
+    var settledProfile: (profile: EndpointProfile, expiries: Int)?
     /// The length of a transport key yet to be made; tests save time with a shorter one.
     var transportKeyBits = TransportKeyLimits.preferredBits
 
@@ -67,7 +67,9 @@ package final class TokenOperator {
     /// Carries one request out. `logIn` and `forgetRejectedPIN` are not among them: they need the PIN and the
     /// record of rejected ones, which the token host keeps. All but `inspect` need a login.
     package func perform(_ request: EndpointRequest) throws(EndpointFailure) -> EndpointReply {
-        try named(request.name) { try carryOut(request) }
+        try named(request.name) {
+            try detectingFullToken(during: request.name) { try carryOut(request) }
+        }
     }
 
     /// Derives cards' keys from one master key, in the order of the requests. What the token only encrypts for them, it
@@ -215,7 +217,7 @@ package final class TokenOperator {
             label: info.label, serialNumber: info.serialNumber, manufacturer: info.manufacturer,
             model: info.model, mechanisms: mechanisms.map { UInt64($0.rawValue) },
             isLoggedIn: isLoggedIn, mechanismDetails: details,
-            profile: profile(listed: details, isLoggedIn: isLoggedIn))
+            profile: profile(of: mechanisms, details, isLoggedIn: isLoggedIn))
         description.servesHSMRequests = true
         return description
     }

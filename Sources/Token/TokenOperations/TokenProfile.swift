@@ -7,16 +7,32 @@ import PKCS11
 
 extension TokenOperator {
     /// What the token can do; nil while that is not settled.
-    func profile(listed mechanisms: [MechanismDescription], isLoggedIn: Bool) -> EndpointProfile? {
-        if let settledProfile { return settledProfile }
-        var profile = EndpointProfile(listed: mechanisms)
+    func profile(of mechanisms: [MechanismType], _ details: [MechanismDescription], isLoggedIn: Bool)
+        -> EndpointProfile?
+    {
+        let expiries = cache.expireTrials()
+        if let settledProfile, settledProfile.expiries == expiries { return settledProfile.profile }
+        var profile = EndpointProfile(listed: details)
+        // A token that fails meanwhile is tried again the next time.
+        guard (try? isComplete(details, of: mechanisms)) == true else { return settledProfile?.profile }
         if profile.level != .derives {
-            // A token that breaks down meanwhile is tried again the next time.
-            guard isLoggedIn, let level = try? triedLevel(listed: profile.level) else { return nil }
+            guard isLoggedIn, let level = try? triedLevel(listed: profile.level) else {
+                return settledProfile?.profile
+            }
             profile.level = level
         }
-        settledProfile = profile
+        settledProfile = (profile, expiries)
         return profile
+    }
+
+    /// Whether only mechanisms are missing that the token refuses to describe.
+    private func isComplete(_ details: [MechanismDescription], of mechanisms: [MechanismType]) throws -> Bool
+    {
+        let described = Set(details.map(\.type))
+        return try mechanisms.allSatisfy { mechanism in
+            try described.contains(UInt64(mechanism.rawValue))
+                || rejection { _ = try token.info(of: mechanism) } != nil
+        }
     }
 
     private func triedLevel(listed: EndpointProfile.Level) throws -> EndpointProfile.Level {
@@ -52,6 +68,7 @@ extension TokenOperator {
     func derives(_ kind: ApplicationKey.Kind) throws -> Bool {
         // All lengths of a cipher are alike.
         let cipher: KeyAlgorithm = kind == .aes ? .aes256 : .desEDE3
+        cache.expireTrials()
         if let known = cache.derivations.withLock({ $0[cipher.kind] }) { return known }
         // The list decides only if no key can be generated for a trial.
         var result = try token.mechanisms().contains(cipher.derivation(data: []).type)

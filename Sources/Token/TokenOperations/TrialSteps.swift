@@ -13,31 +13,6 @@ extension TokenOperator {
         var temporaries: [ObjectHandle] = []
     }
 
-    /// Errors that say nothing about what a token allows, including the connection errors of Primus.
-    static let transient: Set<ReturnValue> = [
-        .hostMemory, .deviceError, .deviceMemory, .deviceRemoved, .sessionClosed, .sessionHandleInvalid,
-        .objectHandleInvalid, .tokenNotPresent, .userNotLoggedIn, ReturnValue(UInt(CKR.Primus.notLoggedIn)),
-        ReturnValue(UInt(CKR.Primus.tooManyConnections)),
-        ReturnValue(UInt(CKR.Primus.connectTimedOut)), ReturnValue(UInt(CKR.Primus.unreachable)),
-    ]
-
-    /// Why the token rejects `body`; nil if it does not. Throws if the token is not working.
-    func rejection(_ body: () throws -> Void) throws -> String? {
-        let reason: String
-        do {
-            try body()
-            return nil
-        } catch let error as PKCS11Error where !Self.transient.contains(error.returnValue) {
-            reason = "\(error)" + (PrimusReturnValue.explanation(error.returnValue).map { "; \($0)" } ?? "")
-            if EndpointFailure(error, during: "").isPolicyRefusal { return reason }
-        } catch let failure as EndpointFailure {
-            reason = failure.detail
-        }
-        _ = try session.randomBytes(1)
-        try demandLogin("trial")
-        return reason
-    }
-
     func trialTransportKey() throws -> TrialTransportKey {
         if let key = try privateTransportKeys().first, let half = try publicHalf(ofTransportKey: key) {
             return TrialTransportKey(privateKey: key, publicKey: half)
@@ -109,6 +84,7 @@ extension TokenOperator {
     }
 
     private func wrapsWithSHA256() throws -> Bool {
+        cache.expireTrials()
         let works =
             try cache.wrapsWithSHA256.withLock { $0 }
             ?? succeeds {

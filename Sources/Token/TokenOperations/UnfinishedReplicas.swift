@@ -13,7 +13,7 @@ extension TokenOperator {
 
     /// Replaces the objects that an interrupted call has left. Returns false if the token has no object of the key.
     func finishReplica(_ replica: ReplicaSpecification, create: () throws -> ObjectHandle) throws -> Bool {
-        let existing = try objects(of: replica)
+        let existing = try objects(of: replica, isExpected: false)
         guard !existing.isEmpty else { return false }
         let challenge = try session.randomBytes(Self.adoptionChallengeBytes)
         let unfinished = try existing.filter { try isUnfinished($0, replica, challenge) }
@@ -23,10 +23,10 @@ extension TokenOperator {
         return true
     }
 
-    func objects(of replica: ReplicaSpecification) throws -> [ObjectHandle] {
+    func objects(of replica: ReplicaSpecification, isExpected: Bool = true) throws -> [ObjectHandle] {
         switch replica {
-        case .master(let key): try keys(identity: key.identity)
-        case .application(let specification): try objects(specification)
+        case .master(let key): try replicas(of: key.identity, isExpected: isExpected)
+        case .application(let specification): try objects(specification, isExpected: isExpected)
         }
     }
 
@@ -69,11 +69,15 @@ extension TokenOperator {
     private func proofUnlessValueless(
         _ object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]
     ) throws -> KeyProof? {
-        do {
-            return try proof(of: object, replica, challenge)
-        } catch let error as PKCS11Error where Self.valuelessErrors.contains(error.returnValue) {
-            return nil
+        for _ in 0..<ErrorEvidence.repetitions {
+            do {
+                return try proof(of: object, replica, challenge)
+            } catch let error as PKCS11Error where Self.valuelessErrors.contains(error.returnValue) {
+                // A faulty device returns this value too.
+                guard error.returnValue == .generalError else { break }
+            }
         }
+        return nil
     }
 
     private func proof(of object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]) throws

@@ -4,14 +4,14 @@
 typedef enum {
     ALWAYS_SENSITIVE, NO_PLAIN_EXPORT, NO_EXPORT, NO_PRIVATE_WRAP, NO_PLAIN_IMPORT, NO_IMPORT, NO_SESSION_OBJECTS,
     NO_DESTROY, INVALIDATION, UNIQUE_ID, ALWAYS_PRIVATE, ALWAYS_MODIFIABLE, NO_COPY, NO_EXTRACTABLE_TOKEN_KEYS,
-    DERIVE_UNLISTED, DERIVE_REFUSED, NO_OAEP_SHA1, UNWRAP_NEEDS_LENGTH, OTHER_SERIAL, REPLICATION_LAG, RULES,
+    DERIVE_UNLISTED, DERIVE_REFUSED, NO_OAEP_SHA1, UNWRAP_NEEDS_LENGTH, OTHER_SERIAL, REPLICATION_LAG, FULL, RULES,
 } rule_t;
 
 static const char *const rule_names[RULES] = {
     "always-sensitive", "no-plain-export", "no-export", "no-private-wrap", "no-plain-import", "no-import",
     "no-session-objects", "no-destroy", "invalidation", "unique-id", "always-private", "always-modifiable", "no-copy",
     "no-extractable-token-keys", "derive-unlisted", "derive-refused", "no-oaep-sha1", "unwrap-needs-length",
-    "other-serial", "replication-lag",
+    "other-serial", "replication-lag", "full",
 };
 
 static const struct { const char *name; unsigned rules; } presets[] = {
@@ -84,6 +84,7 @@ static CK_RV check_new_object(CK_SESSION_HANDLE session, CK_ATTRIBUTE *template,
         const char *overrides = getenv("CKNFAST_OVERRIDE_SECURITY_ASSURANCES");
         if (overrides == NULL || strstr(overrides, "tokenkeys") == NULL) return CKR_TEMPLATE_INCONSISTENT;
     }
+    if (enforces(FULL) && is_token_object) return CKR_DEVICE_MEMORY;
     CK_ATTRIBUTE *id = attribute_in(template, count, CKA_ID);
     if (id == NULL || id->ulValueLen == 0) return CKR_OK;
     char path[PATH_BYTES];

@@ -356,8 +356,11 @@ def test_label_search_and_loss_on_distant_hsm(cluster):
             for number in range(300):
                 token.generate(f"other {number}")
             token.generate("CMS MK 4100")
-            invalidated = cluster.folder / f"hsm-b.control.invalidated-{token.get(token.key(first), 'ID').hex()}"
-            invalidated.touch()
+            # The key's CKA_ID and all seven alternatives are taken.
+            identity = token.get(token.key(first), "ID")
+            taken = [identity] + [identity + b"HSMC" + bytes([number]) for number in range(1, 8)]
+            for identifier in taken:
+                (invalidated := cluster.folder / f"hsm-b.control.invalidated-{identifier.hex()}").touch()
             token("C_DestroyObject", token.key(first))
         pending = pool.submit(cluster.generate)
         time.sleep(4)

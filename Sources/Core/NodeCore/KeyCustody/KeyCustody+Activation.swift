@@ -14,9 +14,11 @@ extension KeyCustody {
         parts += missingSites(of: key).map { "no verified replica in site \($0)" }
         if catalog.awaitsEscrow(key) { parts.append("not wrapped for the recovery key") }
         if let missing = missingImport(key) { parts.append(missing) }
+        var isFull = false
         for name in catalog.endpoints.keys.sorted() where catalog.lacks(key, on: name) {
             let copy = copies[.init(operation: key.operation, endpoint: name)]
             if let failure = copy?.failure?.failure ?? work.failures[name]?.failure {
+                isFull = isFull || failure.isFull
                 parts.append("\(name): \(failure.detail)")
             } else if isBlocked(key, on: name, work) {
                 parts.append(
@@ -26,26 +28,30 @@ extension KeyCustody {
                 parts.append("\(name): not usable by node \(settings.id)")
             }
         }
+        if isFull, !isLate { parts.insert(EndpointFailure.fullReason, at: 0) }
         proposeStep(key.operation, .failKey(key.operation, reason: parts.joined(separator: "; ")))
         return true
     }
 
-    /// Waiting changes nothing once the HSMs that are needed have refused.
+    /// Waiting changes nothing once the HSMs that are needed have refused or are full.
     private func isHopeless(_ key: ManagedKey, _ work: KeyWork) -> Bool {
         guard key.generated == nil else {
             let lacking = catalog.presentEndpoints.filter { catalog.lacks(key, on: $0) }
-            let open = lacking.count { !isBlocked(key, on: $0, work) }
-            return open < lacking.count && key.verifiedEndpoints.count + open < key.minimumReplicas
+            let open = lacking.filter { !isBlocked(key, on: $0, work) }
+            let attainable = key.verifiedEndpoints + open
+            return open.count < lacking.count
+                && (attainable.count < key.minimumReplicas
+                    || !missingSites(covered: attainable, able: key.verifiedEndpoints + lacking).isEmpty)
         }
         let able = origins(of: key)
-        return !able.isEmpty && able.allSatisfy { work.failures[$0]?.failure.isPolicyRefusal == true }
+        return !able.isEmpty && able.allSatisfy { work.failures[$0]?.failure.isFinal == true }
     }
 
-    /// Whether a policy keeps a pending key from reaching the endpoint.
+    /// Whether a policy or lack of space keeps a pending key from reaching the endpoint.
     private func isBlocked(_ key: ManagedKey, on name: EndpointName, _ work: KeyWork) -> Bool {
         let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
         if copy?.isUnderWay == true || verifiedPath(of: key, besides: name) != nil { return false }
-        if copy?.isRefusedByTarget == true { return true }
+        if copy?.isBlockedByTarget == true { return true }
         guard key.adopted != nil, key.sources.isEmpty || copy?.failure?.failure.isPolicyRefusal == true else {
             return false
         }
@@ -57,7 +63,7 @@ extension KeyCustody {
     /// HSM that could not get the key later.
     private func isAwaited(_ key: ManagedKey, on name: EndpointName) -> Bool {
         let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
-        guard known.isUsable(name), catalog.lacks(key, on: name), copy?.isRefusedByTarget != true else {
+        guard known.isUsable(name), catalog.lacks(key, on: name), copy?.isBlockedByTarget != true else {
             return false
         }
         return verifiedPath(of: key, besides: name) != nil
@@ -76,7 +82,7 @@ extension KeyCustody {
             copies[CopyKey(operation: key.operation, endpoint: $0)]
         }
         let isRefused = started.allSatisfy {
-            !$0.isUnderWay && $0.failedStage == .exporting && $0.failure?.failure.isPolicyRefusal == true
+            !$0.isUnderWay && $0.failedStage == .exporting && $0.failure?.failure.isFinal == true
         }
         return isRefused ? started.first?.failure : nil
     }

@@ -60,7 +60,7 @@ extension KeyCustody {
     private mutating func beginAttempt(_ key: ManagedKey, _ work: KeyWork) {
         let candidates = origins(of: key).filter { name in
             guard let failure = work.failures[name] else { return true }
-            return !failure.failure.isPolicyRefusal && moment.now >= failure.retryAt
+            return !failure.failure.isFinal && moment.now >= failure.retryAt
         }
         // Prefer endpoints that have not failed, and those that can give copies; spread keys over the rest.
         let fresh = candidates.filter { work.failures[$0] == nil }
@@ -165,7 +165,7 @@ extension KeyCustody {
         let patience = isOwn ? mark : mark + settings.callDeadline
         // An endpoint that refuses, or keeps failing, must not hold up the others.
         open.removeAll {
-            work.failures[$0.endpoint].map { $0.failure.isPolicyRefusal || $0.count > 3 } == true
+            work.failures[$0.endpoint].map { $0.failure.isFinal || $0.count > 3 } == true
         }
         var isComplete = true
         for name in Set(open.map(\.endpoint)).sorted() where known.isReachable(name) {

@@ -37,7 +37,7 @@ extension KeyCustody {
         var copy = copies[copyKey] ?? Copy()
         guard !copy.isUnderWay else { return }
         if let failure = copy.failure, moment.now < failure.retryAt { return }
-        guard hasRoomForCopy(on: target), key.state != .pending || !copy.isRefusedByTarget else { return }
+        guard hasRoomForCopy(on: target), key.state != .pending || !copy.isBlockedByTarget else { return }
         func begin(_ stage: Copy.Stage, _ request: EndpointRequest, isExtractable: Bool) {
             (copy.stage, copy.identity, copy.isExtractable) = (stage, generated.identity, isExtractable)
             copies[copyKey] = copy
@@ -176,7 +176,7 @@ extension KeyCustody {
         case (_, .failure(let failure)):
             // The source may have wrapped the key wrongly. A damaged key is reported without a return value.
             if copy.stage == .importing, copy.failure == nil, failure.function != nil,
-                !failure.isPolicyRefusal, let source = copy.source
+                !failure.isFinal, let source = copy.source
             {
                 suspect(source, with: nil)
             }
@@ -202,6 +202,7 @@ extension KeyCustody {
         copy.failedStage = copy.stage
         copy.stage = .idle
         copy.failure = stepFailure(after: copy.failure, failure)
+        copy.refusals = failure.isPolicyRefusal ? copy.refusals + 1 : 0
         noteRefusal(
             failure, by: copy.failedStage == .exporting ? copy.source ?? copyKey.endpoint : copyKey.endpoint)
         guard let key = catalog.keys[copyKey.operation] else { return }
@@ -240,10 +241,13 @@ struct Copy: Sendable {
     var isExtractable = false
     var failure: StepFailure?
     var failedStage = Stage.idle
-    var isRefusedByTarget: Bool { failure?.failure.isPolicyRefusal == true && failedStage != .exporting }
+    /// How many of the last failures in a row were refusals.
+    var refusals = 0
+    /// Whether the target has refused it or is full.
+    var isBlockedByTarget: Bool { failure?.failure.isFinal == true && failedStage != .exporting }
     /// Whether the target, or one source after another, has refused it.
     var isRefused: Bool {
-        isRefusedByTarget || failure.map { $0.failure.isPolicyRefusal && $0.count > 2 } == true
+        failure?.failure.isPolicyRefusal == true && (failedStage != .exporting || refusals > 2)
     }
     /// Whether the endpoint has been tried at least once by this leader.
     var wasTried: Bool { failure != nil }

@@ -1,12 +1,15 @@
 import ClusterModel
 import KeyCatalog
 
-// The leader has an HSM's restrictions tested when the HSM is enrolled, when its firmware changes, and after it has
-// refused an operation. A new endpoint receives no key before that, because the trials also detect a shared store.
+// The leader has an HSM's restrictions tested when the HSM is enrolled, when its firmware changes, after it has
+// refused an operation, and while the results are doubtful. A new endpoint receives no key before the first test,
+// because the trials also detect a shared store.
 
 extension KeyCustody {
     /// Refusals cause at most one run of the trials in this time.
     private static let requalificationPeriod = Duration.seconds(600)
+    /// After this many failures, the trials run without token objects.
+    private static let storageAttempts = 2
 
     /// Whether the endpoint, and every node on the way to it, understands `HSMRequest`.
     func servesHSMRequests(_ name: EndpointName) -> Bool {
@@ -40,7 +43,8 @@ extension KeyCustody {
                         }
                 } == true
             let mayRepeat = state.repeatedAt.map { moment.now - $0 >= Self.requalificationPeriod } ?? true
-            guard profile.restrictions == nil || hasChanged && mayRepeat,
+            let isRetestDue = state.retestAt.map { moment.now >= $0 } == true
+            guard profile.restrictions == nil || hasChanged && mayRepeat || isRetestDue,
                 state.retryAt.map({ moment.now >= $0 }) != false,
                 upkeep.insert("qualify \(name)").inserted
             else { continue }
@@ -49,7 +53,8 @@ extension KeyCustody {
             }
             // Where deleted keys keep their space, or the token is full or read-only, nothing is stored for a trial.
             let stores =
-                !profile.has(.invalidation) && !profile.has(.noDestroy) && state.failures < 2
+                !profile.has(.invalidation) && !profile.has(.noDestroy)
+                && state.failures < Self.storageAttempts
                 && catalog.isWritable(name)
             call(name, .hsm(.qualify(usesTokenObjects: stores)), for: .qualify(name))
         }
@@ -60,6 +65,12 @@ extension KeyCustody {
     ) {
         var state = endpoints[name]?.qualification ?? QualificationState()
         if case .success(.hsm(.qualified(let qualification))) = result {
+            // Passing trouble may have caused a restriction, or prevented the trials with token objects.
+            let isDoubtful =
+                qualification.isDoubtful == true || qualification.fullError != nil
+                || state.failures >= Self.storageAttempts
+            state.retestAt = isDoubtful ? moment.now + Qualification.pause(afterDoubts: state.doubts) : nil
+            state.doubts = isDoubtful ? state.doubts + 1 : 0
             (state.failures, state.sawRefusal) = (0, false)
             propose(
                 .hsm(.recordTrials(name, TrialResults(qualification, after: catalog.profile(of: name)))),
@@ -104,4 +115,7 @@ struct QualificationState: Sendable {
     var repeatedAt: Instant?
     var failures = 0
     var retryAt: Instant?
+    /// How many runs in a row had doubtful results, and when the next one is due.
+    var doubts = 0
+    var retestAt: Instant?
 }

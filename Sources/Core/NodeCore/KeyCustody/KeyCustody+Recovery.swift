@@ -12,6 +12,8 @@ struct RecoveryWork: Sendable {
     var queue: [OperationID] = []
     var calling: Set<OperationID> = []
     var retries: [OperationID: (count: Int, at: Instant?)] = [:]
+    /// How many attempts in a row to wrap a key for a recovery key were refused.
+    var escrowRefusals: [OperationID: Int] = [:]
     /// The inputs of the last examination of all keys.
     var examined: (endpoints: [EndpointName: EndpointRecord], reachable: [EndpointName], keys: [RecoveryKey])?
     var timersDue: Instant?
@@ -119,7 +121,7 @@ extension KeyCustody {
         )
         if recovery.examined.map({ $0 != inputs }) ?? true {
             recovery.examined = inputs
-            recovery.retries = [:]
+            (recovery.retries, recovery.escrowRefusals) = ([:], [:])
             recovery.queue = catalog.keysInOrder.reversed().map(\.operation)
         }
         for operation in recovery.retries.filter({ $0.value.at.map { moment.now >= $0 } ?? false }).keys
@@ -237,6 +239,7 @@ extension KeyCustody {
         _ key: ManagedKey, _ identity: KeyIdentity, _ fingerprint: String, failures: Int,
         _ result: Result<EndpointReply, EndpointFailure>
     ) {
+        let refusals = (recovery.escrowRefusals.removeValue(forKey: key.operation) ?? 0) + 1
         switch result.map(\.asWrapped) {
         case .success(.wrapped(let wrapped)):
             proposeRecovery(maintenanceName(key), .recordEscrow(identity, fingerprint: fingerprint, wrapped))
@@ -245,11 +248,10 @@ extension KeyCustody {
             if failures == 1 {
                 notice(.warning, "cannot wrap \(key.label) for a recovery key: \(failure.detail)")
             }
-            guard failure.isPolicyRefusal, failures >= key.sources.count,
-                catalog.escrowProblem(of: key) == nil
-            else {
-                return
-            }
+            // A source that has only failed may still be able to wrap the key.
+            guard failure.isPolicyRefusal else { return }
+            recovery.escrowRefusals[key.operation] = refusals
+            guard refusals >= key.sources.count, catalog.escrowProblem(of: key) == nil else { return }
             proposeRecovery(maintenanceName(key), .recordUnexportable(identity, reason: failure.detail))
         }
     }

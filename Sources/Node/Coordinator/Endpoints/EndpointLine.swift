@@ -29,9 +29,11 @@ enum Landing<Answer: Sendable> {
 }
 
 extension AttemptOutcome {
-    /// A credential that an endpoint rejects is no reason not to ask another one, which has its own.
+    /// Another endpoint has its own credential and policy, so a rejection by either is no reason not to ask it.
     init(ofOwnCall failure: Classification?) {
-        guard let failure, failure.failureClass != .credential else {
+        guard let failure, failure.failureClass != .credential,
+            !Classification.policyValues.contains(UInt64(failure.returnValue ?? 0))
+        else {
             self = .unsuitable
             return
         }

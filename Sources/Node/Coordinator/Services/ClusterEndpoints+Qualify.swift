@@ -52,7 +52,11 @@ extension ClusterEndpoints {
         guard case .success(.hsm(.qualified(let found))) = answer else {
             let reason =
                 if case .failure(let failure) = answer { failure.detail } else { "unexpected response" }
-            return report([.init("policy", .failed, detail: "the trials did not finish: \(reason)")])
+            var step = EndpointCheck.Step("policy", .failed, detail: "the trials did not finish: \(reason)")
+            if case .failure(let failure) = answer, failure.isFull {
+                step.whatToDo = EndpointFailure.fullRemedy
+            }
+            return report([step])
         }
         let results = TrialResults(found, after: recorded)
         let command = CatalogCommand.hsm(.recordTrials(name, results))
@@ -67,6 +71,9 @@ extension ClusterEndpoints {
         }
         if isDetailed { steps = Self.details(of: found, token) + steps }
         steps.append(policyStep(name, results.profile, catalog, isMember: isMember))
+        if let error = found.fullError {
+            steps.append(.init("store a key", .failed, detail: error, whatToDo: EndpointFailure.fullRemedy))
+        }
         if let twin {
             steps.append(
                 .init(

@@ -55,6 +55,7 @@ extension ManagementError {
             self.init(
                 .generationFailed,
                 detail: "\(label) was abandoned: \(reason). Its number will not be reused.",
+                whatToDo: reason.hasPrefix(EndpointFailure.fullReason) ? EndpointFailure.fullRemedy : nil,
                 requestID: requestID)
         case .nodeUnknown(let node):
             self.init(.nodeUnknown, detail: "The cluster has no such node: \(node).", requestID: requestID)

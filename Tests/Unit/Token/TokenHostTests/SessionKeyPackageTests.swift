@@ -68,7 +68,28 @@ import Testing
         }
     }
 
-    @Test(arguments: ["C_WrapKey 0x69", "C_UnwrapKey 0xD1"])
+    @Test func deviceErrorsDoNotTurnPackagingOff() async throws {
+        try await PolicyHost.with { host in
+            try await host.enableStorage()
+            let application = try host.connect()
+            func body(under rule: String, mayDefer: Bool = true) throws -> OperationReply.Body {
+                try host.endpoint.order(rule)
+                let reply = try application.call(.generatePackaged(aes([]), mayDefer: mayDefer))
+                #expect(reply.returnValue == Number.ok, "\(rule)")
+                return reply.body
+            }
+            #expect(try body(under: "C_WrapKey 0x30") == .none)
+            guard case .handles = try body(under: "C_WrapKey 0x30", mayDefer: false),
+                case .packaged = try body(under: "C_WrapKey 0x5 once")
+            else { throw Missing(description: "a key without a package, then one with") }
+            // Packaging has worked, so this error is no policy either.
+            #expect(try body(under: "C_WrapKey 0x5") == .none)
+            try host.endpoint.order("")
+            _ = try generate(aes([]), application)
+        }
+    }
+
+    @Test(arguments: ["C_WrapKey 0x69", "C_UnwrapKey 0xD1", "C_WrapKey 0x5"])
     func generationSucceedsWhereKeysCannotBeTransferred(fault: String) async throws {
         try await PolicyHost.with { host in
             try await host.enableStorage()

@@ -1,0 +1,89 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
+internal import Synchronization
+
+// The replicas of a cluster key are not alike: only sources are extractable, keys derived from them may inherit that,
+// and each HSM has a policy of its own. What one HSM refuses therefore goes to the others. The restrictions of a
+// cluster key's owner still hold, because every token host checks them before it calls the HSM. Only the HSM checks
+// those of a session key, and some HSMs check less than others, so a refusal that they may have caused is final.
+
+/// Why one HSM has refused a request that another may carry out.
+enum LocalRefusal {
+    /// The application would get the same error from this HSM alone.
+    case policy
+    /// The replica is probably not extractable, which is the cluster's choice. The error counts only if all agree.
+    case replica
+}
+
+/// What a request does with its keys.
+struct KeyUse {
+    /// How HSMs reject the attributes of a derived key.
+    private static let templateCodes: Set<UInt64> = [CKR.ATTRIBUTE_VALUE_INVALID, CKR.TEMPLATE_INCONSISTENT]
+    /// Restrictions whose effect the provider cannot predict.
+    private static let complexRestrictions: Set<UInt64> = [
+        CKA.ALLOWED_MECHANISMS, CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE,
+    ]
+
+    /// The attribute that the first key needs, such as CKA_SIGN.
+    private let permission: UInt64
+    private var derivesReadableKey = false
+
+    /// Nil if the operation does not compute with a key.
+    init?(_ operation: Operation) {
+        switch operation {
+        case .derive(_, _, let template), .deriveValue(_, _, let template):
+            permission = CKA.DERIVE
+            derivesReadableKey = SessionObject.maybeRead(template)
+        case .wrap: permission = CKA.WRAP
+        case .unwrap: permission = CKA.UNWRAP
+        case .data(let function, _, _, _, _), .streamBegin(_, let function, _, _):
+            guard let needed = function.permission else { return nil }
+            permission = needed
+        default: return nil
+        }
+    }
+
+    /// Nil unless another HSM may carry out the request that has caused this reply.
+    func localRefusal(in reply: OperationReply, with keys: [KeySource]) -> LocalRefusal? {
+        guard reply.origin == .module, !reply.isInferred else { return nil }
+        let isAboutTemplate = permission == CKA.DERIVE && Self.templateCodes.contains(reply.returnValue)
+        if isAboutTemplate, derivesReadableKey { return .policy }
+        guard isAboutTemplate || Classification.policyValues.contains(reply.returnValue),
+            keys.contains(where: { $0.dependsOnReplica }),
+            !keys.enumerated().contains(where: { isRestricted($1, isFirst: $0 == 0) })
+        else { return nil }
+        return permission == CKA.DERIVE && !isAboutTemplate && !keys[0].isSessionKey ? .replica : .policy
+    }
+
+    /// Whether the template of a session key may forbid this use.
+    private func isRestricted(_ key: KeySource, isFirst: Bool) -> Bool {
+        guard case .session(let object) = key else { return false }
+        let recipe = object.recipe.withLock { $0 }
+        if case .copy(let original, _) = recipe, isRestricted(original, isFirst: isFirst) { return true }
+        let template = recipe.template
+        if template.contains(where: { Self.complexRestrictions.contains($0.type) }) { return true }
+        if isFirst, template.bool(CK_ATTRIBUTE_TYPE(permission)) == false { return true }
+        let mayPassOnValue = !isFirst || permission == CKA.DERIVE
+        return mayPassOnValue
+            && (template.bool(CKA_EXTRACTABLE) == false || template.bool(CKA_WRAP_WITH_TRUSTED) == true)
+    }
+}
+
+extension SessionObject {
+    /// Nil unless another HSM may create the object after this reply.
+    func localRefusal(in reply: OperationReply) -> LocalRefusal? {
+        let recipe = recipe.withLock { $0 }
+        return recipe.operation(ObjectReference.placeholders(2)).flatMap(KeyUse.init)?
+            .localRefusal(in: reply, with: recipe.sources)
+    }
+}
+
+extension KeySource {
+    /// Whether it is a cluster key or was made from one.
+    fileprivate var dependsOnReplica: Bool {
+        guard case .session(let object) = self else { return true }
+        return object.recipe.withLock { $0.sources }.contains { $0.dependsOnReplica }
+    }
+}

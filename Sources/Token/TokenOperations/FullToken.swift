@@ -1,0 +1,32 @@
+// CKR_DEVICE_MEMORY means either that an HSM is full or that it is overloaded. An overloaded HSM rejects any kind of
+// call at times, whereas a full one rejects every new object and nothing else.
+
+import ClusterModel
+import PKCS11
+
+extension TokenOperator {
+    private static let attemptsWhenFull = 4
+
+    /// Runs `body`, repeatedly if the token has no memory for a new object, and then reports the token as full.
+    func detectingFullToken<Value>(during action: String, _ body: () throws -> Value) throws -> Value {
+        var attempts = 0
+        while true {
+            do {
+                return try body()
+            } catch let error as PKCS11Error where error.isLackOfRoom {
+                _ = try session.randomBytes(1)
+                attempts += 1
+                guard attempts == Self.attemptsWhenFull else { continue }
+                cache.wasFull.store(true, ordering: .relaxed)
+                throw EndpointFailure.full("\(action): \(error)")
+            }
+        }
+    }
+}
+
+extension PKCS11Error {
+    fileprivate var isLackOfRoom: Bool {
+        [.generateKey, .generateKeyPair, .unwrapKey, .createObject, .copyObject].contains(function)
+            && [CKR.DEVICE_MEMORY, CKR.TOKEN_RESOURCE_EXCEEDED].contains(UInt64(returnValue.rawValue))
+    }
+}

@@ -195,8 +195,38 @@ extension ProviderTests {
             }
         }
 
-        @Test func aLongEncryptionFailsWithItsEndpointAndSaysSo() throws {
+        @Test func aLongEncryptionIsReplayedOnItsOnlyEndpoint() throws {
+            let network = try Stage.network()
+            network.change { $0.keys[0].replicas.removeAll { $0.endpoint != 0 } }
+            let application = try Application(network: network)
+            func encrypt(restartingAfter lost: Int?) throws -> [UInt8] {
+                let iv = [UInt8](repeating: 3, count: 16)
+                try application.check(
+                    application.initialize(0x1085, iv) { cEncryptInit(application.session, $0, 1) })
+                var output = [UInt8](repeating: 0, count: 100_100)
+                var length: CK_ULONG = 0
+                for number in 0..<5 {
+                    var piece = [UInt8](repeating: UInt8(number), count: 100_000)
+                    length = 100_100
+                    try application.check(
+                        cEncryptUpdate(application.session, &piece, 100_000, &output, &length))
+                    if number == lost { network.hosts[0].restart() }
+                }
+                try application.check(cEncryptFinal(application.session, &output, &length))
+                return Array(output.prefix(Int(length)))
+            }
+            #expect(try encrypt(restartingAfter: 3) == encrypt(restartingAfter: nil))
+            // The finished operations have returned their memory.
+            #expect(
+                try Library.entered().library(ofSession: application.session).replayBudget.reserve(
+                    ProviderLimits.totalReplayBytes))
+        }
+
+        @Test func anEncryptionThatIsTooLongToKeepFailsWithItsEndpoint() throws {
             let application = try Application()
+            #expect(
+                try Library.entered().library(ofSession: application.session).replayBudget.reserve(
+                    ProviderLimits.totalReplayBytes))
             let iv = [UInt8](repeating: 3, count: 16)
             var piece = [UInt8](repeating: 9, count: 100_000)
             var output = [UInt8](repeating: 0, count: 100_100)

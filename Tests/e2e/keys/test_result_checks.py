@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.ciphers import algorithms
 from cryptography.hazmat.primitives.cmac import CMAC
 
 from e2e.support.commands import wait_for
-from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.cryptoki import Buffer, Mechanism, Words, words
 from e2e.support.faults import corrupt, failing, module_rules, reconfigure, together
 from e2e.support.session import AES, FIRST_KEY, Session, outcome, software_encrypt
 
@@ -43,6 +43,7 @@ def prepare(cluster):
         session.pair("signer")
         common = {"TOKEN": True, "LABEL": b"rsa"}
         templates = common | {"MODULUS_BITS": 2048, "PUBLIC_EXPONENT": b"\1\0\1"}, common | {"SIGN": True}
+        templates[1]["ALLOWED_MECHANISMS"] = words("CKM_SHA256_RSA_PKCS")
         session("C_GenerateKeyPair", Mechanism("RSA_PKCS_KEY_PAIR_GEN"), *templates, Words(), Words())
     return slot
 
@@ -148,15 +149,13 @@ def sign_with_ec_key(cms, data):
 
 
 def sign_long_input(cms, data):
-    """The provider does not keep this much input, so a wrong signature ends the operation with an error."""
+    """The key does not allow CKM_RSA_PKCS, so the input is streamed, and replayed after a wrong signature."""
     message, session = data * 20_000, cms.session
     key = session.key("rsa", CLASS="CKO_PRIVATE_KEY")
     public = rsa.RSAPublicNumbers(65537, int.from_bytes(session.get(key, "MODULUS"), "big")).public_key()
     session("C_SignInit", Mechanism("SHA256_RSA_PKCS"), key)
     session("C_SignUpdate", message)
-    code, signature = session.module.call("C_SignFinal", session.handle, Buffer(256))
-    if code != "CKR_OK":
-        return code, "CKR_DEVICE_ERROR"
+    signature = session("C_SignFinal", Buffer(256))
     return public.verify(signature, message, padding.PKCS1v15(), hashes.SHA256()), None
 
 

@@ -31,6 +31,8 @@ extension ClusterScenarios {
                 let check = try await cluster.cms(
                     "check", "--check", cluster.cmsLog("first"), cluster.cmsLog("second"))
                 #expect(check.output == "\(2 * Self.rounds) keys, all right\n", "\(check.everything)")
+                // In a partition they are application keys.
+                guard Place.partition == nil else { return }
                 let keys = try await cluster.masterKeys().filter { $0.state == "active" }
                 #expect(Set(keys.map(\.label)).count == keys.count)
                 #expect(keys.map(\.label).starts(with: ["CMS MK 00", "CMS MK 01", "CMS MK 4099"]))

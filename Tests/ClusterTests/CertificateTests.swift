@@ -125,7 +125,8 @@ extension ClusterScenarios {
                     Place.programs.appending(path: "hsmcluster-bench").path,
                     [
                         "load", "--provider", Place.programs.appending(path: "libhsmcluster-pkcs11.so").path,
-                        "--label", "CMS MK 4099", "--work", "derive", "--threads", "2", "--unknown-key",
+                        "--token-label", Place.tokenLabel, "--label", "CMS MK 4099", "--work", "derive",
+                        "--threads", "2", "--unknown-key",
                         "--pin-file", cluster.applicationPINFile.path, "--until", end.path, "--report",
                         report.path,
                     ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))

@@ -49,8 +49,7 @@ extension ClusterScenarios {
             let hidden = try await cluster.use(derive)
             #expect(hidden.exitCode == 0 && hidden.output.hasPrefix("KCV "), "\(hidden.everything)")
             let shown = try await cluster.use(derive + ["--show-value"])
-            let token = try await cluster.keys(on: "hsm-b").first { $0.label == "CMS MK 4099" }
-            let expected = try await cluster.derive(on: "hsm-b", id: #require(token).id, data: data)
+            let expected = try await cluster.expectedDerivation(from: "CMS MK 4099", data: data)
             #expect(shown.output.hasPrefix(expected), "\(shown.everything)")
             let random = try await cluster.use(["random", "--bytes", "24"])
             #expect(random.exitCode == 0 && random.output.count == 49, "\(random.everything)")
@@ -142,7 +141,8 @@ extension LocalCluster {
         return [
             "HSMCLUSTER_PROVIDER_CONF": (configuration ?? providerConfiguration).path,
             "APP_PIN": pin.trimmingCharacters(in: .newlines),
-            "MODULE": Place.programs.appending(path: "libhsmcluster-pkcs11.so").path, "TOKEN": "local",
+            "MODULE": Place.programs.appending(path: "libhsmcluster-pkcs11.so").path,
+            "TOKEN": Place.tokenLabel,
         ]
     }
 
@@ -150,7 +150,9 @@ extension LocalCluster {
     func tool(_ arguments: String..., configuration: URL? = nil) async throws -> Outcome {
         let module = Place.programs.appending(path: "libhsmcluster-pkcs11.so").path
         return try await Command.run(
-            "pkcs11-tool", ["--module", module, "--login", "--pin", "env:APP_PIN"] + arguments,
+            "pkcs11-tool",
+            ["--module", module, "--token-label", Place.tokenLabel, "--login", "--pin", "env:APP_PIN"]
+                + arguments,
             environment: try providerEnvironment(configuration))
     }
 
@@ -159,7 +161,9 @@ extension LocalCluster {
         let isApplication = ["sign", "verify", "derive", "random"].contains(arguments.first)
         return try await Command.run(
             Place.programs.appending(path: "hsmcluster").path,
-            arguments + (isApplication ? ["--pin-file", applicationPINFile.path] : []),
+            arguments
+                + (isApplication
+                    ? ["--pin-file", applicationPINFile.path, "--token-label", Place.tokenLabel] : []),
             environment: try providerEnvironment(configuration))
     }
 

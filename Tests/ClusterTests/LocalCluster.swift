@@ -15,6 +15,10 @@ enum Place {
         return URL(filePath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
     }()
 
+    /// If set, applications work in this partition instead of slot 1.
+    static let partition = ProcessInfo.processInfo.environment["HSMCLUSTER_TEST_PARTITION"]
+    static let tokenLabel = partition ?? "local"
+
     /// Short, because the paths of Unix sockets are bounded (107 bytes).
     static let clusters = URL(
         filePath: ProcessInfo.processInfo.environment["HSMCLUSTER_TEST_DIR"] ?? "/tmp")
@@ -62,7 +66,15 @@ struct LocalCluster: Sendable {
     func up(_ options: String...) async throws -> String {
         let ports = ["--base-port", "\(basePort)", "--nodes", "\(nodes)"]
         let names = ["--endpoints", endpoints.joined(separator: ","), "--bin", version.programs.path]
-        return try await script("up", ports + names + options)
+        let output = try await script("up", ports + names + options)
+        if let partition = Place.partition, !options.contains("--no-start") {
+            let outcome = try await Command.run(
+                Place.repository.appending(path: "Tests/Support/use-partition").path,
+                [directory.path, partition],
+                environment: ["HSMCLUSTER_BIN": version.programs.path])
+            guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
+        }
+        return output
     }
 
     @discardableResult
@@ -173,6 +185,21 @@ struct LocalCluster: Sendable {
         let outcome = try await token(endpoint, "list")
         return try decode([TokenKey].self, from: outcome).filter { $0.label.hasPrefix("CMS MK") }
             .sorted { $0.label < $1.label }
+    }
+
+    /// What an application must get if it derives from the key with this label, computed directly on one token.
+    func expectedDerivation(from label: String, data: String) async throws -> String {
+        var stored = label
+        if let partition = Place.partition {
+            struct Key: Decodable { let id: UInt64 }
+            let shown = try await hsmcluster(
+                "keys", "show", label, "--partition", partition, "--output", "json")
+            stored = "HSMCluster key \(try decode(Key.self, from: shown).id)"
+        }
+        let id = try await eventually("\(stored) on hsm-b") {
+            try decode([TokenKey].self, from: await token("hsm-b", "list")).first { $0.label == stored }?.id
+        }
+        return try await derive(on: "hsm-b", id: id, data: data)
     }
 
     /// Derives from a key on a token by encrypting `data` with it.

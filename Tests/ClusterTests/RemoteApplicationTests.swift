@@ -21,8 +21,7 @@ extension ClusterScenarios {
                 let data = String(repeating: "00112233445566778899aabbccddeeff", count: 2)
                 let derive = ["derive", "--key", "CMS MK 4099", "--data", data, "--length", "32"]
                 let derived = try await cluster.use(derive + ["--show-value"], remote)
-                let token = try await cluster.keys(on: "hsm-b").first { $0.label == "CMS MK 4099" }
-                let expected = try await cluster.derive(on: "hsm-b", id: #require(token).id, data: data)
+                let expected = try await cluster.expectedDerivation(from: "CMS MK 4099", data: data)
                 #expect(derived.output.hasPrefix(expected), "\(derived.everything)")
 
                 // A pair is made through the cluster, signs, and verifies, also while node 1 is away.
@@ -49,7 +48,10 @@ extension ClusterScenarios {
                 try Data("app:wrong\n".utf8).write(to: pin)
                 let wrong = try await Command.run(
                     Place.programs.appending(path: "hsmcluster").path,
-                    ["sign"] + key + ["--signature", "\(file).no", "--pin-file", pin.path],
+                    ["sign"] + key + [
+                        "--signature", "\(file).no", "--pin-file", pin.path, "--token-label",
+                        Place.tokenLabel,
+                    ],
                     environment: try cluster.providerEnvironment(remote))
                 #expect(wrong.exitCode != 0, "\(wrong.everything)")
             }
@@ -64,7 +66,8 @@ extension ClusterScenarios {
                     Place.programs.appending(path: "hsmcluster-bench").path,
                     [
                         "load", "--provider", Place.programs.appending(path: "libhsmcluster-pkcs11.so").path,
-                        "--label", "CMS MK 4099", "--work", "derive", "--threads", "4", "--unknown-key",
+                        "--token-label", Place.tokenLabel, "--label", "CMS MK 4099", "--work", "derive",
+                        "--threads", "4", "--unknown-key",
                         "--pin-file", cluster.applicationPINFile.path, "--until", end.path, "--report",
                         report.path,
                     ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))

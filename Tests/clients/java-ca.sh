@@ -3,9 +3,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # run by Tests/clients/run, which says what is in the environment
 set -euo pipefail
 
-slot=$(pkcs11-tool --module "$MODULE" --list-token-slots |
-    awk -v label="$TOKEN" '/^Slot/ { gsub(/[():]/, "", $3); slot = $3 } /token label/ && $NF == label { print slot }')
-printf 'name = ca\nlibrary = %s\nslot = %s\n' "$MODULE" "$slot" >ca.cfg
+printf 'name = ca\nlibrary = %s\nslot = %s\n' "$MODULE" "$(slot_id)" >ca.cfg
 keystore() {
     keytool "$@" -keystore NONE -storetype PKCS11 -providerclass sun.security.pkcs11.SunPKCS11 -providerarg ca.cfg \
         -providername SunPKCS11-ca -storepass:env APP_PIN

@@ -10,7 +10,7 @@ set -euo pipefail
 cat >java.cfg <<CONFIGURATION
 name = cluster
 library = $MODULE
-slotListIndex = 0
+slot = $(slot_id)
 attributes(generate, CKO_PRIVATE_KEY, *) = {
   CKA_TOKEN = true
   CKA_SIGN = true

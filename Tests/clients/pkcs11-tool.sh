@@ -65,8 +65,13 @@ tool --sign --mechanism ECDSA --id 12 --input-file digest --output-file ec.sig -
 openssl pkeyutl -verify -pubin -inkey ec.pub -keyform DER -in digest -sigfile ec.sig
 
 step "What is refused"
-if pkcs11-tool --module "$MODULE" --keypairgen --key-type rsa:2048 --label free; then fail "no login was needed"; fi
-if tool --delete-object --type secrkey --label 'CMS MK 4099'; then fail "a master key was destroyed"; fi
+if pkcs11-tool --module "$MODULE" --token-label "$TOKEN" --keypairgen --key-type rsa:2048 --label free; then
+    fail "no login was needed"
+fi
+# Only slot 1 has master keys.
+if ! in_partition && tool --delete-object --type secrkey --label 'CMS MK 4099'; then
+    fail "a master key was destroyed"
+fi
 
 step "Deleting"
 for object in 'privkey 01' 'pubkey 01' 'privkey 12' 'pubkey 02' 'secrkey 03' 'cert 04' 'pubkey 04' 'privkey 04' 'secrkey 06' \

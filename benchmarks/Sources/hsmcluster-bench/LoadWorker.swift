@@ -73,6 +73,8 @@ struct LoadWorker: ParsableCommand {
 
     @Option(help: "The PKCS#11 module.")
     var provider: String
+    @Option(help: "The token's label; defaults to the first token.")
+    var tokenLabel: String?
     @Option(help: "The CKA_LABEL of the key, or for search, of the objects: 'label 0' and so on.")
     var label: String
     @Option(help: "The workload: \(Work.allCases.map(\.rawValue).joined(separator: ", ")).")
@@ -94,10 +96,11 @@ struct LoadWorker: ParsableCommand {
 
     func run() throws {
         let module = try Module(path: provider)
-        guard let slot = try module.slots(withToken: true).first else {
-            throw BenchError(description: "the module has no token; see the messages above")
+        let tokens = try module.slots(withToken: true).map(\.token)
+        guard let token = try tokens.first(where: { try tokenLabel == nil || $0.info().label == tokenLabel })
+        else {
+            throw BenchError(description: "the module has no such token; see the messages above")
         }
-        let token = slot.token
         let idle = IdleSessions()
         if let pinFile {
             var bytes = Array(try String(contentsOfFile: pinFile, encoding: .utf8).utf8.prefix { $0 != 0x0A })

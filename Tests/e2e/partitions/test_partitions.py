@@ -168,6 +168,17 @@ def test_changes_to_a_user_reach_open_sessions(cluster):
         assert Session(module, slot).login("till") == "CKR_PIN_INCORRECT"
 
 
+def test_slot_1_is_opened_after_a_partition(cluster):
+    slot = cluster.add_partition("early")
+    with cluster.module() as module:
+        early = Session(module, slot, "early")
+        key, late = early.aes("early"), Session(module, 1, "app", cluster.password)
+        expected = early.encrypt(key)
+        assert (len(late.find("CMS MK 4099")), late.find("early")) == (1, [])
+        module.require("C_CloseAllSessions", 1)
+        assert (outcome(late.labels), early.encrypt(key)) == ("SESSION_HANDLE_INVALID", expected)
+
+
 def test_a_cms_nginx_and_a_java_ca_run_in_three_partitions(cluster):
     for client in "nginx", "java-ca":
         cluster.add_partition(client)

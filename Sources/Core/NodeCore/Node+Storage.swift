@@ -2,8 +2,8 @@ import ClusterModel
 import LogModel
 
 // A node whose disk is full or stalled. What it has acknowledged is durable, so nothing is lost. It accepts no entries,
-// lets another node lead and keeps serving reads, until the disk works again. The runtime reports a full disk; a stalled
-// one is detected by `HealthMonitor`.
+// lets another node lead and keeps serving reads, until the disk works again. The runtime reports a full disk; a
+// stalled one is detected by `HealthMonitor`.
 
 /// The attempts of a leader with such a disk to find a successor.
 struct Handover: Sendable {

@@ -1,7 +1,7 @@
 import ClusterModel
 
-/// Whether a node can do its job. Leadership, readiness, the provider's routing and the status all follow it.
-///
+// Whether a node can do its job. Leadership, readiness, the provider's routing and the status all follow this state.
+
 /// A node with several problems has the first one of this list. The raw values appear in peer messages and in the API.
 package enum NodeHealth: String, Sendable, CaseIterable {
     /// The cluster was recovered without this node's state.

@@ -1,3 +1,5 @@
+// How an application tells current nodes from those that are unhealthy or obsolete.
+
 /// What a node tells its applications about itself.
 package struct NodeCondition: Hashable, Sendable {
     /// Identifies the history behind the node's directory; a forced recovery or a restore starts a higher one. Nil if

@@ -1,8 +1,8 @@
 """Two remote CMS front ends create master keys, derive card keys and use known keys in three partitions.
 
 Every test requires 0 wrong results and no label twice. Under one fault or two partial failures at a time, no use of a
-key may fail; -s shows the longest stall for each. Under other overlapping faults, a use may fail, and a corrupt HSM must
-leave service in time.
+key may fail; -s shows the longest stall for each. Under other overlapping faults, a use may fail, and a corrupt HSM
+must leave service in time.
 """
 
 import itertools

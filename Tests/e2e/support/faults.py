@@ -188,7 +188,7 @@ def follower_rolled_back(cluster, rng):
 
 @contextmanager
 def disk_fault(cluster, _, fault):
-    """Affects the leader, or another node if the leader's disk has a fault already. A node notices at its next write."""
+    """Affects the leader, or another node if that disk has a fault already. A node notices at its next write."""
     faults, leader = cluster.disk_faults.read_bytes(), (cluster.status() or {}).get("leader")
     node = min((node for node in cluster.nodes if not faults[node]), key=lambda node: node != leader)
     with faulty_disk(cluster, node, fault):
@@ -387,7 +387,7 @@ def leader_paused(cluster, _):
 
 
 DISKS = {f"disk-{fault}": partial(disk_fault, fault=fault) for fault in DISK_FAULTS}
-FAULTS = DISKS | {
+FAULTS = {
     fault.__name__.replace("_", "-"): fault
     for fault in (
         site_lost,
@@ -423,6 +423,7 @@ FAULTS = DISKS | {
     for link in (client_link, peer_link, hsm_link)
     for silent in (False, True)
 }
+FAULTS |= DISKS
 
 
 def applicable(cluster, names):

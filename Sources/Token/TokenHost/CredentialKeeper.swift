@@ -45,9 +45,11 @@ struct CredentialKeeper {
 
     /// Reads the PIN and lets `attempt` send it to the token, unless it was rejected before. With
     /// `onlyAccepted`, also not unless it was accepted before.
+    /// - Parameter hasFailedLogins: Whether the token has counted a wrong PIN since the last right one.
     /// - Throws: what the attempt throws, with rejections turned into `.credentialRejected`.
     mutating func logIn(
-        onlyAccepted: Bool, attempt: (borrowing SecretBytes) throws(EndpointFailure) -> Void
+        onlyAccepted: Bool, hasFailedLogins: () throws(EndpointFailure) -> Bool,
+        attempt: (borrowing SecretBytes) throws(EndpointFailure) -> Void
     ) throws(EndpointFailure) {
         var record = try file.load()
         record.settleInterruption()
@@ -56,6 +58,11 @@ struct CredentialKeeper {
         record.fingerprint = fingerprint
         examined = nil
 
+        if let last = record.attempting, last.count >= CredentialRecord.interruptionBound,
+            try hasFailedLogins()
+        {
+            record.reject(last.hash)
+        }
         guard !isRejected(pin, record) else {
             record.state = .rejected
             try file.save(record)
@@ -75,8 +82,9 @@ struct CredentialKeeper {
         }
         record.state = accepted == nil ? .untried : .accepted
         let earlier = record.attempting.map { $0.hash == hash ? $0.count : 0 } ?? 0
-        record.attempting = CredentialRecord.Attempt(hash: hash, count: earlier + 1)
-        if accepted == nil { try file.save(record) } else { note(attempts: earlier + 1) }
+        let count = min(earlier + 1, CredentialRecord.interruptionBound)
+        record.attempting = CredentialRecord.Attempt(hash: hash, count: count)
+        if accepted == nil { try file.save(record) } else { note(attempts: count) }
         try send(pin, hash, record, attempt)
     }
 
@@ -123,7 +131,7 @@ struct CredentialKeeper {
                 throw error
             }
             // This counts as a rejection after a restart, even if the record cannot be saved.
-            if before.accepted == hash { note(attempts: CredentialRecord.interruptionBound) }
+            if before.accepted == hash { note(attempts: CredentialRecord.unsavedRejection) }
             record.reject(hash)
             rejectedHere.append(hash)
             saveOutcome(record)

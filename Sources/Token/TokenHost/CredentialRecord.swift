@@ -5,8 +5,8 @@ import WireFormat
 // What a node remembers of PINs across restarts. HSMs lock after a few wrong PINs, and a program that starts
 // again and again with a stale one is how partitions get locked. So every attempt is on the disk before the
 // token hears of it. If no outcome follows, the process died in between, and nobody knows whether the token
-// counted a wrong try. Then a PIN that was never accepted counts as rejected; one that had been accepted may
-// be tried again a few times in a row, because it is most likely right.
+// counted a wrong try. Then a PIN that was never accepted counts as rejected. One that had been accepted is most
+// likely right, and is tried again unless the interruptions repeat and the token reports failed logins.
 //
 // Attempts with the accepted PIN are counted in the length of a second file, which has no content. That needs neither
 // free space nor a sync, so a full or stalled disk does not keep a token host from logging in again.
@@ -15,8 +15,11 @@ import WireFormat
 struct CredentialRecord: Hashable, Sendable, Codable {
     /// The most rejected PINs that are remembered; then the oldest is forgotten.
     static let rejectedBound = 8
-    /// So many attempts in a row without an outcome make an accepted PIN count as rejected.
+    /// So many attempts in a row without an outcome make an accepted PIN count as rejected, if the token reports
+    /// failed logins.
     static let interruptionBound = 3
+    /// A count of attempts that stands for a rejection which could not be saved. Real counts stay below it.
+    static let unsavedRejection = 100
     /// The most bytes of the file.
     static let fileBytes = 16 << 10
 
@@ -47,7 +50,7 @@ struct CredentialRecord: Hashable, Sendable, Codable {
 
     /// True when a PIN whose attempt was interrupted may be tried again.
     private func isTrusted(_ attempt: Attempt) -> Bool {
-        attempt.hash == accepted && attempt.count < Self.interruptionBound
+        attempt.hash == accepted && attempt.count < Self.unsavedRejection
     }
 
     /// Remembers a rejected PIN and ends the attempt.

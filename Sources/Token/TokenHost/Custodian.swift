@@ -304,7 +304,8 @@ final class Custodian: Sendable {
     private func sendPIN(onlyAccepted: Bool, _ watch: inout TokenWatch) throws(EndpointFailure) {
         let backend = backend
         do throws(EndpointFailure) {
-            try watch.keeper.logIn(onlyAccepted: onlyAccepted) { pin throws(EndpointFailure) in
+            try watch.keeper.logIn(onlyAccepted: onlyAccepted, hasFailedLogins: backend.hasFailedLogins) {
+                pin throws(EndpointFailure) in
                 try backend.logIn(pin)
             }
         } catch {

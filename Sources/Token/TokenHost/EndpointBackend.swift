@@ -31,6 +31,14 @@ package protocol EndpointBackend: Sendable {
 extension EndpointBackend {
     /// Backends without a module have no token for applications.
     package func dataToken() -> Token? { nil }
+
+    /// Whether the token has counted a wrong PIN since the last right one. Some tokens never report that.
+    func hasFailedLogins() throws(EndpointFailure) -> Bool {
+        do throws(PKCS11Error) {
+            let flags = try dataToken()?.info().flags ?? []
+            return !flags.isDisjoint(with: [.isUserPINCountLow, .isUserPINFinalTry, .isUserPINLocked])
+        } catch { throw EndpointFailure(error, during: "read the token's flags") }
+    }
     package func isPresent(_ token: TokenDescription) -> Bool { false }
     package var longestCallMilliseconds: Int64? { nil }
 }

@@ -12,6 +12,7 @@ import Testing
 private final class Vault {
     let folder: String
     var sent: [String] = []
+    var hasFailedLogins = false
 
     init() throws {
         var template = Array((NSTemporaryDirectory() + "/hsmcluster-vault-XXXXXX").utf8CString)
@@ -41,7 +42,8 @@ private final class Vault {
         _ keeper: inout CredentialKeeper, onlyAccepted: Bool = false, outcome: EndpointFailure? = nil
     ) -> EndpointFailure? {
         do throws(EndpointFailure) {
-            try keeper.logIn(onlyAccepted: onlyAccepted) { pin throws(EndpointFailure) in
+            try keeper.logIn(onlyAccepted: onlyAccepted, hasFailedLogins: { hasFailedLogins }) {
+                pin throws(EndpointFailure) in
                 sent.append(pin.withUnsafeBytes { String(decoding: $0, as: UTF8.self) })
                 if let outcome { throw outcome }
             }
@@ -91,7 +93,9 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         try vault.write("1234")
         var keeper = vault.keeper()
         var during: CredentialRecord?
-        try keeper.logIn(onlyAccepted: false) { _ throws(EndpointFailure) in during = try vault.file.load() }
+        try keeper.logIn(onlyAccepted: false, hasFailedLogins: { false }) { _ throws(EndpointFailure) in
+            during = try vault.file.load()
+        }
         #expect(during?.attempting?.count == 1)
         let after = try vault.file.load()
         #expect(after.attempting == nil)
@@ -192,7 +196,9 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         #expect(vault.logIn(&keeper) == nil)
         let before = SystemFile.fingerprint(vault.file.path)
         var during: CredentialRecord?
-        try keeper.logIn(onlyAccepted: true) { _ throws(EndpointFailure) in during = try vault.file.load() }
+        try keeper.logIn(onlyAccepted: true, hasFailedLogins: { false }) { _ throws(EndpointFailure) in
+            during = try vault.file.load()
+        }
         #expect(during?.attempting?.count == 1)
         #expect(try vault.file.load().attempting == nil)
         #expect(SystemFile.fingerprint(vault.file.path) == before)
@@ -226,14 +232,24 @@ private let broken = EndpointFailure(.returnValue, function: "C_Login", returnVa
         record.attempting = CredentialRecord.Attempt(hash: "a", count: 1)
         record.settleInterruption()
         #expect(record.rejected == ["a"])
-        record.accept("b")
-        for count in 1...CredentialRecord.interruptionBound {
-            record.attempting = CredentialRecord.Attempt(hash: "b", count: count)
-            record.settleInterruption()
-            let isLast = count == CredentialRecord.interruptionBound
-            #expect(record.rejected == (isLast ? ["a", "b"] : ["a"]))
-        }
-        #expect(record.accepted == nil)
+    }
+
+    @Test(
+        arguments: [false, true],
+        [CredentialRecord.interruptionBound - 1, CredentialRecord.interruptionBound])
+    func interruptionsCountAgainstTheAcceptedPINOnlyIfTheTokenReportsFailures(reports: Bool, count: Int)
+        throws
+    {
+        let vault = try Vault()
+        try vault.write("1234")
+        var keeper = vault.keeper()
+        #expect(vault.logIn(&keeper) == nil)
+        try vault.file.note(attempts: count)
+        vault.hasFailedLogins = reports
+        let isRejected = reports && count == CredentialRecord.interruptionBound
+        #expect(vault.logIn(&keeper)?.kind == (isRejected ? .credentialRejected : nil))
+        #expect(vault.sent.count == (isRejected ? 1 : 2))
+        #expect(keeper.state() == (isRejected ? .rejected : .accepted))
     }
 
     @Test func rejectedPINsAreForgottenOldestFirst() {

@@ -72,7 +72,7 @@ import TokenHostLink
         }
     }
 
-    @Test func acceptedPINSurvivesAFewInterruptedLogins() async throws {
+    @Test func acceptedPINSurvivesInterruptedLogins() async throws {
         let endpoint = try TestEndpoint()
         try await endpoint.supervise { host in
             try await host.serving()
@@ -80,16 +80,17 @@ import TokenHostLink
         }
         try endpoint.order("C_Login crash")
         try await endpoint.supervise { host in
-            for _ in 0..<3 {
+            for _ in 0..<4 {
                 #expect(try await host.serving() == .accepted)
                 let process = try host.process()
                 #expect(await host.failure(.logIn)?.kind == .tokenHostLost)
                 try await host.replacement(of: process)
             }
-            #expect(try await host.serving() == .rejected)
-            #expect(await host.failure(.logIn)?.kind == .credentialRejected)
+            try endpoint.order("")
+            #expect(try await host.serving() == .accepted)
+            #expect(await host.call(.logIn) == .success(.done))
         }
-        #expect(endpoint.count(of: "C_Login") == 4)
+        #expect(endpoint.count(of: "C_Login") == 6)
     }
 
     @Test func troubleWithTheDeviceSaysNothingAboutThePIN() async throws {

@@ -35,7 +35,7 @@ import Testing
     @Test func theSeedsTogetherDoWhatTheyAreMeantTo() {
         // Orphans and requests that outlive their deadline are rare: runs that are known to have them.
         var coverage = SimulationTests.run(8, seconds: 60).coverage
-        for seed in [261, 356, 384, 1026] as [UInt64] {
+        for seed in [12, 261, 356, 384, 1026] as [UInt64] {
             coverage.merge(SimulationTests.run(seed).coverage) { $0 + $1 }
         }
         for seed in Array(101...130) + Array(201...230) as [UInt64] {

@@ -210,7 +210,7 @@ let package = Package(
                 "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
                 "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
                 "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
-                "WireFormat",
+                "WireFormat", "ApplicationLink",
                 logging,
             ], path: "Sources/Node/Coordinator"),
         .target(

@@ -270,7 +270,7 @@ final class ClusterNetwork: HostNetwork {
         let hasLocalNode = hasLocal.load(ordering: .relaxed)
         let freshness = links.synchronize(until: end.nanoseconds, hasLocalNode: hasLocalNode)
         if hasLocalNode { local.checkDirectory() }
-        guard freshness == .unknown, !hasLocalNode else { return true }
+        guard freshness == .unknown, !hasLocalNode else { return freshness != .outdated }
         complain()
         return false
     }

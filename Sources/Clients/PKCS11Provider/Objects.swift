@@ -30,7 +30,8 @@ extension Library {
         }
     }
 
-    /// Makes sure that a search sees every object that was acknowledged before it; false if no node is reachable.
+    /// Makes sure that a search sees every object that was acknowledged before it. False if no node is reachable, or
+    /// only nodes that know that they are behind.
     private func refreshDirectory(for template: [WireAttribute], _ view: DirectoryView) -> Bool {
         if template.bytes(CKA_TOKEN) == [0] { return true }
         // A master key's label is unique and never changes, so a known one needs no round trip.

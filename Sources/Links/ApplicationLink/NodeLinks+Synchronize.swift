@@ -6,14 +6,17 @@ import TransportSecurity
 // Nodes push their directories, but a pushed directory can be behind: the node may lag or be partitioned, and an idle
 // application does not notice a lost connection. A search therefore asks for a linearizable read first.
 
-/// How current the application's directories are.
-package enum DirectoryFreshness: Sendable {
-    /// One of them contains every change that was acknowledged before the request.
-    case confirmed
+/// How current the application's directories are. A node replies with the raw value; older providers read all but
+/// `confirmed` as `unconfirmed`.
+package enum DirectoryFreshness: UInt8, Sendable {
     /// Nodes answered with what they know, but none of them has a quorum.
-    case unconfirmed
+    case unconfirmed = 0
+    /// One of them contains every change that was acknowledged before the request.
+    case confirmed = 1
+    /// A node knows that its directory lacks changes, and no other has confirmed its own.
+    case outdated = 2
     /// No node answered.
-    case unknown
+    case unknown = 3
 }
 
 extension NodeLinks {
@@ -42,12 +45,12 @@ extension NodeLinks {
                     calls.append(NodeCall(link: link, call: call))
                 } else {
                     guard link.directoryEpoch != 0 else { continue }
-                    result = .unconfirmed
+                    if result == .unknown { result = .unconfirmed }
                 }
                 unasked.removeAll { $0 === link }
             }
             if !hasLocalNode { resolveDeferredNames() }
-            let mayStop = hasLocalNode || result == .unconfirmed
+            let mayStop = hasLocalNode || result != .unknown
             if mayStop, !calls.contains(where: { $0.link.isExpected || $0.call.isOver }),
                 !unasked.contains(where: { $0.isExpected })
             {
@@ -58,8 +61,9 @@ extension NodeLinks {
             let call = calls.remove(at: position)
             switch take(call) {
             case _ where call.link.precedes(currentLineage): break
-            case .reply([1]): return .confirmed
-            case .reply: result = .unconfirmed
+            case .reply([DirectoryFreshness.confirmed.rawValue]): return .confirmed
+            case .reply([DirectoryFreshness.outdated.rawValue]): result = .outdated
+            case .reply: if result == .unknown { result = .unconfirmed }
             case .failed, .lost: unasked.append(call.link)
             }
         }

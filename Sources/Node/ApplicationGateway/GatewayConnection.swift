@@ -14,7 +14,7 @@ final class GatewayConnection {
         /// The read that is in progress began after the request.
         case reading
         /// To be answered once this directory has been sent.
-        case read(generation: UInt64, isConfirmed: Bool)
+        case read(generation: UInt64, DirectoryFreshness)
     }
 
     let stream: SecureStream
@@ -227,18 +227,18 @@ final class GatewayConnection {
         return isWanted
     }
 
-    func endSynchronization(isConfirmed: Bool) {
+    func endSynchronization(_ freshness: DirectoryFreshness) {
         for case (let number, .reading) in synchronizations {
-            synchronizations[number] = .read(generation: state.directory.generation, isConfirmed: isConfirmed)
+            synchronizations[number] = .read(generation: state.directory.generation, freshness)
             hasNews = true
         }
     }
 
     private func answerSynchronizations() {
-        for case (let number, .read(let generation, let isConfirmed)) in synchronizations
+        for case (let number, .read(let generation, let freshness)) in synchronizations
         where isLocal || generation <= sentDirectory {
             synchronizations[number] = nil
-            send(.reply(number: number, reply: [isConfirmed ? 1 : 0]))
+            send(.reply(number: number, reply: [freshness.rawValue]))
         }
     }
 

@@ -82,7 +82,7 @@ final class GatewayLoop {
         // One read serves all requests that arrived before it began.
         if !isSynchronizing, active.count(where: { $0.beginSynchronization() }) > 0 {
             isSynchronizing = true
-            state.cluster.synchronize { [mailbox] in mailbox.post(.synchronized(isConfirmed: $0)) }
+            state.cluster.synchronize { [mailbox] in mailbox.post(.synchronized($0)) }
         }
     }
 
@@ -128,11 +128,11 @@ final class GatewayLoop {
         case .rejectApplications(let reason):
             rejectionOfAll = reason
             swept.at = 0
-        case .synchronized(let isConfirmed):
+        case .synchronized(let freshness):
             isSynchronizing = false
             state.directory.expire()
             state.advance(at: now)
-            for connection in active { connection.endSynchronization(isConfirmed: isConfirmed) }
+            for connection in active { connection.endSynchronization(freshness) }
         case .revoked(let certificates):
             revoked = certificates
             swept.at = 0

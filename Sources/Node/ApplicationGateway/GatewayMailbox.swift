@@ -1,3 +1,4 @@
+import ApplicationLink
 import ClusterModel
 import OperationWire
 import Synchronization
@@ -15,7 +16,7 @@ enum GatewayEvent: Sendable {
     case condition(NodeCondition)
     case rejectApplications(reason: String)
     case revoked(Set<CertificateID>)
-    case synchronized(isConfirmed: Bool)
+    case synchronized(DirectoryFreshness)
     case drain
     case stop
 }

@@ -1,3 +1,4 @@
+import ApplicationLink
 import ClusterModel
 import TransportSecurity
 
@@ -70,9 +71,8 @@ package struct GatewaySettings: Hashable, Sendable {
 package protocol GatewayCluster: Sendable {
     /// Sends an encoded `RelayMessage`; false if the link is down or full.
     func send(_ message: [UInt8], to node: NodeID) -> Bool
-    /// Publishes every change that has been acknowledged so far. `completion` is called once, within a few seconds,
-    /// with false if no quorum confirmed that.
-    func synchronize(completion: @escaping @Sendable (Bool) -> Void)
+    /// Publishes every change that has been acknowledged so far. `completion` is called once, within a few seconds.
+    func synchronize(completion: @escaping @Sendable (DirectoryFreshness) -> Void)
     /// Records that a client has connected with a revoked certificate. Does not block.
     func noteRevoked(_ certificate: CertificateID, from address: String)
 }

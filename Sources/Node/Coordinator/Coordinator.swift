@@ -302,19 +302,28 @@ package final class Coordinator: Sendable {
     package var isResponsive: Bool { loop.isResponsive }
 
     /// Hands leadership over, stops taking part and closes the stores. Token hosts go on, to be found again,
-    /// unless `stopTokenHosts`. Blocks for about 20 seconds at most.
+    /// unless `stopTokenHosts`. Blocks for 25 seconds at most.
     package func stop(stopTokenHosts: Bool = false) {
         handOverLeadership()
         gateway.drain()
         transport.stop()
         gateway.stop()
         loop.queue.sync { loop.halt("the node is shutting down", at: .info) }
-        writer.flush()
-        loop.audit.close()
-        publisher.flush()
+        let flushed = DispatchSemaphore(value: 0)
+        DispatchQueue.global().async { [self] in
+            writer.flush()
+            loop.audit.close()
+            publisher.flush()
+            flushed.signal()
+        }
+        let isFlushed = flushed.wait(timeout: .now() + .seconds(5)) == .success
         let group = DispatchGroup()
         loop.queue.sync { hosts.stop(killHosts: stopTokenHosts, group) }
         _ = group.wait(timeout: .now() + .seconds(8))
+        // Like a crash, this loses nothing that was acknowledged.
+        guard isFlushed else {
+            return logger.error("stopping although the disk has not completed its writes")
+        }
         try? logStore.close()
         try? catalogStore.close()
     }

@@ -1,4 +1,5 @@
 import ApplicationGateway
+import ApplicationLink
 import ClusterConfiguration
 import ClusterModel
 import ClusterTransport
@@ -33,26 +34,26 @@ final class GatewayBridge: GatewayCluster {
 
     /// Answers by the deadline. If a read is overdue or cannot succeed, it answers at once, so that an outage does not
     /// slow down every search. The overdue read stays pending, and its end shows that the outage is over.
-    func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
+    func synchronize(completion: @escaping @Sendable (DirectoryFreshness) -> Void) {
         let deadline = DispatchTime.now() + .milliseconds(Self.readMilliseconds)
         let fresh = Identifier128.fresh()
         loop.queue.async { [self] in
             guard overdueReads.load(ordering: .relaxed) == 0, !loop.lacksQuorum else {
-                return completion(false)
+                return completion(.unconfirmed)
             }
             let isAnswered = Atomic(false)
-            let finish: @Sendable (Bool) -> Void = { [self] isConfirmed in
-                guard isAnswered.exchange(true, ordering: .relaxed) else { return completion(isConfirmed) }
+            let finish: @Sendable (DirectoryFreshness) -> Void = { [self] freshness in
+                guard isAnswered.exchange(true, ordering: .relaxed) else { return completion(freshness) }
                 overdueReads.subtract(1, ordering: .relaxed)
             }
             _ = loop.ask(.confirmRead, fresh: fresh) { [self] reply in
-                guard case .committed(let index) = reply else { return finish(false) }
+                guard case .committed(let index) = reply else { return finish(.unconfirmed) }
                 loop.queue.async { self.publish(index, by: deadline, finish) }
             }
             loop.queue.asyncAfter(deadline: deadline) { [self] in
                 guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
                 overdueReads.add(1, ordering: .relaxed)
-                completion(false)
+                completion(.unconfirmed)
             }
         }
     }
@@ -68,11 +69,14 @@ final class GatewayBridge: GatewayCluster {
     }
 
     private func publish(
-        _ index: LogIndex, by deadline: DispatchTime, _ completion: @escaping @Sendable (Bool) -> Void
+        _ index: LogIndex, by deadline: DispatchTime,
+        _ completion: @escaping @Sendable (DirectoryFreshness) -> Void
     ) {
         let node = loop.snapshot
-        if node.appliedIndex >= index { return publisher.publish(current: node, completion: completion) }
-        guard DispatchTime.now() < deadline, node.health == .healthy else { return completion(false) }
+        if node.appliedIndex >= index {
+            return publisher.publish(current: node) { completion($0 ? .confirmed : .outdated) }
+        }
+        guard DispatchTime.now() < deadline, node.health == .healthy else { return completion(.outdated) }
         loop.queue.asyncAfter(deadline: .now() + .milliseconds(Self.pollMilliseconds)) {
             self.publish(index, by: deadline, completion)
         }

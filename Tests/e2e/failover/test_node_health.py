@@ -1,10 +1,12 @@
 """Nodes that are alive but cannot do their job: leadership, readiness, routing and the status follow their health."""
 
+from signal import SIGTERM
+
 import pytest
 
-from e2e.support.commands import wait_for
+from e2e.support.commands import send, wait_for
 from e2e.support.faults import faulty_disk, obsolete_node, paused, recover_by_force, together
-from e2e.support.session import AES, Session, software_encrypt
+from e2e.support.session import AES, Session, outcome, software_encrypt
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(faults=True, shared=True)]
 
@@ -44,6 +46,17 @@ def test_a_leader_with_a_bad_disk_steps_aside(cluster, fault):
         assert ready_nodes(cluster) == cluster.nodes
 
 
+def test_a_node_that_is_behind_does_not_report_a_key_as_absent(cluster):
+    behind = next(node for node in cluster.nodes if node != cluster.leader())
+    with cluster.application(nodes=[behind]) as session:
+        with faulty_disk(cluster, behind, "stalled"):
+            cluster.json("keys", "generate", "missed", "--type", "aes256", node=cluster.leader())
+            wait_for("the stall", lambda: health(cluster, behind)[behind] == "disk stalled")
+            assert outcome(session.find, "missed") == "DEVICE_ERROR"
+        cluster.settle()
+        assert len(session.find("missed")) == 1
+
+
 def test_all_nodes_keep_serving_if_all_have_bad_disks(cluster):
     with cluster.application() as session:
         create(session, "before the stall")
@@ -77,3 +90,12 @@ def test_applications_ignore_an_obsolete_node(cluster):
             session = Session(module, slot, "recovered")
             create(session, "new")
             assert all(is_right(session, "new") for _ in range(20))
+
+
+@pytest.mark.cluster(shared=False, nodes=1, faults=True)
+def test_a_node_with_a_stalled_disk_stops(cluster):
+    with faulty_disk(cluster, 1, "stalled"):
+        assert cluster.error("masterkey", "comment", "CMS MK 4099", "stalled", "--timeout", 1)
+        send(SIGTERM, cluster.processes(1, "node.yaml"))
+        wait_for("the node to stop", lambda: not cluster.processes(1, "node.yaml"))
+    assert "the disk has not completed its writes" in cluster.read("node-1/log")

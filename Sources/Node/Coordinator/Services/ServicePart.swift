@@ -62,6 +62,8 @@ extension ServicePart {
         for _ in 0..<250 {
             let node = await onLoop { $0.snapshot }
             if node.appliedIndex >= index { return node }
+            // The client then tries another node.
+            if node.health.isStorageImpeded, node.hasHealthyPeer { break }
             try? await Task.sleep(for: .milliseconds(20))
         }
         throw ManagementError(.notReady, detail: "This node is still catching up with the leader.")

@@ -71,8 +71,8 @@ final class TestPeers: Sendable {
 
         func noteRevoked(_ certificate: CertificateID, from address: String) {}
 
-        func synchronize(completion: @escaping @Sendable (Bool) -> Void) {
-            completion(peers.onRead.withLock { $0 }(node))
+        func synchronize(completion: @escaping @Sendable (DirectoryFreshness) -> Void) {
+            completion(peers.onRead.withLock { $0 }(node) ? .confirmed : .unconfirmed)
         }
     }
 

@@ -42,6 +42,16 @@ def test_a_recovered_node_waits_for_a_long_lease(cluster):
     wait_for_change(cluster)
 
 
+def listen_as_member(cluster):
+    """A killed etcd keeps its port until its last thread has ended."""
+
+    def listen():
+        with suppress(OSError):
+            return socket.create_server((HOST, cluster.port + 301))
+
+    return wait_for("the first member's port", listen)
+
+
 @contextmanager
 def single_member(cluster, usages):
     """Has no peers, which would reject the certificate too."""
@@ -56,6 +66,7 @@ def single_member(cluster, usages):
         *(f"--listen-peer-urls=http://{HOST}:{cluster.port + 401}", "--client-cert-auth"),
         *("--cert-file=single.pem", "--key-file=member.key", "--trusted-ca-file=ca.pem"),
     ]
+    listen_as_member(cluster).close()
     with subprocess.Popen(command, cwd=cluster.folder / "etcd") as process:
         try:
             yield
@@ -73,7 +84,7 @@ def test_a_member_certificate_without_client_authentication_is_named(cluster):
 
 @pytest.mark.parametrize("greeting", [SETTINGS, b""], ids=["settings", "closes"])
 def test_a_port_that_serves_only_grpc_is_named(cluster, greeting):
-    """Debian's etcd is too old for --listen-client-http-urls, so this imitates its other client port."""
+    """Debian 12's etcd is too old for --listen-client-http-urls, so this imitates its other client port."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(cluster.folder / "etcd/member.pem", cluster.folder / "etcd/member.key")
 
@@ -85,7 +96,7 @@ def test_a_port_that_serves_only_grpc_is_named(cluster, greeting):
                     stream.sendall(greeting)
                     stream.recv(24)
 
-    with etcd_stopped(cluster, "all"), socket.create_server((HOST, cluster.port + 301)) as listener:
+    with etcd_stopped(cluster, "all"), listen_as_member(cluster) as listener:
         threading.Thread(target=serve, args=[listener], daemon=True).start()
         wait_for_error(cluster, "--listen-client-http-urls", "HTTP/1.1" if greeting else "connection closed")
         listener.shutdown(socket.SHUT_RDWR)

@@ -10,7 +10,7 @@ internal import Synchronization
 /// What earlier key generations of this application have shown.
 struct GenerationHistory {
     private struct UnpackagedKey {
-        weak var object: SessionObject?
+        var lifetime: SessionObject.Lifetime
         var host: String
     }
 
@@ -22,16 +22,16 @@ struct GenerationHistory {
 
     mutating func noteUnpackaged(_ object: SessionObject, on host: String) {
         if unpackaged.count >= sweepAt {
-            unpackaged.removeAll { $0.object == nil }
+            unpackaged.removeAll { $0.lifetime.hasEnded }
             sweepAt = 2 * unpackaged.count
         }
-        unpackaged.append(UnpackagedKey(object: object, host: host))
+        unpackaged.append(UnpackagedKey(lifetime: object.lifetime, host: host))
     }
 
     /// The token host of the newest key that has no package and still exists. New keys go there too, so that they can
     /// be used together.
     mutating func preferredHost() -> String? {
-        while let last = unpackaged.last, last.object == nil { unpackaged.removeLast() }
+        while let last = unpackaged.last, last.lifetime.hasEnded { unpackaged.removeLast() }
         return unpackaged.last?.host
     }
 }

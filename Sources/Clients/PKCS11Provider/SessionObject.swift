@@ -103,9 +103,16 @@ final class SessionObject: Sendable {
         var reference: ObjectReference
     }
 
+    /// Replaces a weak reference, which the Windows build (Embedded Swift) lacks.
+    final class Lifetime: Sendable {
+        fileprivate let ended = Atomic<Bool>(false)
+        var hasEnded: Bool { ended.load(ordering: .relaxed) }
+    }
+
     /// Threads that fail over together each create a copy and may still use it, so only the oldest ones are destroyed.
     private static let copiesPerEndpoint = 64
 
+    let lifetime = Lifetime()
     let handle: UInt64
     /// The session that made it: it dies with that one.
     let owner: UInt64
@@ -132,6 +139,7 @@ final class SessionObject: Sendable {
     }
 
     deinit {
+        lifetime.ended.store(true, ordering: .relaxed)
         recipe.withLock { $0.wipe() }
         forgetValue()
         // A recipe or an operation may have recreated the object after the application destroyed it.

@@ -33,15 +33,31 @@ private struct HashMechanisms {
     private static func nist(_ arc: UInt8) -> [UInt8] { [0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, arc] }
 
     static let all: [HashMechanisms] = [
-        Self(name: "SHA1", digest: 0x220, pkcs1: 0x6, pss: 0xE, ecdsa: 0x1042, oid: [0x2B, 0xE, 3, 2, 0x1A]),
-        Self(name: "SHA224", digest: 0x255, pkcs1: 0x46, pss: 0x47, ecdsa: 0x1043, oid: nist(4)),
-        Self(name: "SHA256", digest: 0x250, pkcs1: 0x40, pss: 0x43, ecdsa: 0x1044, oid: nist(1)),
-        Self(name: "SHA384", digest: 0x260, pkcs1: 0x41, pss: 0x44, ecdsa: 0x1045, oid: nist(2)),
-        Self(name: "SHA512", digest: 0x270, pkcs1: 0x42, pss: 0x45, ecdsa: 0x1046, oid: nist(3)),
-        Self(name: "SHA3-224", digest: 0x2B5, pkcs1: 0x66, pss: 0x67, ecdsa: 0x1047, oid: nist(7)),
-        Self(name: "SHA3-256", digest: 0x2B0, pkcs1: 0x60, pss: 0x63, ecdsa: 0x1048, oid: nist(8)),
+        Self(
+            name: "SHA1", digest: CKM.SHA_1, pkcs1: 0x6, pss: CKM.SHA1_RSA_PKCS_PSS, ecdsa: 0x1042,
+            oid: [0x2B, 0xE, 3, 2, 0x1A]),
+        Self(
+            name: "SHA224", digest: CKM.SHA224, pkcs1: CKM.SHA224_RSA_PKCS, pss: CKM.SHA224_RSA_PKCS_PSS,
+            ecdsa: CKM.ECDSA_SHA224, oid: nist(4)),
+        Self(
+            name: "SHA256", digest: CKM.SHA256, pkcs1: CKM.SHA256_RSA_PKCS, pss: CKM.SHA256_RSA_PKCS_PSS,
+            ecdsa: CKM.ECDSA_SHA256, oid: nist(1)),
+        Self(
+            name: "SHA384", digest: CKM.SHA384, pkcs1: CKM.SHA384_RSA_PKCS, pss: CKM.SHA384_RSA_PKCS_PSS,
+            ecdsa: CKM.ECDSA_SHA384, oid: nist(2)),
+        Self(
+            name: "SHA512", digest: CKM.SHA512, pkcs1: CKM.SHA512_RSA_PKCS, pss: CKM.SHA512_RSA_PKCS_PSS,
+            ecdsa: CKM.ECDSA_SHA512, oid: nist(3)),
+        Self(
+            name: "SHA3-224", digest: 0x2B5, pkcs1: 0x66, pss: CKM.SHA3_224_RSA_PKCS_PSS, ecdsa: 0x1047,
+            oid: nist(7)),
+        Self(
+            name: "SHA3-256", digest: 0x2B0, pkcs1: 0x60, pss: CKM.SHA3_256_RSA_PKCS_PSS, ecdsa: 0x1048,
+            oid: nist(8)),
         Self(name: "SHA3-384", digest: 0x2C0, pkcs1: 0x61, pss: 0x64, ecdsa: 0x1049, oid: nist(9)),
-        Self(name: "SHA3-512", digest: 0x2D0, pkcs1: 0x62, pss: 0x65, ecdsa: 0x104A, oid: nist(10)),
+        Self(
+            name: "SHA3-512", digest: 0x2D0, pkcs1: 0x62, pss: CKM.SHA3_512_RSA_PKCS_PSS, ecdsa: 0x104A,
+            oid: nist(10)),
         Self(name: "MD5", digest: 0x210, pkcs1: 0x5, oid: [0x2A, 0x86, 0x48, 0x86, 0xF7, 0xD, 2, 5]),
         Self(name: "SHA512-224", digest: 0x48),
         Self(name: "SHA512-256", digest: 0x4C),

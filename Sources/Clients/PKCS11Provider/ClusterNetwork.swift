@@ -256,8 +256,9 @@ final class ClusterNetwork: HostNetwork {
             known.newest.consider(
                 local: known.local.directory, remote: known.remote.directory, at: local.now())
             links.use(lineage: known.newest.directory?.lineage)
-            hasLocal.store(known.own != nil, ordering: .relaxed)
-            for route in known.routes.values { locate(route, known.own) }
+            let own = known.own
+            hasLocal.store(own != nil, ordering: .relaxed)
+            for route in known.routes.values { locate(route, own) }
             newest.store(known.newest.version, ordering: .releasing)
             seenEpoch.store(epoch, ordering: .releasing)
             seenVersion.store(version, ordering: .releasing)

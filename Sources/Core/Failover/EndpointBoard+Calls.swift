@@ -15,7 +15,8 @@ extension EndpointBoard {
         case .nothing, .fail: break
         }
         guard call.isWaiting else { return afterNothing(&call, at: now) }
-        return abandonSurplus(&call, at: now) ?? widen(&call, at: now) ?? whileWaiting(&call, at: now)
+        return abandonSurplus(&call, at: now) ?? widen(&call, at: now) ?? replaceUnhealthy(&call, at: now)
+            ?? whileWaiting(&call, at: now)
     }
 
     private func giveUpLate(_ call: inout RoutedCall, at now: Instant) -> CallStep {
@@ -90,6 +91,24 @@ extension EndpointBoard {
         call.beginRound()
         call.roundStartsAt = now.nanoseconds + pause
         return wait(call, until: call.roundStartsAt)
+    }
+
+    /// Sends a copy to a healthy route at once if a route in flight has been ejected or is no longer ready. A silent
+    /// node would otherwise cost one hedge time for each request that it holds or relays.
+    private func replaceUnhealthy(_ call: inout RoutedCall, at now: Instant) -> CallStep? {
+        let awaited = healthy(among: call.inFlight)
+        guard awaited != call.inFlight, deviceCount(awaited) < call.width, !call.isFull, call.crashes == 0,
+            call.patience == 0
+        else { return nil }
+        let taken = awaited.reduce(call.inFlight.union(call.failed)) { $0.union(device(at: $1)) }
+        let candidates = healthy(among: able(call).subtracting(taken))
+            .subtracting(routesToSlowDevices(of: call, at: now))
+        guard
+            case .endpoint(let position, _) = choose(
+                among: independent(candidates, of: call), at: now.nanoseconds, turn: call.turn),
+            let outstanding = claim(position, within: score(of: position).limit)
+        else { return nil }
+        return begin(&call, on: position, outstanding, isHedge: true, at: now)
     }
 
     /// Something is under way: send a copy elsewhere when it is time.

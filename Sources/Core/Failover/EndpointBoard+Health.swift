@@ -125,9 +125,10 @@ extension EndpointBoard {
     }
 
     /// The HSMs that any call may go to.
-    private var wellCount: Int {
-        deviceCount(
-            (0..<count).reduce(EndpointSet()) { score(of: $1).isWell ? $0.union(EndpointSet($1)) : $0 })
+    private var wellCount: Int { deviceCount(healthy(among: EndpointSet(first: count))) }
+
+    func healthy(among routes: EndpointSet) -> EndpointSet {
+        routes.reduce(EndpointSet()) { score(of: $1).isWell ? $0.union(EndpointSet($1)) : $0 }
     }
 
     func landProbe(_ position: Int, succeededIn response: Int64?, at now: Instant) {

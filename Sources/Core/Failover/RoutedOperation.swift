@@ -48,6 +48,12 @@ package struct RoutedOperation<Flight> {
     /// When it must have ended.
     package var deadline: Instant { call.deadline }
 
+    /// False if a new operation would lose something: a disagreement, the count of crashes, or the work of a route
+    /// that is only slow.
+    package var isRestartable: Bool {
+        !vote.isDisputed && call.crashes == 0 && router.healthy(among: call.inFlight).isEmpty
+    }
+
     /// Allows for work that takes longer than the settings say.
     package mutating func allow(silence: Duration, inAll total: Duration) {
         call.allow(silence: silence, inAll: total)

@@ -88,6 +88,9 @@ package final class Router: Sendable {
         return costs.reduce(EndpointSet()) { $1.cost == lowest ? $0.union(EndpointSet($1.position)) : $0 }
     }
 
+    /// Those of the routes that are in service, ready and not ejected.
+    package func healthy(among routes: EndpointSet) -> EndpointSet { board.healthy(among: routes) }
+
     /// All routes to the HSM at this position.
     package func device(at position: Int) -> EndpointSet { board.device(at: position) }
 

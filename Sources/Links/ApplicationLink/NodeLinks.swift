@@ -26,7 +26,7 @@ package struct LinkPath: Sendable {
     let link: NodeLink
     /// The node at the end of the link passes calls on to another node.
     package let isRelayed: Bool
-    package let isReady: Bool
+    package internal(set) var isReady: Bool
     package let outstanding: Int
     /// False if the token host's node has reported a problem.
     package internal(set) var isHealthy: Bool
@@ -93,7 +93,8 @@ package final class NodeLinks: Sendable {
 
     /// Without threads, a lookup blocks its caller, so it waits until there is no working link to use instead.
     func resolveDeferredNames() {
-        for link in links where !isReady { link.dialer.nodeName?.resolveIfDeferred() }
+        guard !isReady else { return }
+        for link in links { link.dialer.nodeName?.resolveIfDeferred() }
     }
 
     /// Makes the next step shorten the backoff of links that are down, although another link is up.
@@ -184,8 +185,11 @@ package final class NodeLinks: Sendable {
             if path.cost == 0 { return path }
             best = path
         }
-        if best?.isRelayed == true, links.contains(where: { !$0.isHealthy && $0.node == route.node }) {
-            best?.isHealthy = false
+        guard best?.isRelayed == true else { return best }
+        for direct in links where direct.isUp && direct.node == route.node {
+            if !direct.isHealthy { best?.isHealthy = false }
+            // The relay notices a frozen node only later.
+            if !direct.isResponsive { best?.isReady = false }
         }
         return best
     }

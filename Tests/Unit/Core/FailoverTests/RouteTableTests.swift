@@ -72,6 +72,37 @@ import Testing
         #expect(target(table, &call, at: 271) == second)
     }
 
+    @Test func routeThatIsNoLongerReadyIsReplacedAtOnceAndOnlyOnce() throws {
+        let table = try table()
+        var call = table.router.begin(at: at(0))
+        let silent = table.routes[try #require(target(table, &call, at: 0))].name.node
+        #expect(target(table, &call, at: 50) == nil)
+        table.update { RouteCondition(isReady: table.routes[$0].name.node != silent, distance: .direct) }
+        #expect(table.routes[try #require(target(table, &call, at: 51))].name.node != silent)
+        #expect(target(table, &call, at: 52) == nil)
+    }
+
+    @Test func silentNodeCostsAComparedCallOneHedgeTime() throws {
+        let table = try table()
+        var operation = RoutedOperation<Int>(table.router.begin(at: at(0)), by: table.router, rule: .compared)
+        func send(at time: Int64) -> [RouteTable.Route] {
+            var routes: [RouteTable.Route] = []
+            while case .send(let position, _) = operation.next(at: at(time)) {
+                operation.sent(position, to: position)
+                routes.append(table.routes[position])
+            }
+            return routes
+        }
+        for position in table.routes.indices {
+            table.router.observed(.success, on: position, sentAt: at(-2), at: at(-1))
+        }
+        let first = send(at: 0)
+        #expect(first.count == 2 && first[0].name.node == first[1].name.node)
+        let second = send(at: 270)
+        #expect(Set(second.map(\.endpoint)).count == 2 && second.count == 2)
+        #expect(second.allSatisfy { $0.name.node != first[0].name.node })
+    }
+
     @Test func aSilentNodeDelaysOneCallAndReturnsAfterAProbe() throws {
         let table = try table()
         var call = table.router.begin(at: at(0))

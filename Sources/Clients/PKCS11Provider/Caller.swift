@@ -38,37 +38,48 @@ extension Library {
         operation: ([ObjectReference]) -> Operation
     ) throws(Refusal) -> Performed {
         finishLogout()
-        let wanted = only.map { EndpointSet($0) } ?? EndpointSet(first: view.routes.count)
-        let available = wanted.intersection(view.usable).subtracting(excluded)
-        let offering = mechanism.map { view.endpoints(with: $0.mechanism.type) } ?? .all
-        let holding = sources.reduce(available) { $0.intersection(view.able($1)) }
-        var eligible = holding.intersection(offering)
-        guard !eligible.isEmpty else {
-            // An outage says nothing about the key or the mechanism.
-            let unavailable = sources.reduce(wanted.subtracting(available).intersection(offering)) {
-                $0.intersection(view.able($1, among: .all))
+        var needs = RouteRequirements(
+            view: view, sources: sources, mechanism: mechanism?.mechanism.type, only: only, excluded: excluded
+        )
+        var deadline: Instant?
+        while true {
+            var eligible = try eligibleRoutes(&needs)
+            let view = needs.view
+            let chosen: CallCheck
+            if let check {
+                chosen = check
+            } else {
+                chosen = try self.check(
+                    for: operation(ObjectReference.placeholders(sources.count)), sources, among: &eligible,
+                    session: session, in: view)
             }
-            guard unavailable.isEmpty, !view.usable.isEmpty else { throw .device }
-            guard holding.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
-            // A key without a replica, or a generated session key whose endpoint is gone.
-            throw sources.isEmpty ? .device : .keyHandle
+            let placed = view.placed(sources)
+            // A preference for many routes is narrowed to those that have the keys.
+            let nearest = preferred.map { placed.intersection($0).isEmpty ? $0 : placed.intersection($0) }
+            var journey = Journey(
+                library: self, session: session, view: view, sources: sources, eligible: eligible,
+                placed: nearest ?? placed, isBound: only != nil, check: chosen, deadline: deadline)
+            defer { journey.end() }
+            if let done = try journey.run(operation, unless: { needs.advance(to: directories.view()) }) {
+                return done
+            }
+            deadline = journey.deadline
         }
-        let chosen: CallCheck
-        if let check {
-            chosen = check
-        } else {
-            chosen = try self.check(
-                for: operation(ObjectReference.placeholders(sources.count)), sources, among: &eligible,
-                session: session, in: view)
+    }
+
+    /// An application that was idle may have missed that an HSM has returned, so it asks before it reports an outage.
+    private func eligibleRoutes(_ needs: inout RouteRequirements) throws(Refusal) -> EndpointSet {
+        do throws(Refusal) {
+            return try needs.offer()
+        } catch {
+            guard error == .device else { throw error }
+            if !needs.advance(to: directories.view()) {
+                guard needs.allowsEveryRoute else { throw error }
+                _ = network.synchronize(until: network.now() + needs.view.router.settings.deadline)
+                guard needs.advance(to: directories.view()) else { throw error }
+            }
+            return try needs.offer()
         }
-        let placed = view.placed(sources)
-        // A preference for many routes is narrowed to those that have the keys.
-        let nearest = preferred.map { placed.intersection($0).isEmpty ? $0 : placed.intersection($0) }
-        var journey = Journey(
-            library: self, session: session, view: view, sources: sources, eligible: eligible,
-            placed: nearest ?? placed, isBound: only != nil, check: chosen)
-        defer { journey.end() }
-        return try journey.run(operation)
     }
 
     /// Sends a request to one endpoint and waits, without a second try. Used for what prepares an operation.

@@ -69,8 +69,6 @@ final class ClusterNetwork: HostNetwork {
 
     /// How long links stay up that nobody needs.
     private static let restNanoseconds: Int64 = 60_000_000_000
-    private static let lateNanoseconds: Int64 = 100_000_000
-    private static let stepNanoseconds: Int64 = 20_000_000
     private static let napMicroseconds: UInt32 = 200
 
     /// - Parameters:
@@ -169,18 +167,16 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
-    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected. That includes a node
-    /// that has just returned, whose link may otherwise back off for seconds.
+    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected.
     func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
         let end = RingClock.now() + nanoseconds
         links.flush()
-        var slice = min(nanoseconds, Self.lateNanoseconds)
+        var slice = min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds)
         while true {
             if let result = receive(pending, nanoseconds: slice) { return result }
             guard RingClock.now() < end else { return nil }
-            links.expedite()
-            need()
-            slice = max(0, min(end - RingClock.now(), Self.stepNanoseconds))
+            connectToAllNodes()
+            slice = max(0, min(end - RingClock.now(), ProviderLimits.reviewInterval.wholeNanoseconds))
         }
     }
 
@@ -265,7 +261,11 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
-    func seekNewerDirectory() { need() }
+    /// That includes a node that has just returned, whose link may otherwise back off for seconds.
+    func connectToAllNodes() {
+        links.expedite()
+        need()
+    }
 
     func synchronize(until end: Instant) -> Bool {
         let hasLocalNode = hasLocal.load(ordering: .relaxed)

@@ -58,8 +58,8 @@ package protocol HostNetwork: AnyObject, Sendable {
     func epoch() -> UInt64
     /// The directory as it is now; nil when there is none.
     func directory() -> Directory?
-    /// Looks for a newer directory than this machine's, whose node may be gone. Never waits.
-    func seekNewerDirectory()
+    /// Connects to further nodes, for their routes and directories. Never waits.
+    func connectToAllNodes()
     /// Brings the directory up to date with the cluster, as far as nodes can be reached.
     /// - Returns: False if the cluster is unreachable, so that the directory may be arbitrarily old.
     func synchronize(until end: Instant) -> Bool
@@ -82,7 +82,7 @@ extension HostNetwork {
     package var localNode: UInt64? { nil }
     package func beginCall() {}
     package func endCall() {}
-    package func seekNewerDirectory() {}
+    package func connectToAllNodes() {}
     package func synchronize(until end: Instant) -> Bool { true }
     package func retain(_ route: any HostRoute) {}
 

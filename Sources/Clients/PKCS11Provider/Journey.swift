@@ -36,6 +36,7 @@ struct Journey {
     private var way: RoutedOperation<Flight>
     /// Endpoints that do not know the application's login.
     private var strangers = EndpointSet()
+    private var reopenedWithoutLogin = EndpointSet()
     private var tried = EndpointSet()
     /// What an endpoint said that is well, and could not do it.
     private var unsuitable: Refusal?
@@ -45,10 +46,12 @@ struct Journey {
     private let check: CallCheck
     /// The reply behind each of `way.vote.answers`.
     private var replies: [OperationReply] = []
+    /// When to look for further nodes and a newer directory.
+    private var reviewAt: Instant
 
     init(
         library: Library, session: UInt64, view: DirectoryView, sources: [KeySource], eligible: EndpointSet,
-        placed: EndpointSet, isBound: Bool, check: CallCheck
+        placed: EndpointSet, isBound: Bool, check: CallCheck, deadline: Instant?
     ) {
         self.check = check
         self.library = library
@@ -57,24 +60,41 @@ struct Journey {
         self.sources = sources
         hedge = Int64(view.directory.hedgeMilliseconds) * 1_000_000
         hasChoice = eligible.count > 1
+        let now = library.network.now()
+        reviewAt = now + ProviderLimits.lateAfter
         var call = view.router.begin(
-            eligible: eligible, rounds: isBound ? 1 : nil, at: library.network.now())
+            eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
-        if check.isOptional { way.makeOptional(at: library.network.now()) }
+        if check.isOptional { way.makeOptional(at: now) }
     }
 
-    mutating func run(_ operation: ([ObjectReference]) -> Operation) throws(Refusal) -> Performed {
+    var deadline: Instant { way.deadline }
+
+    /// - Parameter hasNewRoute: Whether a newer directory has a further route. Asked only while the call is late.
+    /// - Returns: Nil if the call is to begin again with that directory.
+    mutating func run(_ operation: ([ObjectReference]) -> Operation, unless hasNewRoute: () -> Bool)
+        throws(Refusal) -> Performed?
+    {
         while true {
             let now = library.network.now()
             library.attend(view, at: now)
             switch way.next(at: now) {
             case .send(let endpoint, let isReopened):
                 if isReopened { forgetPlacements(on: endpoint) }
+                if isReopened, !strangers.contains(endpoint) { reopenedWithoutLogin.insert(endpoint) }
                 try launch(endpoint, operation)
             case .wait(let until):
-                if let done = try linger(until: until, operation) { return done }
+                if now >= reviewAt {
+                    reviewAt = now + ProviderLimits.reviewInterval
+                    library.network.connectToAllNodes()
+                    if way.isRestartable, hasNewRoute() {
+                        discardObjects()
+                        return nil
+                    }
+                }
+                if let done = try linger(until: min(until, reviewAt), operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
             case .accept(let position): return try accept(position)
             case .fail(let failure):
@@ -380,6 +400,11 @@ struct Journey {
             guard isKnown || !view.directory.loginRequired else {
                 ended(endpoint, .unsuitable)
                 throw refusal
+            }
+            if isKnown, reopenedWithoutLogin.contains(endpoint) {
+                // A stale handle has used up the one repetition on this route, so the login joins that attempt.
+                reopenedWithoutLogin.remove(endpoint)
+                if sendLogin(.login, session: 0, to: endpoint) { return }
             }
             if isKnown { strangers.insert(endpoint) }
         }

@@ -59,9 +59,10 @@ extension Library {
         while !view.usable.subtracting(behind).isEmpty {
             var (bytes, page, host): ([UInt8], UInt32, Int?) = ([], 0, nil)
             repeat {
-                let done = try perform(session: 0, in: view, sources: [], only: host, excluding: behind) {
-                    _ in .listObjects(page: page)
-                }
+                let done = try perform(
+                    session: 0, in: view, sources: [], only: host, excluding: behind,
+                    check: CallCheck(isOptional: !behind.isEmpty && host == nil)
+                ) { _ in .listObjects(page: page) }
                 guard case .bytes(let part) = done.reply.body, bytes.count < DirectoryLimits.fileBytes else {
                     throw .device
                 }
@@ -79,6 +80,8 @@ extension Library {
             where view.table.routes[position].name.node == view.table.routes[host].name.node {
                 behind.insert(position)
             }
+            // The node with the current list may have no working token host. It is not worth waiting for.
+            behind = behind.union(view.usable.subtracting(view.router.healthy(among: view.usable)))
         }
         return false
     }

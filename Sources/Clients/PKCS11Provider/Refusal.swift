@@ -75,6 +75,10 @@ enum ProviderLimits {
     static let attendNanoseconds: Int64 = 200_000
     /// How long a call that has nobody to wait for sleeps before it looks again, in nanoseconds.
     static let lookNanoseconds: Int64 = 2_000_000
+    /// When a call begins to prepare for a failover.
+    static let lateAfter = Duration.milliseconds(100)
+    /// How often it then looks at the links and for a newer directory.
+    static let reviewInterval = Duration.milliseconds(20)
     /// The most that one endpoint still has to be told; beyond that it goes with the session or the connection.
     static let untold = 4_096
     /// How much of that is told in one passing.

@@ -319,7 +319,7 @@ extension Library {
             _ = try? updateObjects()
             if let view = directories.view(), isThere(view) { return true }
             if network.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
-                network.seekNewerDirectory()
+                network.connectToAllNodes()
             }
             network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
         }

@@ -89,6 +89,17 @@ def test_front_ends_survive_every_fault(new_cluster, topology, control_plane, py
 
 @pytest.mark.long
 @pytest.mark.limit(2400)
+def test_one_site_fails_just_after_the_other_has_returned(new_cluster, pytestconfig):
+    """The front ends have not yet connected to the node that returned, or heard that its HSMs are in service."""
+    cluster = new_cluster(faults=True, topology="two-sites")
+    with checked_job(cluster, pytestconfig.option.seed, has_backup=False) as job:
+        for name in ["leader-killed", "leader-paused"] * 3:
+            job.endure("site-lost")
+            job.endure(name)
+
+
+@pytest.mark.long
+@pytest.mark.limit(2400)
 def test_two_partial_failures_at_a_time(new_cluster, pytestconfig):
     """Each HSM is attached to one node, so that a problem of a node is also one of an HSM."""
     cluster = new_cluster(faults=True, topology="attached", prepare=recover_by_force)

@@ -26,6 +26,24 @@ extension ProviderTests {
             }
         }
 
+        /// As when one site returns and the other is lost right after it.
+        @Test(arguments: [SoftHSMHost.Behavior.down, .frozen])
+        func callUsesAnHSMThatEntersServiceWhileItWaits(behavior: SoftHSMHost.Behavior) throws {
+            let network = try Stage.network(deadlineMilliseconds: 20_000)
+            network.change { $0.endpoints[2].service = .out }
+            let application = try Application(network: network)
+            let wanted = try application.mac([1, 2, 3])
+            let derived = try application.derive(Array(0..<16))
+            let wantedOfDerived = try application.mac([1, 2, 3], key: derived)
+            for host in network.hosts.prefix(2) { host.behave(behavior) }
+            Thread {
+                usleep(200_000)
+                network.change { $0.endpoints[2].service = .inService }
+            }.start()
+            #expect(try application.mac([1, 2, 3], key: derived) == wantedOfDerived)
+            #expect(try application.mac([1, 2, 3]) == wanted)
+        }
+
         /// Without logins of applications only the token host's own can be meant.
         @Test func aTokenHostThatLostItsLoginIsNotTheApplicationsFault() throws {
             let network = try Stage.network()

@@ -8,8 +8,11 @@ extension Node {
         if isRemoved { return .removed }
         if let problem = storageProblem { return problem }
         if lacksQuorum { return .noQuorum }
-        return monitor.lag(applied: appliedIndex.rawValue) >= settings.lagPatience ? .lagging : .healthy
+        return isLagging ? .lagging : .healthy
     }
+
+    /// Also true if `health` names the cause of the lag instead.
+    package var isLagging: Bool { monitor.lag(applied: appliedIndex.rawValue) >= settings.lagPatience }
 
     /// The health of any node. Nil for a peer that is unreachable, or whose version reports none or an unknown one.
     package func health(of node: NodeID) -> NodeHealth? {

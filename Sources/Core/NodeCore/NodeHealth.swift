@@ -3,7 +3,7 @@ import ClusterModel
 // Whether a node can do its job. Leadership, readiness, the provider's routing and the status all follow this state.
 
 /// A node with several problems has the first one of this list. The raw values appear in peer messages and in the API.
-package enum NodeHealth: String, Sendable, CaseIterable {
+package enum NodeHealth: String, Sendable {
     /// The cluster was recovered without this node's state.
     case obsolete
     /// The node has stopped after a storage error, or is shutting down.

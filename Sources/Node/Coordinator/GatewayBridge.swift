@@ -39,7 +39,7 @@ final class GatewayBridge: GatewayCluster {
         let fresh = Identifier128.fresh()
         loop.queue.async { [self] in
             guard overdueReads.load(ordering: .relaxed) == 0, !loop.lacksQuorum else {
-                return completion(.unconfirmed)
+                return completion(withoutConfirmation)
             }
             let isAnswered = Atomic(false)
             let finish: @Sendable (DirectoryFreshness) -> Void = { [self] freshness in
@@ -47,16 +47,21 @@ final class GatewayBridge: GatewayCluster {
                 overdueReads.subtract(1, ordering: .relaxed)
             }
             _ = loop.ask(.confirmRead, fresh: fresh) { [self] reply in
-                guard case .committed(let index) = reply else { return finish(.unconfirmed) }
+                guard case .committed(let index) = reply else {
+                    return loop.queue.async { finish(self.withoutConfirmation) }
+                }
                 loop.queue.async { self.publish(index, by: deadline, finish) }
             }
             loop.queue.asyncAfter(deadline: deadline) { [self] in
                 guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
                 overdueReads.add(1, ordering: .relaxed)
-                completion(.unconfirmed)
+                completion(withoutConfirmation)
             }
         }
     }
+
+    /// Read on the node's queue.
+    private var withoutConfirmation: DirectoryFreshness { loop.snapshot.isLagging ? .outdated : .unconfirmed }
 
     func noteRevoked(_ certificate: CertificateID, from address: String) {
         // Without the port, so that repeated attempts are aggregated.

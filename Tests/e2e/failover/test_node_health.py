@@ -1,5 +1,6 @@
 """Nodes that are alive but cannot do their job: leadership, readiness, routing and the status follow their health."""
 
+import time
 from signal import SIGTERM
 
 import pytest
@@ -53,6 +54,10 @@ def test_a_node_that_is_behind_does_not_report_a_key_as_absent(cluster):
             cluster.json("keys", "generate", "missed", "--type", "aes256", node=cluster.leader())
             wait_for("the stall", lambda: health(cluster, behind)[behind] == "disk stalled")
             assert outcome(session.find, "missed") == "DEVICE_ERROR"
+            # Peers report their progress every 2 s, and a node is lagging after 2 s more.
+            time.sleep(5)
+            with together(paused(cluster, node) for node in cluster.nodes if node != behind):
+                assert [outcome(session.find, "missed") for _ in range(2)] == ["DEVICE_ERROR"] * 2, "without a quorum"
         cluster.settle()
         assert len(session.find("missed")) == 1
 

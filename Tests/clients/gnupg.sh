@@ -17,7 +17,6 @@ cat >"$GNUPGHOME/gnupg-pkcs11-scd.conf" <<CONFIGURATION
 providers cluster
 provider-cluster-library $MODULE
 CONFIGURATION
-if in_partition; then echo provider-cluster-cert-private >>"$GNUPGHOME/gnupg-pkcs11-scd.conf"; fi
 # shellcheck disable=SC2016 # for the script
 printf '%s\n' '#!/bin/sh' 'echo "OK ready"' 'while read -r word rest; do' \
     'case $word in GETPIN) printf "D %s\nOK\n" "$APP_PIN" ;; BYE) echo OK; exit ;; *) echo OK ;; esac' 'done' >"$GNUPGHOME/pinentry"
@@ -27,12 +26,7 @@ scdaemon-program /usr/bin/gnupg-pkcs11-scd
 pinentry-program $GNUPGHOME/pinentry
 CONFIGURATION
 step "The certificate"
-if in_partition; then
-    # Only a command that goes directly to the card daemon can ask for the PIN.
-    gpg-connect-agent 'SCD LEARN --force' 'LEARN --force' /bye >learn.log
-else
-    gpgsm --batch --disable-crl-checks --learn-card 2>learn.log || true
-fi
+gpgsm --batch --disable-crl-checks --learn-card 2>learn.log || true
 gpgsm --batch --import own.der
 print=$(gpgsm --with-colons --list-keys | sed -n 's/^fpr:*\([0-9A-F]*\):.*/\1/p' | head -n 1)
 printf '%s S\n' "$print" >"$GNUPGHOME/trustlist.txt"

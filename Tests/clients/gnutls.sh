@@ -29,9 +29,7 @@ certtool --provider "$MODULE" --generate-self-signed --load-privkey "$url;object
     --template template --outfile server.pem
 openssl verify -CAfile server.pem server.pem
 p11tool --provider "$MODULE" --login --write --load-certificate server.pem --label g-cert "$url"
-login=()
-if in_partition; then login=(--login); fi
-p11tool --provider "$MODULE" "${login[@]}" --list-all-certs "$url" | grep >/dev/null 'Label: g-cert'
+p11tool --provider "$MODULE" --list-all-certs "$url" | grep >/dev/null 'Label: g-cert'
 
 step "TLS server"
 gnutls-serv --provider "$MODULE" --x509keyfile "$url;object=g-rsa;type=private" --x509certfile server.pem --port "$PORT" \

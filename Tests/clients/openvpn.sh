@@ -16,13 +16,7 @@ openvpn --dev null --proto tcp4-server --local 127.0.0.1 --lport "$PORT" --tls-s
 server=$!
 trap 'kill "$server" "${client:-$server}" 2>/dev/null || true' EXIT
 wait_for_port 20
-if in_partition; then
-    # Listing would ask for the PIN of every token on a terminal.
-    serial=$(pkcs11-tool --module "$MODULE" --list-token-slots | sed -n "/token label *: $TOKEN\$/,\$s/.*serial num *: //p")
-    private=1 id=HSMCluster/Cluster/${serial%%$'\n'*}/$TOKEN/54
-else
-    private=0 id=$(openvpn --show-pkcs11-ids "$MODULE" | sed -n 's/^ *Serialized id: *//p' | head -n 1)
-fi
+id=$(openvpn --show-pkcs11-ids "$MODULE" | sed -n 's/^ *Serialized id: *//p' | head -n 1)
 [[ -n $id ]] || fail "no certificate is found"
 # The PIN comes over the management interface, as from a graphical client.
 python3 - "$PWD/management" <<'PROGRAM' &
@@ -39,7 +33,7 @@ for line in text:
         text.write(f'password "{asked[1]}" "{pin}"\n'); text.flush()
 PROGRAM
 openvpn --dev null --proto tcp4-client --remote 127.0.0.1 "$PORT" --nobind --tls-client --ca server.pem --pkcs11-providers "$MODULE" \
-    --pkcs11-cert-private "$private" --pkcs11-id "$id" \
+    --pkcs11-id "$id" \
     --management "$PWD/management" unix --management-query-passwords --verb 3 >client.log 2>&1 &
 client=$!
 step "A connection"

@@ -29,10 +29,7 @@ for kind in rsa:2048 EC:prime256v1; do
     step "$kind"
     name=s-${kind%%:*}
     tool --keypairgen --key-type "$kind" --label "$name" --id 41
-    # OpenSSH asks for the PIN if a token shows no public key without it.
-    askpass=/bin/false
-    if in_partition; then askpass=$PWD/askpass; fi
-    SSH_ASKPASS=$askpass SSH_ASKPASS_REQUIRE=force ssh-keygen -D "$MODULE" >keys
+    SSH_ASKPASS=/bin/false SSH_ASKPASS_REQUIRE=force ssh-keygen -D "$MODULE" >keys
     grep " $name\$" keys >authorized
     answer=$(SSH_ASKPASS=$PWD/askpass SSH_ASKPASS_REQUIRE=force ssh -F none -p "$PORT" -I "$MODULE" \
         -o IdentityAgent=none -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \

@@ -4,11 +4,6 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # run by Tests/clients/run, which says what is in the environment
 set -euo pipefail
 
-if in_partition; then
-    step "Skipped: pki looks for the public key before it logs in"
-    exit 0
-fi
-
 cat >strongswan.conf <<CONFIGURATION
 libstrongswan {
   plugins {

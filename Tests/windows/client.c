@@ -50,8 +50,8 @@ static CK_SESSION_HANDLE logIn(void) {
     CK_SLOT_ID slots[8];
     CK_ULONG count = COUNT(slots);
     NEED(f->C_GetSlotList(CK_TRUE, slots, &count));
-    check(count == 1, "there is one slot with a token");
-    slot = slots[0];
+    check(count == (getenv("HSMCLUSTER_TEST_PARTITION") ? 2 : 1), "there is one slot for each partition");
+    slot = slots[count - 1];
     CK_SESSION_HANDLE session = openSession();
     NEED(f->C_Login(session, CKU_USER, (CK_BYTE *)getenv("PIN"), (CK_ULONG)strlen(getenv("PIN"))));
     return session;

@@ -187,8 +187,10 @@ final class DirectoryKeeper: Sendable {
 
     /// Replaces the shared objects with those of the slot. False if they are out of date.
     private func addObjects(to directory: inout Directory, _ state: inout State) -> Bool {
-        if slot != Partition.defaultSlot { directory.keys = [] }
-        guard directory.slot(slot) != nil else {
+        if slot != Partition.defaultSlot {
+            directory.keys = directory.partitionObjects.filter { $0.partition == slot }
+        }
+        guard let description = directory.slot(slot) else {
             state.objects = nil
             return true
         }
@@ -203,9 +205,9 @@ final class DirectoryKeeper: Sendable {
         guard let list = state.objects else { return false }
         let isCurrent = list.header.isCurrent(for: slot, in: directory)
         let listed = list.content.keys(for: directory.endpoints)
-        // The default partition's public objects stay current without a login.
+        // The public objects in the directory stay current without a login.
         directory.keys =
-            isCurrent || slot != Partition.defaultSlot
+            isCurrent || !description.listsPublicObjects
             ? listed
             : (listed.filter { $0.flags.contains(.isPrivate) }
                 + directory.keys.filter { !$0.flags.contains(.isPrivate) }).sorted { $0.number < $1.number }

@@ -15,11 +15,16 @@ package struct Partition: Hashable, Sendable, Codable {
     package var allowsExport = false
     /// A key that cannot be replicated is generated on one HSM instead of being rejected.
     package var allowsSingleReplica = false
+    /// Its objects without CKA_PRIVATE can be read without a login. Nil counts as false, except in the default
+    /// partition.
+    package var hasPublicObjects: Bool?
 
     package init(slot: SlotNumber, name: String) {
         self.slot = slot
         self.name = name
     }
+
+    package var listsPublicObjects: Bool { slot == Self.defaultSlot || hasPublicObjects == true }
 
     package static let defaultSlot: SlotNumber = 1
     package static let defaultName = "default"

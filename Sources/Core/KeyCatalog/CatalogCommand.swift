@@ -134,7 +134,7 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 13
+    package static let newestVersion: UInt64 = 14
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {
@@ -146,8 +146,7 @@ extension CatalogCommand {
             intent.isFactoryKey == true ? 9 : intent.label == nil ? 6 : 7
         case .commentKey: 9
         case .addKeyStore(let order): order.usage == nil ? 6 : 7
-        case .partitions(let command, _):
-            command.revokes ? PartitionCommand.revocationVersion : PartitionCommand.version
+        case .partitions(let command, _): command.requiredVersion
         case .object(_, let order) where order.owner != nil,
             .keepObject(_, let order, _) where order.owner != nil:
             PartitionCommand.version

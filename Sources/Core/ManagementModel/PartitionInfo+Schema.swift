@@ -8,6 +8,7 @@ extension PartitionInfo: DocumentedType {
         .member("objects", "Certificates, public keys and data objects."),
         .member("allowExport", "Keys that are created with CKA_EXTRACTABLE may be wrapped."),
         .member("singleReplica", "Keys that cannot be replicated are kept on one HSM."),
+        .member("publicObjects", "Applications can read objects that are not private without a login."),
         .member("publicDirectory", "Applications can read the default partition's key list without a login."),
     ]
 }

@@ -18,6 +18,8 @@ package struct PartitionInfo: Hashable, Sendable, Codable {
     package var singleReplica: Bool = false
     /// Applications can read the names of its private objects without a login.
     package var publicDirectory: Bool = false
+    /// Nil in the response of an older node.
+    package var publicObjects: Bool?
     package var warning: String?
 
     package init(name: String, slot: SlotNumber, tokenLabel: String, serialNumber: String) {

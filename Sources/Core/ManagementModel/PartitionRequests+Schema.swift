@@ -10,6 +10,7 @@ extension CreatePartition: DocumentedType {
         .member("quota", .quota),
         .member("allowExport", "Keys that are created with CKA_EXTRACTABLE may be wrapped."),
         .member("singleReplica", "Keys that cannot be replicated are kept on one HSM."),
+        .member("publicObjects", "Applications can read objects that are not private without a login."),
     ]
 }
 
@@ -20,6 +21,7 @@ extension ChangePartition: DocumentedType {
         .member("quota", .quota),
         .member("allowExport", "Keys that are created with CKA_EXTRACTABLE may be wrapped."),
         .member("singleReplica", "Keys that cannot be replicated are kept on one HSM."),
+        .member("publicObjects", "Applications can read objects that are not private without a login."),
         .member("publicDirectory", "Applications can read the default partition's key list without a login."),
     ]
 }

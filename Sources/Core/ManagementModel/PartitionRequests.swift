@@ -9,20 +9,22 @@ package struct CreatePartition: CheckedBody {
     package var quota: Int?
     package var allowExport: Bool?
     package var singleReplica: Bool?
+    package var publicObjects: Bool?
 
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case name, tokenLabel, quota, allowExport, singleReplica
+        case name, tokenLabel, quota, allowExport, singleReplica, publicObjects
     }
 
     package init(
         name: String, tokenLabel: String? = nil, quota: Int? = nil, allowExport: Bool? = nil,
-        singleReplica: Bool? = nil
+        singleReplica: Bool? = nil, publicObjects: Bool? = nil
     ) {
         self.name = name
         self.tokenLabel = tokenLabel
         self.quota = quota
         self.allowExport = allowExport
         self.singleReplica = singleReplica
+        self.publicObjects = publicObjects
     }
 
     package func validate() throws(ManagementError) {
@@ -46,24 +48,27 @@ package struct ChangePartition: CheckedBody {
     package var quota: Int?
     package var allowExport: Bool?
     package var singleReplica: Bool?
+    package var publicObjects: Bool?
     package var publicDirectory: Bool?
 
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case quota, allowExport, singleReplica, publicDirectory
+        case quota, allowExport, singleReplica, publicObjects, publicDirectory
     }
 
     package init(
-        quota: Int? = nil, allowExport: Bool? = nil, singleReplica: Bool? = nil, publicDirectory: Bool? = nil
+        quota: Int? = nil, allowExport: Bool? = nil, singleReplica: Bool? = nil, publicObjects: Bool? = nil,
+        publicDirectory: Bool? = nil
     ) {
         self.quota = quota
         self.allowExport = allowExport
         self.singleReplica = singleReplica
+        self.publicObjects = publicObjects
         self.publicDirectory = publicDirectory
     }
 
     package func validate() throws(ManagementError) {
         try check(quota: quota)
-        guard quota != nil || (allowExport ?? singleReplica ?? publicDirectory) != nil else {
+        guard quota != nil || (allowExport ?? singleReplica ?? publicObjects ?? publicDirectory) != nil else {
             throw .invalid("the request changes nothing", "Give at least one setting.")
         }
     }

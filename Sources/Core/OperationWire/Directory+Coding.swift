@@ -39,6 +39,9 @@ extension Directory {
             body.write(mechanism.flags)
         }
         var keys = keys
+        for object in partitionObjects {
+            keys.append(try Key(carrying: object, endpointCount: endpoints.count))
+        }
         if let resultChecks { keys.append(Key(carrying: resultChecks)) }
         if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
@@ -115,6 +118,10 @@ extension Directory {
         }
         resultChecks = keys.last?.carriedChecks
         if resultChecks != nil { keys.removeLast() }
+        for key in keys where key.carriesObject {
+            partitionObjects.append(try key.carriedObject(endpointCount: endpointCount))
+        }
+        if !partitionObjects.isEmpty { keys.removeAll { $0.carriesObject } }
     }
 
     /// The epoch of an encoded directory, without decoding the rest; 0 if the bytes are too few.
@@ -197,7 +204,7 @@ extension Directory.Key {
         }
     }
 
-    fileprivate init(from reader: inout ByteReader, endpointCount: Int) throws(WireError) {
+    init(from reader: inout ByteReader, endpointCount: Int) throws(WireError) {
         number = try reader.uint64()
         guard number > 0, number <= DirectoryLimits.keyNumber else { throw .tooLarge }
         objectClass = try reader.uint64()

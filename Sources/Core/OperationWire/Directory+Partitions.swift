@@ -1,7 +1,8 @@
 import ClusterModel
 
-// Every application can read the directory, so it names the partitions but omits their objects. Those are in one object
-// list per partition, which token hosts serve after a login. Older providers skip the entry that carries the slots.
+// Every application can read the directory, so it names the partitions but omits their objects, except the public ones
+// of a partition that lists them. All are in one object list per partition, which token hosts serve after a login.
+// Older providers skip the entries that carry slots and objects, because they look like keys without replicas.
 
 extension Directory {
     /// A partition that has an object list.
@@ -11,12 +12,18 @@ extension Directory {
         package var serialNumber: String
         /// Changes with the object list and the users. Equal on nodes that have the same catalog.
         package var digest: UInt64
+        /// Whether the directory has its public objects.
+        package var listsPublicObjects: Bool
 
-        package init(number: SlotNumber, tokenLabel: String, serialNumber: String, digest: UInt64) {
+        package init(
+            number: SlotNumber, tokenLabel: String, serialNumber: String, digest: UInt64,
+            listsPublicObjects: Bool = false
+        ) {
             self.number = number
             self.tokenLabel = tokenLabel
             self.serialNumber = serialNumber
             self.digest = digest
+            self.listsPublicObjects = listsPublicObjects || number == Partition.defaultSlot
         }
     }
 
@@ -87,6 +94,7 @@ extension OperationRequest {
 
 extension Directory.Key {
     private static let slotsNumber: UInt64 = DirectoryLimits.keyNumber - 2
+    private static let objectFlag = Flags(rawValue: 1 << 31)
 
     init(carrying slots: [Directory.Slot]) {
         var writer = ByteWriter()
@@ -96,16 +104,20 @@ extension Directory.Key {
             writer.write(slot.serialNumber)
             writer.write(slot.digest)
         }
+        // Older providers read only the first attribute.
+        let isListed: [UInt8] = slots.map { $0.listsPublicObjects ? 1 : 0 }
         self.init(
             number: Self.slotsNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "",
             identifier: [],
-            length: 0, flags: [.isPrivate], attributes: [.init(type: 0, value: writer.bytes)], replicas: [])
+            length: 0, flags: [.isPrivate],
+            attributes: [.init(type: 0, value: writer.bytes), .init(type: 1, value: isListed)], replicas: [])
     }
 
     var carriesSlots: Bool { number == Self.slotsNumber && replicas.isEmpty }
 
     func slots() throws(WireError) -> [Directory.Slot] {
-        try decodeBytes(attributes.first?.value ?? []) { raw throws(WireError) in
+        let isListed: [UInt8] = attributes.dropFirst().first?.value ?? []
+        return try decodeBytes(attributes.first?.value ?? []) { raw throws(WireError) in
             var reader = ByteReader(raw)
             var slots: [Directory.Slot] = []
             while reader.remaining > 0 {
@@ -114,9 +126,31 @@ extension Directory.Key {
                         number: try reader.uint32(),
                         tokenLabel: try reader.text(limit: DirectoryLimits.textBytes),
                         serialNumber: try reader.text(limit: DirectoryLimits.textBytes),
-                        digest: try reader.uint64()))
+                        digest: try reader.uint64(),
+                        listsPublicObjects: isListed.dropFirst(slots.count).first == 1))
             }
             return slots
+        }
+    }
+
+    /// The entry for an object of a partition other than the default one. `length` is the slot.
+    package init(carrying object: Directory.Key, endpointCount: Int) throws(WireError) {
+        self.init(
+            number: object.number, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
+            length: UInt64(object.partition), flags: [.isPrivate, Self.objectFlag],
+            attributes: [.init(type: 0, value: try object.encoded(endpointCount: endpointCount))],
+            replicas: [])
+    }
+
+    var carriesObject: Bool { flags.contains(Self.objectFlag) }
+
+    func carriedObject(endpointCount: Int) throws(WireError) -> Directory.Key {
+        try decodeBytes(attributes.first?.value ?? []) { raw throws(WireError) in
+            var reader = ByteReader(raw)
+            var object = try Directory.Key(from: &reader, endpointCount: endpointCount)
+            try reader.end()
+            object.partition = SlotNumber(clamping: length)
+            return object
         }
     }
 }

@@ -33,6 +33,8 @@ package struct Directory: Hashable, Sendable {
     package var topology: RouteTopology?
     /// Includes the default partition only if its private objects are omitted from `keys`.
     package var slots: [Slot] = []
+    /// The public objects of those other partitions that list them, in the order of their numbers.
+    package var partitionObjects: [Key] = []
     /// Nil in the directory of an older node, whose cluster checks no results.
     package var resultChecks: ResultChecks?
 
@@ -163,7 +165,7 @@ package struct Directory: Hashable, Sendable {
         package var attributes: [Attribute]
         /// In the order of their endpoints. A key without a replica in service is still listed.
         package var replicas: [Replica]
-        /// Used by the node to divide the objects. It is not encoded.
+        /// Encoded only for `Directory.partitionObjects`.
         package var partition = Partition.defaultSlot
 
         package init(

@@ -63,18 +63,21 @@ struct ObjectListFiles {
             lists[slot, default: List()].apply(own.mapValues { $0?.partition == slot ? $0 : nil })
         }
         var hasChanged = lists.values.contains { $0.digest == nil }
-        let hidesPrivate = directory.slot(Partition.defaultSlot) != nil
         for (number, key) in changes.entries.sorted(by: { $0.key < $1.key }) {
-            let isShared =
-                key?.partition == Partition.defaultSlot
-                && !(hidesPrivate && key?.flags.contains(.isPrivate) == true)
-            if shared.set(
-                isShared ? try? key?.encoded(endpointCount: directory.endpoints.count) : nil, at: number)
-            {
-                hasChanged = true
-            }
+            let entry = try? key.flatMap { try Self.sharedEntry(for: $0, in: directory) }?
+                .encoded(endpointCount: directory.endpoints.count)
+            if shared.set(entry, at: number) { hasChanged = true }
         }
         return hasChanged
+    }
+
+    /// Nil if the object needs a login.
+    private static func sharedEntry(for key: Directory.Key, in directory: Directory) throws -> Directory.Key?
+    {
+        let isDefault = key.partition == Partition.defaultSlot
+        guard let slot = directory.slot(key.partition) else { return isDefault ? key : nil }
+        guard slot.listsPublicObjects, !key.flags.contains(.isPrivate) else { return nil }
+        return isDefault ? key : try Directory.Key(carrying: key, endpointCount: directory.endpoints.count)
     }
 
     /// Writes the lists that have changed, and puts the digests of all into the directory.
@@ -108,6 +111,7 @@ struct ObjectListFiles {
     /// Reassembles the directory from the files of a previous run.
     func joined(_ shared: Directory) -> Directory {
         var whole = shared
+        whole.partitionObjects = []
         for (index, slot) in shared.slots.enumerated() {
             guard let bytes = try? SystemFile.read(path(slot.number), bound: DirectoryLimits.fileBytes),
                 let list = try? Directory(decoding: Array(bytes.dropFirst(ObjectListHeader.bytes)))
@@ -130,7 +134,8 @@ extension PartitionRegistry {
         all.filter { $0.slot != Partition.defaultSlot || hidesDefaultPartition }.map {
             Directory.Slot(
                 number: $0.slot, tokenLabel: $0.label(cluster: cluster),
-                serialNumber: $0.serialNumber(cluster: cluster), digest: revision)
+                serialNumber: $0.serialNumber(cluster: cluster), digest: revision,
+                listsPublicObjects: $0.listsPublicObjects)
         }
     }
 }

@@ -63,6 +63,36 @@ def test_partitions_hide_their_objects_and_can_exchange_them(cluster):
     assert cluster.json("partitions", "create", "shop")["slot"] == slot + 1
 
 
+@pytest.mark.parametrize("local", [False, True], ids=["tls", "local"])
+def test_public_objects_need_no_login_if_the_partition_lists_them(cluster, local):
+    name = f"listed-{int(local)}"
+    slot, other = cluster.add_partition(name), cluster.add_partition(f"other-{int(local)}", "--public-objects")
+    with cluster.module() as module:
+        session = Session(module, slot, name)
+        _, private = session.pair(name, VERIFY=True)
+        signature = session.use("Sign", "ECDSA", private)
+        session.create("public-note", CLASS="CKO_DATA", PRIVATE=False, VALUE=b"for all")
+        session.create("private-note", CLASS="CKO_DATA", VALUE=b"secret")
+    with cluster.module(local=local) as module:
+        anonymous = Session(module, slot)
+        assert anonymous.labels() == []
+        assert cluster.json("partitions", "change", name, "--public-objects", "true")["publicObjects"] is True
+        assert anonymous.labels() == [name, "public-note"]
+        assert anonymous.get(anonymous.key("public-note"), "VALUE") == b"for all"
+        anonymous.verify("ECDSA", anonymous.key(name), signature)
+        assert outcome(anonymous.use, "Sign", "ECDSA", private) == "KEY_HANDLE_INVALID"
+        assert (Session(module, other).labels(), Session(module, 1).find("public-note")) == ([], [])
+        assert b"private-note" not in readable_files(cluster)
+
+        cluster.json("keys", "destroy", "public-note", "--partition", name, "--yes")
+        assert anonymous.labels() == [name]
+        cluster.json("partitions", "change", name, "--public-objects", "false")
+        assert anonymous.labels() == []
+        assert anonymous.login(name) == "CKR_OK"
+        assert anonymous.labels() == [name, name, "private-note"]
+    assert cluster.error("partitions", "change", "default", "--public-objects", "false") == "invalid-request"
+
+
 def test_a_second_cms_has_unique_labels_and_a_quota(cluster):
     before = [key["label"] for key in cluster.json("masterkey", "list")]
     slot = cluster.add_partition("cms-2", "--quota", 3)

@@ -82,6 +82,7 @@ def test_one_person_cannot_grant_access_to_keys_or_destroy_them(cluster):
         ("anna", "/v1/users/app/enable", {}, "Enable application user app"),
         ("anna", "/v1/keys/move", {"ids": [key], "to": "other"}, "'payroll'"),
         ("anna", "/v1/partitions/default/change", {"allowExport": True}, "export on"),
+        ("anna", "/v1/partitions/other/change", {"publicObjects": True}, "public objects on"),
         ("bert", "/v1/recovery/keys", {"name": "his-own", "modulus": "c1" * 256}, "his-own, fingerprint"),
         ("bert", f"/v1/keys/{key}/destroy", {}, "'payroll'"),
         ("bert", "/v1/key-states", {"key": "payroll", "action": "destroy"}, "'payroll'"),

@@ -34,8 +34,13 @@ def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, pro
             assert results(session) == before
         eventually(lambda: cluster.error("partitions", "create", "new"), None)
         assert results(session) == before
+    slot = cluster.add_partition("listed", "--public-objects")
+    with cluster.module() as module:
+        Session(module, slot, "listed").pair("listed pair")
     with cluster.module(library=older) as module:
-        assert results(Session(module, 1, "app", cluster.password)) == before
+        session = Session(module, 1, "app", cluster.password)
+        assert results(session) == before
+        assert {"", "listed pair"}.isdisjoint(session.labels())
     cluster.json("partitions", "change", "default", "--public-directory", "false")
     with cluster.module(local=True, library=older) as module:
         code = Session(module, 1).login("app", cluster.password)

@@ -156,7 +156,12 @@ extension PartitionRegistry {
         guard settings.publicDirectory == nil || name == Partition.defaultName else {
             throw .outOfBounds("only the default partition can have a public directory")
         }
+        guard settings.publicObjects != false || name != Partition.defaultName else {
+            throw .outOfBounds(
+                "the default partition's public objects cannot be hidden: move them to another")
+        }
         publicDirectory = settings.publicDirectory ?? publicDirectory
+        if let isPublic = settings.publicObjects { all[index].hasPublicObjects = isPublic }
         if let quota = settings.quota { all[index].quota = quota }
         if let isAllowed = settings.allowsExport { all[index].allowsExport = isAllowed }
         if let isAllowed = settings.allowsSingleReplica { all[index].allowsSingleReplica = isAllowed }

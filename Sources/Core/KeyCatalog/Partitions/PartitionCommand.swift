@@ -28,6 +28,16 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     package static let version: UInt64 = 11
     /// Older nodes would ignore `revokes`, and store another catalog.
     package static let revocationVersion: UInt64 = 12
+    /// Older nodes would ignore `PartitionSettings.publicObjects`.
+    private static let publicObjectsVersion: UInt64 = 14
+
+    var requiredVersion: UInt64 {
+        switch self {
+        case .create(_, _, let settings), .change(_, let settings):
+            settings.publicObjects == nil ? Self.version : Self.publicObjectsVersion
+        default: revokes ? Self.revocationVersion : Self.version
+        }
+    }
 
     var revokes: Bool {
         switch self {
@@ -44,22 +54,28 @@ package struct PartitionSettings: Hashable, Sendable, Codable {
     package var allowsSingleReplica: Bool?
     /// For the default partition only.
     package var publicDirectory: Bool?
+    /// Always true in the default partition.
+    package var publicObjects: Bool?
 
     package init(
         quota: Int? = nil, allowsExport: Bool? = nil, allowsSingleReplica: Bool? = nil,
-        publicDirectory: Bool? = nil
+        publicDirectory: Bool? = nil, publicObjects: Bool? = nil
     ) {
         self.quota = quota
         self.allowsExport = allowsExport
         self.allowsSingleReplica = allowsSingleReplica
         self.publicDirectory = publicDirectory
+        self.publicObjects = publicObjects
     }
+
+    fileprivate var grantsAccess: Bool { [allowsExport, publicDirectory, publicObjects].contains(true) }
 
     fileprivate var summary: String {
         let parts: [String?] = [
             quota.map { "quota \($0)" }, allowsExport.map { "export \($0 ? "on" : "off")" },
             allowsSingleReplica.map { "single-replica keys \($0 ? "on" : "off")" },
             publicDirectory.map { "public directory \($0 ? "on" : "off")" },
+            publicObjects.map { "public objects \($0 ? "on" : "off")" },
         ]
         return parts.compactMap { $0 }.joined(separator: ", ")
     }
@@ -149,10 +165,10 @@ extension Catalog {
         case .recordUse, .noteOlderProvider: return .automatic
         case .disableUser, .removeUser: return .exempt("only removes access")
         case .create(_, _, let settings):
-            return settings.allowsExport == true
+            return settings.allowsExport == true || settings.publicObjects == true
                 ? .approval(.keyAccess, "Create partition \(subject)") : .exempt("has no keys and no users")
         case .change(_, let settings):
-            return settings.allowsExport == true || settings.publicDirectory == true
+            return settings.grantsAccess
                 ? .approval(.keyAccess, "Change partition \(subject)") : .exempt("grants no access")
         case .delete: return .approval(.destruction, "Delete partition \(subject)")
         case .addUser: return .approval(.applicationUsers, "Add application user \(subject)")

@@ -129,6 +129,7 @@ struct ClusterPartitions: ServicePart {
             (info.quota, info.allowExport, info.singleReplica) = (
                 partition.quota, partition.allowsExport, partition.allowsSingleReplica
             )
+            info.publicObjects = partition.listsPublicObjects
             info.users = users.filter { $0.partition == partition.slot }.map(\.name)
             info.warning = registry.directoryWarning
             if partition.slot == Partition.defaultSlot {
@@ -238,7 +239,8 @@ struct ClusterPartitions: ServicePart {
             name: request.name, tokenLabel: label,
             PartitionSettings(
                 quota: request.quota ?? PartitionLimits.defaultQuota, allowsExport: request.allowExport,
-                allowsSingleReplica: request.singleReplica))
+                allowsSingleReplica: request.singleReplica,
+                publicObjects: request.publicObjects == true ? true : nil))
     }
 
     private func command(for request: ChangePartition, of name: String) async throws(ManagementError)
@@ -249,7 +251,8 @@ struct ClusterPartitions: ServicePart {
             name: name,
             PartitionSettings(
                 quota: request.quota, allowsExport: request.allowExport,
-                allowsSingleReplica: request.singleReplica, publicDirectory: request.publicDirectory))
+                allowsSingleReplica: request.singleReplica, publicDirectory: request.publicDirectory,
+                publicObjects: request.publicObjects))
     }
 
     private func command(for request: AddApplicationUser) async throws(ManagementError) -> PartitionCommand {

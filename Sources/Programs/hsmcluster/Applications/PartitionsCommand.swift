@@ -74,13 +74,16 @@ struct Partitions: AsyncParsableCommand {
         @Flag(help: "Keep keys that cannot be replicated on one HSM. They are lost with it.")
         var singleReplica = false
 
+        @Flag(help: "Let every application read certificates, public keys and public data without a login.")
+        var publicObjects = false
+
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
             let body = CreatePartition(
                 name: name, tokenLabel: label, quota: quota, allowExport: allowExport,
-                singleReplica: singleReplica)
+                singleReplica: singleReplica, publicObjects: publicObjects ? true : nil)
             try await options.apply(API.createPartition, (), body, request, as: Partitions.details)
         }
     }
@@ -107,6 +110,9 @@ struct Partitions: AsyncParsableCommand {
         @Option(help: "Keep keys that cannot be replicated on one HSM: true or false.")
         var singleReplica: Bool?
 
+        @Option(help: "Let every application read certificates, public keys and public data: true or false.")
+        var publicObjects: Bool?
+
         @Option(help: "Publish the default partition's key list, as older providers need: true or false.")
         var publicDirectory: Bool?
 
@@ -116,7 +122,7 @@ struct Partitions: AsyncParsableCommand {
         func run() async throws {
             let body = ChangePartition(
                 quota: quota, allowExport: allowExport, singleReplica: singleReplica,
-                publicDirectory: publicDirectory)
+                publicObjects: publicObjects, publicDirectory: publicDirectory)
             try await options.apply(API.changePartition, name, body, request, as: Partitions.details)
         }
     }
@@ -167,6 +173,7 @@ struct Partitions: AsyncParsableCommand {
             "Other objects": "\(one.objects)", "Users": one.users.joined(separator: ", "),
             "Export": one.allowExport ? "allowed" : "not allowed",
             "Single-replica keys": one.singleReplica ? "allowed" : "not allowed",
+            "Public objects": one.publicObjects.map { $0 ? "readable without a login" : "need a login" },
             "Public directory": isDefault ? "\(one.publicDirectory)" : nil, "Warning": one.warning,
         ])
     }

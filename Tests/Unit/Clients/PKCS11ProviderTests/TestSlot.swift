@@ -22,8 +22,13 @@ enum TestSlot {
             shared.slots = [
                 .init(
                     number: SlotNumber(id), tokenLabel: directory.tokenLabel,
-                    serialNumber: directory.tokenSerialNumber, digest: directory.epoch)
+                    serialNumber: directory.tokenSerialNumber, digest: directory.epoch,
+                    listsPublicObjects: true)
             ]
+            shared.partitionObjects = directory.keys.filter { !$0.flags.contains(.isPrivate) }
+            for index in shared.partitionObjects.indices {
+                shared.partitionObjects[index].partition = SlotNumber(id)
+            }
         }
         for host in hosts { host.objectList.withLock { $0 = list } }
         return shared

@@ -88,6 +88,25 @@ import Testing
         #expect(try Catalog(rows: Array(ledger.rows.values)) == ledger.catalog)
     }
 
+    @Test func publicObjectsAreAnOptionThatOlderNodesMustNotIgnore() throws {
+        var ledger = prepared()
+        func change(_ name: String, to isPublic: Bool, _ number: UInt64) -> CatalogCommand {
+            .partitions(.change(name: name, PartitionSettings(publicObjects: isPublic)), identifier(number))
+        }
+        let create = CatalogCommand.partitions(
+            .create(name: "web", tokenLabel: "web", PartitionSettings()), identifier(50))
+        #expect([create, change("web", to: false, 51)].map(\.version) == [11, 14])
+        let steps: [(command: CatalogCommand, listed: [Bool])] = [
+            (create, [true, false]), (change("web", to: true, 51), [true, true]),
+            (change("default", to: false, 52), [true, true]), (change("web", to: false, 53), [true, false]),
+        ]
+        for step in steps {
+            _ = ledger.apply(step.command)
+            #expect(ledger.catalog.partitions.all.map(\.listsPublicObjects) == step.listed)
+            #expect(try Catalog(rows: Array(ledger.rows.values)) == ledger.catalog)
+        }
+    }
+
     @Test func aRepeatedRequestIsRecordedAsOneAndCannotSetAnotherPassword() {
         var ledger = prepared()
         let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: identifier(50))

@@ -120,6 +120,23 @@ private let directory = Directory(
         #expect(try Directory(decoding: directory.encode()) == directory)
     }
 
+    @Test func publicObjectsOfPartitionsAreKeptApartFromSlot1() throws {
+        var certificate = Directory.Key(
+            number: 900, objectClass: CKO.CERTIFICATE, keyType: 0, label: "web", identifier: [1], length: 0,
+            flags: [],
+            attributes: [.init(type: CKA.VALUE, value: Array(repeating: 7, count: 32_768))], replicas: [])
+        certificate.partition = 3
+        var shared = directory
+        shared.slots = [2, 3].map {
+            .init(number: $0, tokenLabel: "", serialNumber: "", digest: 1, listsPublicObjects: $0 == 3)
+        }
+        shared.partitionObjects = [certificate]
+        #expect(try Directory(decoding: shared.encode()) == shared)
+        // Older providers skip such an entry.
+        let entry = try Directory.Key(carrying: certificate, endpointCount: 3)
+        #expect(entry.objectClass == CKO.SECRET_KEY && entry.replicas.isEmpty && entry.label.isEmpty)
+    }
+
     /// More of them than one attribute holds, each with all endpoints.
     @Test func whoHasWhichMechanismTravelsWithTheKeys() throws {
         var unlike = directory

@@ -83,8 +83,10 @@ extension Library {
     }
 
     /// Sends a request to one endpoint and waits, without a second try. Used for what prepares an operation.
+    /// - Parameter hasBetterRoute: Asked while the reply is late; true ends the wait.
     func exchange(
-        _ operation: Operation, session: UInt64, with endpoint: Int, of view: DirectoryView, until end: Int64
+        _ operation: Operation, session: UInt64, with endpoint: Int, of view: DirectoryView, until end: Int64,
+        unless hasBetterRoute: () -> Bool = { false }
     ) throws(Refusal) -> OperationReply {
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
         let left = end - network.now().nanoseconds
@@ -93,7 +95,8 @@ extension Library {
         defer { request.wipe() }
         do throws(Refusal) {
             return try exchange(
-                request, with: endpoint, of: view, replyBytes: operation.replyEstimate, nanoseconds: left)
+                request, with: endpoint, of: view, replyBytes: operation.replyEstimate, nanoseconds: left,
+                unless: hasBetterRoute)
         } catch {
             if operation.allocates {
                 tell(.cancel(request: number), session: session, to: endpoint, of: view)
@@ -103,7 +106,8 @@ extension Library {
     }
 
     func exchange(
-        _ request: [UInt8], with endpoint: Int, of view: DirectoryView, replyBytes: Int, nanoseconds: Int64
+        _ request: [UInt8], with endpoint: Int, of view: DirectoryView, replyBytes: Int, nanoseconds: Int64,
+        unless hasBetterRoute: () -> Bool = { false }
     ) throws(Refusal) -> OperationReply {
         finishLogout()
         let sent: any PendingReply
@@ -112,7 +116,15 @@ extension Library {
             sent = try network.begin(
                 request, over: view.routes[endpoint], replyBytes: replyBytes, connectBy: end, deadline: end)
         } catch { throw .device }
-        guard let (_, answer) = network.wait(for: [sent], nanoseconds: nanoseconds) else {
+        var result = network.wait(
+            for: [sent], nanoseconds: min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds))
+        while result == nil, network.now() < end {
+            network.connectToAllNodes()
+            if hasBetterRoute() { break }
+            let slice = min(end - network.now(), ProviderLimits.reviewInterval)
+            result = network.wait(for: [sent], nanoseconds: max(1, slice.wholeNanoseconds))
+        }
+        guard let (_, answer) = result else {
             network.abandon(sent)
             throw .device
         }

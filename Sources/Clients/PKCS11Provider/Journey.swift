@@ -426,8 +426,7 @@ struct Journey {
         switch failure {
         case .rejected(let last): refusal(last)
         case .allFailed(let last): verdict(despite: last) ?? refusal(last)
-        // A route's login that ran out of time says nothing about the application's login.
-        case .deadlineExceeded(let last?) where refusal(last) != .notLoggedIn:
+        case .deadlineExceeded(let last?) where !isRepairable(last):
             verdict(despite: last) ?? refusal(last)
         case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy
@@ -436,6 +435,14 @@ struct Journey {
         case .unconfirmed: .unconfirmed
         case .crashedHosts: .crash
         }
+    }
+
+    /// Whether more time would have restored the route's login or its copies of the keys. Such a failure says nothing
+    /// about the application's login or handles.
+    private func isRepairable(_ last: Classification) -> Bool {
+        guard last.failureClass == .staleSession else { return refusal(last) == .notLoggedIn }
+        return refusal(last) == .notLoggedIn
+            || sources.allSatisfy { if case .session(let object) = $0 { object.canBeRemade } else { true } }
     }
 
     /// The error of a working HSM, where it says more than the last failure of a route, such as a missing first login.

@@ -45,7 +45,7 @@ struct KeptInput: Sendable {
     private var entries: [Entry] = []
     /// The input after `entries`; at most one piece, which needs no budget.
     private(set) var tail: [UInt8] = []
-    private var count = 0
+    private(set) var count = 0
 
     /// The keys that were digested.
     private(set) var keys: [KeySource] = []

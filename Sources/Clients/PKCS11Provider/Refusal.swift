@@ -63,6 +63,8 @@ enum ProviderLimits {
     static let replayBytes = 32 << 20
     /// The same for all streams of a slot together.
     static let totalReplayBytes = 128 << 20
+    /// The most input of an operation that is replayed only because a step is late.
+    static let quickReplayBytes = 16_384
     /// The most input of one call; longer data is taken in pieces where the function allows it.
     static let callBytes = 1 << 30
     /// The most attributes of a template.

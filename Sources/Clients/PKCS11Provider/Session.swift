@@ -28,6 +28,10 @@ struct Stream {
     var number: StreamNumber
     var endpoint: Int
     var view: DirectoryView
+    /// The other routes on which it can begin again.
+    var fallbacks = EndpointSet()
+    /// A late step is reason enough to begin again, as it is for hedging a single call.
+    var movesWhenLate = false
     /// What was given out so far: length and hash, compared when the operation is begun anew elsewhere.
     var outputCount = 0
     var outputHash = FNV1a()
@@ -66,6 +70,8 @@ struct ActiveOperation {
     var crashedRoutes: [String] = []
     /// The HSMs that have blamed its input for a device error, once for each time.
     var blamingHSMs: [String] = []
+    /// One of its streams has failed, and it has begun again.
+    var wasRestarted = false
     var lastStep: StreamStepRecord?
     /// The same operation on a second HSM, if results are compared; see ComparedStreams.swift.
     var comparison: [ActiveOperation] = []

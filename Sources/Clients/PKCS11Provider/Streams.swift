@@ -77,6 +77,12 @@ extension Library {
                     try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
                 } catch { throw rejection ?? error }
             }
+            if operation.kept == nil { operation.stream?.fallbacks = EndpointSet() }
+            // Only once, so that an operation on HSMs that are all slow does not keep moving.
+            let movesWhenLate =
+                !operation.wasRestarted
+                && (operation.kept?.count ?? 0) + next.byteCount <= ProviderLimits.quickReplayBytes
+            operation.stream?.movesWhenLate = movesWhenLate
             guard let stream = operation.stream else { throw .device }
             var timesOutAt = stream.deadline(from: network.now())
             let refusal: Refusal
@@ -90,6 +96,7 @@ extension Library {
             } catch { refusal = error }
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
+            operation.wasRestarted = true
             if !isNew { previous = stream }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
@@ -167,7 +174,8 @@ extension Library {
         let reply: OperationReply
         do throws(Refusal) {
             reply = try exchange(
-                request, session: session.handle, with: stream.endpoint, of: stream.view, until: end)
+                request, session: session.handle, with: stream.endpoint, of: stream.view, until: end,
+                unless: { shouldMove(stream, waitingSince: sentAt) })
         } catch {
             note(.failure(Classification(returnValue: nil, failureClass: .gone)))
             throw error
@@ -189,6 +197,17 @@ extension Library {
         case .none: return []
         default: throw .device
         }
+    }
+
+    /// Whether a healthy route can take over a stream whose node is silent, or whose step is unusually late.
+    private func shouldMove(_ stream: Stream, waitingSince sentAt: Instant) -> Bool {
+        let (router, now) = (stream.view.router, network.now())
+        attend(stream.view, at: now)
+        guard !router.healthy(among: stream.fallbacks).isEmpty else { return false }
+        guard network.condition(of: stream.view.routes[stream.endpoint]).isReady else { return true }
+        let usual = Duration.nanoseconds(router.state(of: stream.endpoint)?.responseNanoseconds ?? 0)
+        return stream.movesWhenLate
+            && now - sentAt >= max(router.settings.hedgeAfter, usual * router.settings.slownessFactor)
     }
 
     /// Begins a stream on the best endpoint.
@@ -225,7 +244,10 @@ extension Library {
                 number, function, key: hasKey ? references[0] : nil,
                 mechanism.wire(references[..<own.count].dropFirst(hasKey ? 1 : 0)))
         }
-        operation.stream = Stream(number: number, endpoint: done.endpoint, view: view)
+        operation.stream = Stream(
+            number: number, endpoint: done.endpoint, view: view,
+            fallbacks: extra.reduce(able) { $0.intersection(view.able($1)) }.subtracting(
+                EndpointSet(done.endpoint)))
     }
 
     /// Gives a new stream the input that was kept.
@@ -264,6 +286,10 @@ extension DirectoryView {
 }
 
 extension StreamStep {
+    fileprivate var byteCount: Int {
+        if case .update(let piece) = self { piece.count } else { 0 }
+    }
+
     fileprivate var keys: [KeySource] { if case .key(let key) = self { [key] } else { [] } }
 }
 

@@ -9,6 +9,7 @@ CREATIONS = ("import", "generation")
 COLUMNS = {
     "card key": ["card"],
     "session keys": ["archival"],
+    "known keys": ["known key"],
     "new or idle client": ["start", "first card"],
     "new master key": CREATIONS,
 }

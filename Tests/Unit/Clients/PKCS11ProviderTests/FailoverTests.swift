@@ -44,6 +44,37 @@ extension ProviderTests {
             #expect(try application.mac([1, 2, 3]) == wanted)
         }
 
+        /// The deadline is so long that the test would not end otherwise.
+        @Test(arguments: [(16, false), (65_536, true)])
+        func streamDoesNotWaitForASilentRoute(bytes: Int, isNodeSilent: Bool) throws {
+            let network = try Stage.network(hedgeMilliseconds: 1_000, deadlineMilliseconds: 3_600_000)
+            let application = try Application(network: network)
+            #expect(application.initialize(0x1081) { cEncryptInit(application.session, $0, 1) } == CKR_OK)
+            func encrypt() throws -> [UInt8] {
+                var (input, output) = (
+                    [UInt8](repeating: 9, count: bytes), [UInt8](repeating: 0, count: bytes)
+                )
+                var length = CK_ULONG(bytes)
+                try application.check(cEncryptUpdate(application.session, &input, length, &output, &length))
+                return output
+            }
+            let wanted = try encrypt()
+            let holder = try #require(network.hosts.first { $0.state.withLock { !$0.streams.isEmpty } })
+            holder.behave(.frozen)
+            if isNodeSilent { network.unready.withLock { $0 = holder.name } }
+            #expect(try encrypt() == wanted)
+        }
+
+        @Test func timeoutDoesNotBlameAKeyThatCanBeRecreated() throws {
+            let network = try Stage.network(deadlineMilliseconds: 150)
+            let application = try Application(network: network)
+            let derived = try application.derive(Array(0..<16))
+            let behaviors: [SoftHSMHost.Behavior] = [.answers(CKR_OBJECT_HANDLE_INVALID), .frozen, .frozen]
+            for (host, behavior) in zip(network.hosts, behaviors) { host.behave(behavior) }
+            let error = #expect(throws: Application.Failed.self) { try application.mac([1], key: derived) }
+            #expect(error?.value == CKR_DEVICE_ERROR)
+        }
+
         /// Without logins of applications only the token host's own can be meant.
         @Test func aTokenHostThatLostItsLoginIsNotTheApplicationsFault() throws {
             let network = try Stage.network()

@@ -22,6 +22,8 @@ final class FakeNetwork: HostNetwork {
     let crashes = Atomic<Int>(0)
     /// Nobody has a directory.
     let isSilent = Atomic<Bool>(false)
+    /// The host whose node has stopped sending heartbeats.
+    let unready = Mutex<String?>(nil)
     /// Its token hosts are of a version that knows no `deriveValue`.
     let isOld = Atomic<Bool>(false)
     /// What the cluster answers to requests for token objects that came through the host of this name.
@@ -40,7 +42,9 @@ final class FakeNetwork: HostNetwork {
     func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute {
         Route(endpoint.name)
     }
-    func condition(of route: any HostRoute) -> RouteCondition { RouteCondition(isReady: true) }
+    func condition(of route: any HostRoute) -> RouteCondition {
+        RouteCondition(isReady: unready.withLock { $0 != (route as? Route)?.name })
+    }
     func poll(_ pending: any PendingReply) -> HostAnswer? { (pending as? Sent)?.answer }
 
     func begin(

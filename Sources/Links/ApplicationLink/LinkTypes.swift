@@ -43,6 +43,8 @@ package enum NodeLinkLimits {
     package static let nodes = 16
     /// How long connecting, TLS and the greeting may take together, in nanoseconds.
     package static let setupNanoseconds: Int64 = 2_000_000_000
+    /// How long a search that has a node's answer waits for a step of another link's setup.
+    static let setupStepNanoseconds: Int64 = 450_000_000
     /// How long an application without a directory waits for one while nodes make progress, in nanoseconds.
     static let startNanoseconds: Int64 = 10_000_000_000
     /// The pauses between attempts to reach a node, in nanoseconds: the first one, doubled up to the last.

@@ -52,7 +52,7 @@ extension NodeLinks {
             if !hasLocalNode { resolveDeferredNames() }
             let mayStop = hasLocalNode || result != .unknown
             if mayStop, !calls.contains(where: { $0.link.isExpected || $0.call.isOver }),
-                !unasked.contains(where: { $0.isExpected })
+                !unasked.contains(where: { $0.isExpected && (result == .unknown || !$0.isSilentInSetup) })
             {
                 break
             }
@@ -78,6 +78,18 @@ extension NodeLink {
         switch lastFailure {
         case .connectTimedOut?, .handshakeTimedOut?: return false
         default: return isConnecting
+        }
+    }
+
+    /// The node has not responded to a step of the connection setup. Each step takes one round trip.
+    fileprivate var isSilentInSetup: Bool {
+        state.withLock { state in
+            switch state.phase {
+            case .connecting(_, _, let until), .greeting(_, let until):
+                RingClock.now() > until - NodeLinkLimits.setupNanoseconds
+                    + NodeLinkLimits.setupStepNanoseconds
+            case .down, .up: false
+            }
         }
     }
 }

@@ -93,8 +93,10 @@ package final class NodeLinks: Sendable {
 
     /// Without threads, a lookup blocks its caller, so it waits until there is no working link to use instead.
     func resolveDeferredNames() {
-        guard !isReady else { return }
-        for link in links { link.dialer.nodeName?.resolveIfDeferred() }
+        for link in links {
+            guard !isReady else { return }
+            link.dialer.nodeName?.resolveIfDeferred()
+        }
     }
 
     /// Makes the next step shorten the backoff of links that are down, although another link is up.

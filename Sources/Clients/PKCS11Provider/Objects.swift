@@ -51,6 +51,10 @@ extension Library {
         matching template: [WireAttribute], session: UInt64, in view: DirectoryView
     ) -> [UInt64] {
         let mayUsePrivate = mayUsePrivate(in: view)
+        // Without a login, the list of an earlier one is not updated, and would show destroyed objects.
+        if !mayUsePrivate, view.lacksObjects, view.directory.slot(slot)?.listsPublicObjects == false {
+            return []
+        }
         func admits(_ key: Directory.Key) -> Bool {
             (!key.livesOnTokens || !key.replicas.isEmpty)
                 && (mayUsePrivate || !key.flags.contains(.isPrivate))

@@ -90,6 +90,9 @@ def test_public_objects_need_no_login_if_the_partition_lists_them(cluster, local
         assert anonymous.labels() == []
         assert anonymous.login(name) == "CKR_OK"
         assert anonymous.labels() == [name, name, "private-note"]
+        anonymous("C_Logout")
+        cluster.json("keys", "destroy", name, "--partition", name, "--yes")
+        assert anonymous.labels() == []
     assert cluster.error("partitions", "change", "default", "--public-objects", "false") == "invalid-request"
 
 

@@ -92,7 +92,8 @@ struct Partitions: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Change a partition's settings.",
             discussion: """
-                Allowing export does not make existing keys exportable.
+                Allowing export does not make existing keys exportable. The default partition's public \
+                objects cannot be hidden.
 
                 Example:
                   hsmcluster partitions change web --quota 100 --allow-export false

@@ -6,6 +6,7 @@ from signal import SIGTERM
 import pytest
 
 from e2e.support.commands import send, wait_for
+from e2e.support.cryptoki import PARTITION
 from e2e.support.faults import faulty_disk, obsolete_node, paused, recover_by_force, together
 from e2e.support.session import AES, Session, outcome, software_encrypt
 
@@ -51,7 +52,8 @@ def test_a_node_that_is_behind_does_not_report_a_key_as_absent(cluster):
     behind = next(node for node in cluster.nodes if node != cluster.leader())
     with cluster.application(nodes=[behind]) as session:
         with faulty_disk(cluster, behind, "stalled"):
-            cluster.json("keys", "generate", "missed", "--type", "aes256", node=cluster.leader())
+            options = "--type", "aes256", "--partition", PARTITION or "default"
+            cluster.json("keys", "generate", "missed", *options, node=cluster.leader())
             wait_for("the stall", lambda: health(cluster, behind)[behind] == "disk stalled")
             assert outcome(session.find, "missed") == "DEVICE_ERROR"
             # Peers report their progress every 2 s, and a node is lagging after 2 s more.

@@ -1,7 +1,7 @@
 """Repeats the provider's tests in a partition.
 
 With HSMCLUSTER_TEST_PARTITION set, the fixtures of all three kinds of tests put the application into a partition of
-that name. Tests that create their own partitions, such as those in `partitions`, `keys` and `failover`, are left out.
+that name. Tests that create their own partitions, such as those in `partitions` and `keys`, are left out.
 """
 
 import sys
@@ -9,7 +9,13 @@ import sys
 import pytest
 
 VARIABLES = {"HSMCLUSTER_TEST_PARTITION": "work"}
-END_TO_END = ["pkcs11", "protection/test_key_protection.py", "routing"]
+END_TO_END = [
+    "failover/test_node_health.py",
+    "pkcs11",
+    "protection/test_key_protection.py",
+    "routing",
+    "vendors/test_hsm_differences.py",
+]
 SCENARIOS = [
     "ClientTests",
     "CMSTests",
@@ -34,6 +40,13 @@ def test_scenarios_in_a_partition(swift_tests, programs):
     """Includes all of Tests/clients."""
     passed = swift_tests(rf"ClusterTests\..*/(?:{'|'.join(SCENARIOS)})", 540, HSMCLUSTER_BIN=programs, **VARIABLES)
     assert [name for name in SCENARIOS if not any(name in test for test in passed)] == [], "renamed or skipped"
+
+
+@pytest.mark.long
+@pytest.mark.limit(None)
+def test_windows_in_a_partition(script, programs):
+    variables = [f"{name}={value}" for name, value in VARIABLES.items()]
+    script("env", *variables, f"HSMCLUSTER_BIN={programs}", "Tests/windows/run", "--seconds", 60, silence=1200)
 
 
 @pytest.mark.long

@@ -213,6 +213,13 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
+    func isBypassed(_ pending: any PendingReply, over route: any HostRoute) -> Bool {
+        guard let call = ((pending as AnyObject) as? Pending)?.call,
+            let route = (route as AnyObject) as? Route
+        else { return false }
+        return links.isBypassed(call, to: route.name)
+    }
+
     func abandon(_ pending: any PendingReply) {
         guard let call = ((pending as AnyObject) as? Pending)?.call else { return local.abandon(pending) }
         links.abandon(call)

@@ -60,6 +60,8 @@ package protocol HostNetwork: AnyObject, Sendable {
     func directory() -> Directory?
     /// Connects to further nodes, for their routes and directories. Never waits.
     func connectToAllNodes()
+    /// Whether the request went over a link that is silent, while its route now works over another.
+    func isBypassed(_ pending: any PendingReply, over route: any HostRoute) -> Bool
     /// Brings the directory up to date with the cluster, as far as nodes can be reached.
     /// - Returns: False if the cluster is unreachable, so that the directory may be arbitrarily old.
     func synchronize(until end: Instant) -> Bool
@@ -83,6 +85,7 @@ extension HostNetwork {
     package func beginCall() {}
     package func endCall() {}
     package func connectToAllNodes() {}
+    package func isBypassed(_ pending: any PendingReply, over route: any HostRoute) -> Bool { false }
     package func synchronize(until end: Instant) -> Bool { true }
     package func retain(_ route: any HostRoute) {}
 

@@ -93,6 +93,10 @@ struct Journey {
                         discardObjects()
                         return nil
                     }
+                    if withdrawBypassedRequest() {
+                        reviewAt = now
+                        continue
+                    }
                 }
                 if let done = try linger(until: min(until, reviewAt), operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
@@ -110,6 +114,18 @@ struct Journey {
                 throw refusal
             }
         }
+    }
+
+    /// A route has one request of a call at a time, so one that is stuck in a silent relay must make way for the next.
+    private mutating func withdrawBypassedRequest() -> Bool {
+        let position = way.flights.firstIndex {
+            library.network.isBypassed($0.flight.pending, over: view.routes[$0.endpoint])
+        }
+        guard let position else { return false }
+        let (endpoint, flight) = way.land(position)
+        letGo(flight, from: endpoint)
+        ended(endpoint, .failure(Classification(returnValue: nil, failureClass: .staleSession)))
+        return true
     }
 
     /// Cancels the requests that are still in flight.

@@ -266,6 +266,12 @@ package final class NodeLinks: Sendable {
         return call.call.isOver
     }
 
+    /// Whether the call's link is silent, and another one has a ready path to its token host.
+    package func isBypassed(_ call: NodeCall, to route: RouteName) -> Bool {
+        guard call.link.isUp, !call.link.isResponsive, let path = path(to: route) else { return false }
+        return path.isReady && path.link !== call.link
+    }
+
     /// The result of a call that is over.
     package func take(_ call: NodeCall) -> LinkAnswer { call.call.take() }
 

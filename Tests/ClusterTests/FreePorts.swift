@@ -4,13 +4,13 @@ import Glibc
 // kernel takes ports for outgoing connections (32768), tried by binding.
 
 enum FreePorts {
-    /// A base port such that the ports of the nodes and of etcd (base + n, base + 100 + n, …) are all free just now.
+    /// A base port such that the ports of nodes, HAProxy and etcd (base + n, base + 100 + n, …) are free just now.
     static func base(nodes: Int) throws -> Int {
         guard let range else { throw CommandError(description: "other test processes hold all port ranges") }
         for _ in 0..<attempts {
             let base = range + 10 * Int.random(in: 0..<(rangeSize - 500) / 10)
             if (1...nodes).allSatisfy({ node in
-                [0, 100, 200, 300, 400].allSatisfy { isFree(base + $0 + node) }
+                [0, 100, 150, 200, 300, 400].allSatisfy { isFree(base + $0 + node) }
             }) {
                 return base
             }

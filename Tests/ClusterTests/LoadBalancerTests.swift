@@ -12,7 +12,7 @@ extension ClusterScenarios {
                     Place.repository.appending(path: "benchmarks/front-ends").path,
                     [
                         "--dir", cluster.directory.path, "--clients", "16", "--seconds", "40", "--every", "8",
-                        "--port", "\(cluster.basePort + 150)",
+                        "--port", "\(cluster.basePort + 151)",
                     ])
                 #expect(outcome.exitCode == 0, "\(outcome.everything)")
                 #expect(outcome.output.contains("failed 0,"), "\(outcome.everything)")

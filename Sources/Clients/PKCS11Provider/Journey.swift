@@ -456,9 +456,9 @@ struct Journey {
     /// Whether more time would have restored the route's login or its copies of the keys. Such a failure says nothing
     /// about the application's login or handles.
     private func isRepairable(_ last: Classification) -> Bool {
-        guard last.failureClass == .staleSession else { return refusal(last) == .notLoggedIn }
-        return refusal(last) == .notLoggedIn
-            || sources.allSatisfy { if case .session(let object) = $0 { object.canBeRemade } else { true } }
+        if refusal(last) == .notLoggedIn { return true }
+        return last.failureClass == .staleSession
+            && sources.allSatisfy { if case .session(let object) = $0 { object.canBeRemade } else { true } }
     }
 
     /// The error of a working HSM, where it says more than the last failure of a route, such as a missing first login.

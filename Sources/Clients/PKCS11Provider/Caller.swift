@@ -116,15 +116,7 @@ extension Library {
             sent = try network.begin(
                 request, over: view.routes[endpoint], replyBytes: replyBytes, connectBy: end, deadline: end)
         } catch { throw .device }
-        var result = network.wait(
-            for: [sent], nanoseconds: min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds))
-        while result == nil, network.now() < end {
-            network.connectToAllNodes()
-            if hasBetterRoute() { break }
-            let slice = min(end - network.now(), ProviderLimits.reviewInterval)
-            result = network.wait(for: [sent], nanoseconds: max(1, slice.wholeNanoseconds))
-        }
-        guard let (_, answer) = result else {
+        guard let (_, answer) = wait(for: [sent], nanoseconds: nanoseconds, unless: hasBetterRoute) else {
             network.abandon(sent)
             throw .device
         }
@@ -133,6 +125,24 @@ extension Library {
         }
         guard !reply.isCrashNotice else { throw .crash }
         return reply
+    }
+
+    /// Waits for the first reply. While it is late, further nodes are connected, so that a failover finds them ready.
+    func wait(
+        for pending: [any PendingReply], nanoseconds: Int64, unless hasBetterRoute: () -> Bool = { false }
+    )
+        -> (position: Int, answer: HostAnswer)?
+    {
+        let end = network.now().nanoseconds + nanoseconds
+        var slice = min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds)
+        while true {
+            if let result = network.wait(for: pending, nanoseconds: slice) { return result }
+            guard network.now().nanoseconds < end else { return nil }
+            network.connectToAllNodes()
+            if hasBetterRoute() { return nil }
+            slice = max(
+                1, min(end - network.now().nanoseconds, ProviderLimits.reviewInterval.wholeNanoseconds))
+        }
     }
 
     /// Shows the password to a token host that does not know this client yet.

@@ -167,22 +167,8 @@ final class ClusterNetwork: HostNetwork {
         }
     }
 
-    /// While a reply is late, the links are set up, so that a hedge finds other nodes connected.
     func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
-        let end = RingClock.now() + nanoseconds
         links.flush()
-        var slice = min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds)
-        while true {
-            if let result = receive(pending, nanoseconds: slice) { return result }
-            guard RingClock.now() < end else { return nil }
-            connectToAllNodes()
-            slice = max(0, min(end - RingClock.now(), ProviderLimits.reviewInterval.wholeNanoseconds))
-        }
-    }
-
-    private func receive(_ pending: [any PendingReply], nanoseconds: Int64) -> (
-        position: Int, answer: HostAnswer
-    )? {
         let calls = pending.compactMap { (($0 as AnyObject) as? Pending)?.call }
         if calls.isEmpty { return local.wait(for: pending, nanoseconds: nanoseconds) }
         let end = RingClock.now() + nanoseconds

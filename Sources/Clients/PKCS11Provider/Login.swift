@@ -183,7 +183,7 @@ extension Library {
             let now = network.now().nanoseconds
             let until = min(end, hasAccepted ? now + 50_000_000 : others.isEmpty ? end : hedgeAt)
             guard !pending.isEmpty, now < end else { break }
-            guard let (position, answer) = network.wait(for: pending, nanoseconds: max(1, until - now)) else {
+            guard let (position, answer) = wait(for: pending, nanoseconds: max(1, until - now)) else {
                 if hasAccepted || others.isEmpty { break }
                 continue
             }

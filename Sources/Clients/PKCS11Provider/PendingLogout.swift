@@ -29,7 +29,7 @@ extension Library {
         let end = network.now() + ProviderLimits.tellPatience
         pendingLogout.replies.withLock { replies in
             while !replies.isEmpty,
-                let (position, _) = network.wait(
+                let (position, _) = wait(
                     for: replies, nanoseconds: max(0, (end - network.now()).wholeNanoseconds))
             {
                 replies.remove(at: position)

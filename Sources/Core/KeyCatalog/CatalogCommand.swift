@@ -134,7 +134,9 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 14
+    package static let newestVersion: UInt64 = 15
+    /// The version that has added confirmed revocation, restricted witnesses and sealed replication.
+    package static let revocationVersion: UInt64 = 15
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {

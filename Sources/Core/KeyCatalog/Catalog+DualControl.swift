@@ -31,8 +31,9 @@ extension Catalog {
             .exempt("affects only availability")
         case .commentKey, .reseal(.abandon): .exempt("changes no key and no access")
         case .credentials(let order): dualControl(of: order.command)
-        case .keepObject, .object(.generate, _), .object(.create, _), .object(.change, _), .object(.keep, _):
+        case .keepObject, .object(.generate, _), .object(.create, _), .object(.keep, _):
             .exempt("an application manages its own objects")
+        case .object(.change(let number, let attributes), _): dualControl(ofChanging: number, attributes)
         case .object(.destroy(let number), _):
             shownKey(number)?.isPublicHalf == false
                 ? .approval(.destruction, "Destroy key \(number)", context: objectName(number))
@@ -43,7 +44,7 @@ extension Catalog {
         case .beginSealed(let intent, _, let proof, isImported: true):
             .approval(
                 .import, "Import \(intent.summary), KCV \(proof.keyCheckValue), into the software key store")
-        case .beginImport(let intent, let check): .approval(.import, "Import \(intent.summary), KCV \(check)")
+        case .beginImport(let intent, let check): dualControl(ofImport: intent, checkValue: check)
         case .beginAdoption(let intent, let source, let check):
             .approval(
                 .import,

@@ -228,7 +228,11 @@ extension Catalog {
         case .beginKey(let intent):
             ("master-key.generate", "\(intent.labelText)\(intent.algorithm)\(intent.commentText)")
         case .beginImport(let intent, let check):
-            ("master-key.import", "\(intent.labelText)\(intent.algorithm), KCV \(check)\(intent.commentText)")
+            (
+                "master-key.import",
+                "\(intent.labelText)\(intent.algorithm), KCV \(check)\(intent.commentText)"
+                    + suffix(for: intent.origin)
+            )
         case .beginSealed(let intent, _, let proof, let isImported):
             (
                 isImported ? "master-key.import" : "master-key.generate",

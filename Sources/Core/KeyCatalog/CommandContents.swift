@@ -57,6 +57,8 @@ package struct KeyIntent: Hashable, Sendable, Codable {
     package var template: [ObjectAttribute]?
     /// True for the factory key of a supplier's cards, which has a label of its own.
     package var isFactoryKey: Bool?
+    /// Nil unless `Catalog.hasKeySafeguards`.
+    package var origin: KeyOrigin?
 
     package init(
         operation: OperationID, requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm,

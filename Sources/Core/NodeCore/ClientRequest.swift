@@ -149,6 +149,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var packages: [Package]
         /// The label of a supplier's factory key; nil for a master key.
         package var factoryLabel: String?
+        package var origin: KeyOrigin?
 
         /// The key as one endpoint can unwrap it.
         package struct Package: Hashable, Sendable, Codable {
@@ -188,6 +189,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var template: [ObjectAttribute]?
         /// The label of a supplier's factory key; nil for a master key.
         package var factoryLabel: String?
+        package var origin: KeyOrigin?
         package init(
             requestID: RequestID, keyStore: String?, algorithm: KeyAlgorithm,
             parameters: MasterKeyParameters = .init(),

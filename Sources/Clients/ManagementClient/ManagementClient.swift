@@ -25,6 +25,8 @@ package struct ManagementClientConfiguration: Sendable {
     package var token: String?
     /// Called with the id of what needs a second person; then the call waits until there was one. Nil: it fails.
     package var onApprovalNeeded: (@Sendable (RequestID) -> Void)?
+    /// Called after each change with the nodes that have not confirmed a withdrawal of access, if there are any.
+    package var onUnconfirmed: (@Sendable ([NodeID]) -> Void)?
     /// How long a call may take over all nodes.
     package var deadline: Duration = .seconds(60)
     /// How long a connection may take to be ready, TLS included.
@@ -199,7 +201,11 @@ package struct ManagementClient: Sendable {
                 let remaining = end - ContinuousClock.now
                 guard remaining > .zero else { break }
                 switch await attempt(call, at: node, within: remaining) {
-                case .success(let answer): return answer
+                case .success(let answer):
+                    if let nodes = answer.headers.first(name: UnconfirmedHeader.name) {
+                        configuration.onUnconfirmed?(UnconfirmedHeader.nodes(in: nodes))
+                    }
+                    return answer
                 case .failure(let failure):
                     if let problem = failure.problem, problem.httpStatus != 503 || !problem.retryable {
                         throw ManagementClientError(problem, requestID: call.requestID)

@@ -109,9 +109,8 @@ final class ClusterNetwork: HostNetwork {
         let location = route.location.withLock { $0 }
         if let ring = location.ring {
             let condition = ring.condition()
-            if condition.isReady { return condition }
-            let (client, isConnecting) = ring.look()
-            if client != nil || isConnecting { return condition }
+            if condition.isReady, isCurrent(ring) { return condition }
+            if isUsable(ring) { return condition }
             need()
         }
         let path = links.path(to: route.name)
@@ -125,6 +124,14 @@ final class ClusterNetwork: HostNetwork {
     func retain(_ route: any HostRoute) {
         guard let route = (route as AnyObject) as? Route, route.ring?.look().client == nil else { return }
         links.retain(route.name)
+    }
+
+    /// False if another node has reported a withdrawal of access that this token host lacks.
+    private func isCurrent(_ ring: RingConnection) -> Bool { ring.policyIndex >= links.requiredPolicyIndex }
+
+    private func isUsable(_ ring: RingConnection) -> Bool {
+        let (client, isConnecting) = ring.look()
+        return (client != nil || isConnecting) && isCurrent(ring)
     }
 
     private func need() {
@@ -142,8 +149,7 @@ final class ClusterNetwork: HostNetwork {
         if let ring = route.ring {
             // A ring that is being set up is waited for. Over a link the application would be another client of the
             // same token host, and would lose its objects as soon as it changed to the ring.
-            let (client, isConnecting) = ring.look()
-            if client != nil || isConnecting {
+            if isUsable(ring) {
                 return try local.begin(
                     request, over: ring, replyBytes: replyBytes, connectBy: connectBy, deadline: deadline)
             }

@@ -27,8 +27,12 @@ final class RingConnections: Sendable {
 final class RingConnection: HostRoute {
     private let ring: Mutex<StandingRing>
     private let failovers = Atomic<UInt64>(0)
+    private let seenPolicyIndex = Atomic<UInt64>(.max)
 
     init(path: String) { ring = Mutex(StandingRing(path: path)) }
+
+    /// That of the host at the last `condition` or `look`; `.max` if it does not say.
+    var policyIndex: UInt64 { seenPolicyIndex.load(ordering: .relaxed) }
 
     /// Whether a request is in shared memory, where nothing but the end of its token host can lose it.
     static func hasDelivered(_ pending: any PendingReply) -> Bool { pending is RingPending }
@@ -43,6 +47,7 @@ final class RingConnection: HostRoute {
         let count = failovers.load(ordering: .relaxed)
         if count != 0 { client.note(failovers: count) }
         let health = client.health
+        note(health)
         return RouteCondition(
             isReady: health.state == .serving, outstanding: Int(health.outstanding),
             isComputing: health.isComputing)
@@ -57,7 +62,14 @@ final class RingConnection: HostRoute {
             let client = ring.step()
             return (client, ring.isConnecting)
         }
-        return (client?.health.state == .serving ? client : nil, isConnecting)
+        let health = client?.health
+        if let health { note(health) }
+        return (health?.state == .serving ? client : nil, isConnecting)
+    }
+
+    private func note(_ health: RingHealth) {
+        let index = health.policyIndex ?? .max
+        if index != policyIndex { seenPolicyIndex.store(index, ordering: .relaxed) }
     }
 
     func client(connectBy end: Int64) throws(HostUnreachable) -> RingClient {

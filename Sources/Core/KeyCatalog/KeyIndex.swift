@@ -17,6 +17,8 @@ package struct KeyIndex: Sendable {
     private(set) var masterLabels: Set<OperationID> = []
     /// How many keys applications can see at least one half of.
     private(set) var shown = 0
+    /// Counts the changes that have withdrawn access to a key, since this catalog was loaded.
+    private(set) var restrictions: UInt64 = 0
     private(set) var occupancy: [SlotNumber: (keys: Int, objects: Int)] = [:]
 
     /// The keys that have changed since `earlier`; nil if that is no longer known.
@@ -30,6 +32,7 @@ package struct KeyIndex: Sendable {
         journal.append((cursor, new.operation))
         cursor.add(row)
         if let old { count(old, by: -1) }
+        if old?.isReduced(in: new) == true { restrictions += 1 }
         count(new, by: 1)
         masterKeys.remove(new.operation)
         masterLabels.remove(new.operation)

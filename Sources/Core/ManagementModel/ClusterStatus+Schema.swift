@@ -51,6 +51,7 @@ extension NodeStatus: DocumentedType {
             "membership", "The voting status. Newer nodes may return other values.",
             .examples(["voter", "learner", "removed", "none"])),
         .member("witness", "True for a node that opens no HSM."),
+        .member("unconfirmed", "True if it has not confirmed a withdrawal of access."),
         .member("matchIndex", "The last log entry known to be stored there."),
     ]
 }

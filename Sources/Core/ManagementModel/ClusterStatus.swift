@@ -188,6 +188,8 @@ package struct NodeStatus: Hashable, Sendable, Codable {
     package var witness: Bool?
     /// What the node reports about itself; nil if it is unreachable or runs an earlier version.
     package var health: String?
+    /// True if it has not confirmed a withdrawal of access; otherwise nil.
+    package var unconfirmed: Bool?
 
     package init(
         id: NodeID, role: NodeRole, state: MemberState, address: String, api: String? = nil,

@@ -68,8 +68,11 @@ final class NodeLink: Sendable {
     /// The node's last `NodeCondition`, which is read for every call. The lineage is `.max` if unknown.
     private let reportedLineage = Atomic<UInt64>(.max)
     private let healthyFlag = Atomic<Bool>(true)
+    private let enforcedIndex = Atomic<UInt64>(.max)
+    let requirement: PolicyRequirement
 
-    init(_ dialer: NodeDialer, secret: [UInt8]) {
+    init(_ dialer: NodeDialer, secret: [UInt8], requirement: PolicyRequirement) {
+        self.requirement = requirement
         self.dialer = dialer
         self.secret = secret
     }
@@ -81,6 +84,8 @@ final class NodeLink: Sendable {
         let lineage = reportedLineage.load(ordering: .relaxed)
         return lineage == .max ? nil : lineage
     }
+    /// See `NodeCondition.Policy.enforced`; `.max` while the link is down, and for a node of an earlier version.
+    var policyIndex: UInt64 { enforcedIndex.load(ordering: .relaxed) }
     /// True unless the connected node has reported a problem.
     var isHealthy: Bool { healthyFlag.load(ordering: .relaxed) }
     var node: UInt64? { state.withLock { $0.node } }
@@ -249,6 +254,8 @@ final class NodeLink: Sendable {
     private func take(_ condition: NodeCondition) {
         reportedLineage.store(condition.lineage ?? .max, ordering: .relaxed)
         healthyFlag.store(condition.isHealthy, ordering: .relaxed)
+        enforcedIndex.store(condition.policy?.enforced ?? .max, ordering: .relaxed)
+        requirement.update(condition)
     }
 
     private func take(

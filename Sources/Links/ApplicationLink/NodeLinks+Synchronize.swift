@@ -63,6 +63,7 @@ extension NodeLinks {
             case _ where call.link.precedes(currentLineage): break
             case .reply([DirectoryFreshness.confirmed.rawValue]): return .confirmed
             case .reply([DirectoryFreshness.outdated.rawValue]): result = .outdated
+            case .reply where call.link.policyIndex < requiredPolicyIndex: result = .outdated
             case .reply: if result == .unknown { result = .unconfirmed }
             case .failed, .lost: unasked.append(call.link)
             }

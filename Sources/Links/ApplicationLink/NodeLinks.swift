@@ -71,9 +71,10 @@ package final class NodeLinks: Sendable {
     /// - Parameter local: The Unix socket of this machine's node.
     package init(_ remote: RemoteNodes?, local: SocketAddress? = nil) {
         let dialers: [NodeDialer] = (local.map { [.local($0)] } ?? []) + (remote?.dialers ?? [])
+        let requirements = (local == nil ? [] : [PolicyRequirement()]) + (remote?.requirements ?? [])
         var generator = SystemRandomNumberGenerator()
         let secret = GatewayClient.secret(using: &generator)
-        links = dialers.map { NodeLink($0, secret: secret) }
+        links = dialers.indices.map { NodeLink(dialers[$0], secret: secret, requirement: requirements[$0]) }
     }
 
     // MARK: - Connections
@@ -102,10 +103,10 @@ package final class NodeLinks: Sendable {
     /// Makes the next step shorten the backoff of links that are down, although another link is up.
     package func expedite() { isExpedited.store(true, ordering: .relaxed) }
 
-    /// Some node that is not obsolete is connected.
+    /// Some node that is neither obsolete nor behind with a withdrawal is connected.
     package var isReady: Bool {
-        let lineage = currentLineage
-        return links.contains { $0.isUp && !$0.precedes(lineage) }
+        let (lineage, required) = (currentLineage, requiredPolicyIndex)
+        return links.contains { $0.isUp && !$0.precedes(lineage) && $0.policyIndex >= required }
     }
 
     /// Some node may be connected in a moment.
@@ -147,6 +148,8 @@ package final class NodeLinks: Sendable {
             return switch link.lastFailure {
             case nil where link.precedes(currentLineage):
                 "\(link.dialer.name): its state is obsolete: run 'hsmclusterd rejoin' on it"
+            case nil where link.policyIndex < requiredPolicyIndex:
+                "\(link.dialer.name): it has missed a withdrawal of access: see 'hsmcluster status'"
             case .closedByPeer: "\(link.dialer.name): the connection was closed: \(remedy)"
             case .connectFailed(let number):
                 "\(link.dialer.name): cannot connect (\(SystemCalls.text(ofErrno: number))): \(remedy)"
@@ -169,6 +172,12 @@ package final class NodeLinks: Sendable {
     /// Nodes of a lower lineage have obsolete keys and permissions. They serve no calls and confirm no searches.
     var currentLineage: UInt64 { max(lineageInUse.load(ordering: .relaxed), connectedLineage) }
 
+    /// Nodes and token hosts with an older key policy permit what has been withdrawn, and are not used.
+    package var requiredPolicyIndex: UInt64 {
+        let lineage = currentLineage
+        return links.reduce(0) { max($0, $1.requirement.index(in: lineage)) }
+    }
+
     private var connectedLineage: UInt64 { links.reduce(0) { max($0, $1.lineage ?? 0) } }
 
     private var newestLink: NodeLink? {
@@ -181,14 +190,20 @@ package final class NodeLinks: Sendable {
     /// The best path to a token host; nil if no connected node has one.
     package func path(to route: RouteName) -> LinkPath? {
         var best: LinkPath?
-        let lineage = currentLineage
+        let (lineage, required) = (currentLineage, requiredPolicyIndex)
         for link in links where !link.precedes(lineage) {
             guard let path = link.path(to: route), path.cost < best?.cost ?? .max else { continue }
+            if link.policyIndex < required {
+                // The local node checks no certificate, so it may still relay if it hears from current nodes.
+                guard link.dialer.isLocal, path.isRelayed, link.requirement.index(in: lineage) >= required
+                else { continue }
+            }
             if path.cost == 0 { return path }
             best = path
         }
         guard best?.isRelayed == true else { return best }
         for direct in links where direct.isUp && direct.node == route.node {
+            if direct.policyIndex < required { return nil }
             if !direct.isHealthy { best?.isHealthy = false }
             // The relay notices a frozen node only later.
             if !direct.isResponsive { best?.isReady = false }

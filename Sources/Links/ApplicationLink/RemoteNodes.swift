@@ -8,6 +8,8 @@ import TransportSecurity
 /// The configured nodes, and the application's identity towards them.
 package struct RemoteNodes: Sendable {
     let dialers: [NodeDialer]
+    /// One for each dialer.
+    let requirements: [PolicyRequirement]
 
     /// Reads the application's certificate and starts to resolve the nodes' names. Does not connect.
     /// - Parameter mayStartThreads: If false, callers resolve names themselves, while no node is connected.
@@ -30,6 +32,7 @@ package struct RemoteNodes: Sendable {
             NodeName($0, mayStartThreads: mayStartThreads, lookup: lookup)
         }
         dialers = names.map { .remote($0, identity) }
+        requirements = names.map { _ in PolicyRequirement() }
         for name in names { name.refresh() }
         for name in names { name.resolveIfDeferred() }
         // A daemon may fork or change its root directory next, so a working name service is waited for.

@@ -30,6 +30,8 @@ package struct RingHealth: Hashable, Sendable {
     package var failovers: UInt64
     /// Its operations are computed by processors of this machine, instead of a device that the host waits for.
     package var isComputing: Bool
+    /// Its key policy includes all withdrawals of access up to this log index. Nil if the host does not say.
+    package var policyIndex: UInt64?
 }
 
 /// Where things lie in the page.
@@ -46,6 +48,8 @@ enum HealthLayout {
     static let failovers = 160
     /// 1 while operations keep a processor busy.
     static let computing = 168
+    /// One more than the index; 0 for none.
+    static let policyIndex = 176
     /// From here to the end: what was carried out (RingTally).
     static let tally = 1_024
 }
@@ -87,14 +91,15 @@ final class HealthPage: Sendable {
     var service: Int64 { Int64(clamping: memory.load64(HealthLayout.service)) }
 
     var health: RingHealth {
-        RingHealth(
+        let policy = memory.load64(HealthLayout.policyIndex)
+        return RingHealth(
             state: RingHealth.State(rawValue: memory.load32(HealthLayout.state)) ?? .notServing,
             incarnation: memory.load64(HealthLayout.incarnation),
             outstanding: memory.load32(HealthLayout.outstanding),
             serviceNanoseconds: memory.load64(HealthLayout.service),
             lastError: memory.load64(HealthLayout.lastError),
             failovers: memory.load64(HealthLayout.failovers),
-            isComputing: isComputing)
+            isComputing: isComputing, policyIndex: policy == 0 ? nil : policy - 1)
     }
 
     var isComputing: Bool { memory.load32(HealthLayout.computing) == 1 }

@@ -129,6 +129,11 @@ package final class RingServer: Sendable {
         shared.page.memory.store32(HealthLayout.state, state.rawValue)
     }
 
+    /// Tells the clients how recent the host's key policy is.
+    package func announce(policyIndex: UInt64) {
+        shared.page.memory.store64(HealthLayout.policyIndex, policyIndex &+ 1)
+    }
+
     /// Tells the clients of a failure in the module (a CKR_ value).
     package func announce(error: UInt64) { shared.page.memory.store64(HealthLayout.lastError, error) }
 

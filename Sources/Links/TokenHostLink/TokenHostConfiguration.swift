@@ -64,6 +64,8 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     package var keyPolicyPath: String?
     /// Whether a lost login is left to the node, which asks the cluster first, as long as the node responds.
     package var defersLogins: Bool?
+    /// Whether no application is served until the node has sent `ServiceTerms`.
+    package var awaitsTerms: Bool?
 
     /// Puts a configuration together; all paths are absolute.
     package init(

@@ -40,7 +40,8 @@ final class GatewayState {
     var statusFrame: ApplicationFrame {
         let marker = ApplicationHostStatus(
             endpoint: ApplicationLinkLimits.extensions, isReady: false, outstanding: 0)
-        return .status([marker, condition.status] + routes.prefix(DirectoryLimits.endpoints - 2))
+        let own = [marker] + condition.statuses
+        return .status(own + routes.prefix(DirectoryLimits.endpoints - own.count))
     }
 
     /// The other node that a route leads through; nil for this node's own token hosts.

@@ -20,6 +20,7 @@ struct CrossOrigin: RouterMiddleware {
     ].joined(separator: ", ")
     private static let answerHeaders = [
         "ETag", "Idempotency-Key", "Link", "Location", "Retry-After", StaleHeader.asOf, StaleHeader.age,
+        UnconfirmedHeader.name,
     ].joined(separator: ", ")
 
     func handle(

@@ -19,6 +19,8 @@ final class DataPath: Sendable {
     private let desk: ObjectDesk
     private let endpoint: EndpointName
     private let policy: KeyPolicyFile?
+    let gate: ServiceGate
+    private let isLoggedIn = Atomic(false)
     private let shared = Monitor<RingServer?>(nil)
     private let service = Monitor<DataService?>(nil)
     /// The processes of the nodes that are linked, by their links.
@@ -33,6 +35,7 @@ final class DataPath: Sendable {
         users = configuration.users ?? []
         endpoint = configuration.endpoint
         policy = configuration.keyPolicyPath.map { KeyPolicyFile(path: $0) }
+        gate = ServiceGate(policy: policy, awaitsTerms: configuration.awaitsTerms == true)
         self.custodian = custodian
         self.log = log
     }
@@ -43,7 +46,7 @@ final class DataPath: Sendable {
         let service = DataService(
             custodian: custodian, incarnation: incarnation,
             login: DataLogin(users: UserDirectory(configured: users, policy: policy)), desk: desk,
-            nodes: nodes, endpoint: endpoint, policy: policy)
+            nodes: nodes, endpoint: endpoint, policy: policy, gate: gate)
         self.service.change { $0 = service }
         do throws(RingServerError) {
             let server = try RingServer(
@@ -58,10 +61,21 @@ final class DataPath: Sendable {
 
     /// Tells applications how the token is.
     func announce(_ state: TokenHostState) {
-        guard case .serving(let token, _) = state, token.isLoggedIn else {
-            return shared.look { $0?.announce(.notServing) } ?? ()
-        }
-        shared.look { $0?.announce(.serving) }
+        let hasLogin = if case .serving(let token, _) = state { token.isLoggedIn } else { false }
+        isLoggedIn.store(hasLogin, ordering: .relaxed)
+        announceAvailability()
+    }
+
+    /// Call regularly, because the terms can expire.
+    func announceAvailability() {
+        let isServing = isLoggedIn.load(ordering: .relaxed) && gate.isOpen
+        shared.look { $0?.announce(isServing ? .serving : .notServing) }
+    }
+
+    func impose(_ terms: ServiceTerms) {
+        gate.impose(terms)
+        shared.look { $0?.announce(policyIndex: terms.policyIndex) }
+        announceAvailability()
     }
 
     /// Counts a request of the node.
@@ -110,6 +124,7 @@ final class DataService: RingService {
     let endpoint: EndpointName
     /// Nil if an older node started this token host.
     let policy: KeyPolicyFile?
+    private let gate: ServiceGate
     /// The earliest time at which the cluster is asked for the storage key again.
     let storageKeyRetry = Monitor(HostInstant.now)
     let receipts: ResultReceipts
@@ -125,8 +140,9 @@ final class DataService: RingService {
 
     init(
         custodian: Custodian, incarnation: UInt64, login: DataLogin, desk: ObjectDesk,
-        nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, policy: KeyPolicyFile?
+        nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, policy: KeyPolicyFile?, gate: ServiceGate
     ) {
+        self.gate = gate
         self.endpoint = endpoint
         receipts = ResultReceipts(endpoint: endpoint)
         self.policy = policy
@@ -161,5 +177,5 @@ final class DataService: RingService {
         try? OwnedThread.start { gone.close() }
     }
 
-    func makeWorker() -> any RingWorker { DataWorker(self) }
+    func makeWorker() -> any RingWorker { GatedWorker(DataWorker(self), behind: gate) }
 }

@@ -25,8 +25,22 @@ final class KeyPolicyFile: Sendable {
     private let lists = Mutex<[SlotNumber: (fingerprint: [UInt64]?, bytes: [UInt8])]>([:])
     private let reloading = Mutex(())
     private let nextRefresh = Atomic<Int64>(.min)
+    private let required = Atomic<UInt64>(0)
+    private let loaded = Atomic<UInt64>(0)
 
     init(path: String) { self.path = path }
+
+    /// The log index of the policy in memory.
+    var loadedIndex: UInt64 { loaded.load(ordering: .acquiring) }
+
+    /// Sets the log index that the policy must have reached.
+    func require(_ index: UInt64) { required.store(index, ordering: .releasing) }
+
+    /// Reads the file if the policy is older than required; false if it still is.
+    func loadRequired() -> Bool {
+        let index = required.load(ordering: .acquiring)
+        return loadedIndex >= index || reload().appliedIndex >= index
+    }
 
     /// The policy, at most `refreshNanoseconds` old.
     var current: KeyPolicy {
@@ -75,6 +89,7 @@ final class KeyPolicyFile: Sendable {
                 let access = try? ApplicationAccess(decoding: policy.access)
             else { return }
             state.withLock { $0 = State(policy: policy, access: access, fingerprint: fingerprint) }
+            loaded.store(policy.appliedIndex, ordering: .releasing)
         }
         return state.withLock { $0.policy }
     }

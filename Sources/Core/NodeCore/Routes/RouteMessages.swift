@@ -24,6 +24,8 @@ package struct RouteReport: Hashable, Sendable, Codable {
     /// The raw value of the sender's `NodeHealth`, and its applied index. Absent in reports from earlier versions.
     var health: String?
     var appliedIndex: UInt64?
+    /// Absent in reports from earlier versions, which therefore confirm no withdrawal.
+    var withdrawals: WithdrawalReport?
 }
 
 /// Asks a peer to call an endpoint.

@@ -58,6 +58,10 @@ extension Routes {
             status.nodes.compactMap { node in
                 node.health.map { ([("member", "\(node.id)")], flag($0 == "healthy")) }
             })
+        text.write(
+            "hsmcluster_member_unconfirmed", .gauge,
+            "1 if the member has not confirmed a withdrawal of access.",
+            status.nodes.map { ([("member", "\($0.id)")], flag($0.unconfirmed == true)) })
         let last = status.nodes.compactMap(\.matchIndex).max() ?? status.commitIndex
         text.write(
             "hsmcluster_replication_lag_entries", .gauge,

@@ -60,6 +60,9 @@ extension OperationWriter {
         let headers: [String: JSONObject] = [
             "Link": header(#"The URL of the next page, with `rel="next"`; absent on the last page."#),
             "ETag": header("Send this value as If-None-Match to make a conditional request."),
+            "UnconfirmedNodes": header(
+                "The nodes that have not confirmed a withdrawal of access, such as `2, 3`; absent if all have."
+            ),
             "IdempotencyKey": header("The request ID; generated if the caller sent none.", .uuid),
         ]
         var accepted = response(

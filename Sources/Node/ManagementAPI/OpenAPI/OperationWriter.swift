@@ -78,6 +78,9 @@ struct OperationWriter {
             var headers: JSONObject = [:]
             if info.hasRequestID {
                 headers["Idempotency-Key"] = Self.reference("headers", "IdempotencyKey")
+                if !info.options.contains(.cryptographic) {
+                    headers[UnconfirmedHeader.name] = Self.reference("headers", "UnconfirmedNodes")
+                }
             } else if info.method == .get {
                 headers["ETag"] = Self.reference("headers", "ETag")
                 responses["304"] = Self.reference("responses", "NotModified")

@@ -191,6 +191,7 @@ struct GlobalOptions: ParsableArguments {
             client.passphrase = try Self.askPassphrase(client.identity)
         }
         client.deadline = timeout.duration
+        client.onUnconfirmed = { UnconfirmedNodes.report($0) }
         if wait {
             client.onApprovalNeeded = { id in
                 Terminal.note(

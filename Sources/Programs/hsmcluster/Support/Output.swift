@@ -8,7 +8,9 @@ import Foundation
 func print(_ text: String, terminator: String = "\n") { Output.write(text + terminator) }
 
 enum Output {
-    static func json(_ value: some Encodable) { print(String(decoding: encoded(value), as: UTF8.self)) }
+    static func json(_ value: some Encodable) {
+        print(UnconfirmedNodes.added(to: String(decoding: encoded(value), as: UTF8.self)))
+    }
 
     /// Writes to standard output, and ends the program when anything gets lost.
     /// - Parameter whenLost: what to do then.

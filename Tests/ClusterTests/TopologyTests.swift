@@ -46,13 +46,12 @@ extension ClusterScenarios {
 
         @Test func twoSitesNeedBothUnlessOneIsDeclaredDown() async throws {
             try await withTopology("two-sites", endpoints: ["hsm-a", "hsm-b", "hsm-c", "hsm-d"]) { cluster in
-                try await lead(3, in: cluster)
                 // The XOR is the key of FIPS 197, appendix C.1.
                 let components = try [
                     cluster.component("101112131415161718191a1b1c1d1e1f", "EDA330"),
                     cluster.component("10101010101010101010101010101010", "1E9F9E"),
                 ]
-                let imported = try await cluster.imported("aes128", components, at: 3)
+                let imported = try await cluster.imported("aes128", components, at: 2)
                 #expect(imported.kcv == "C6A13B")
                 try await cluster.replicas(of: imported.label)
                 try await cluster.kill("node", "2")

@@ -92,6 +92,7 @@ write_provider_configurations() {
     local number addresses='' remote site
     if [[ -e $DIR/client/provider.conf ]]; then return; fi
     for ((number = 1; number <= NODES; number++)); do
+        if is_witness "$number"; then continue; fi
         addresses+="${addresses:+, }127.0.0.1:$(applications_port "$number")"
     done
     remote="nodes = $addresses

@@ -81,7 +81,11 @@ extension ManagementClientError {
         of failures: [NodeFailure], isOutOfTime: Bool, requestID: RequestID?
     ) -> ManagementClientError {
         let mayHaveArrived = failures.contains { $0.mayHaveArrived }
-        let worst = failures.max { $0.kind < $1.kind }
+        // A witness is never ready, which must not hide the error of a full member.
+        let worst = failures.max {
+            $0.kind < $1.kind
+                || $0.kind == $1.kind && $0.problem?.code == .notReady && $1.problem?.code != .notReady
+        }
         if let problem = worst?.problem {
             var error = ManagementClientError(problem, requestID: requestID)
             error.mayHaveArrived = error.mayHaveArrived || mayHaveArrived

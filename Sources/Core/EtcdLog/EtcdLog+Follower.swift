@@ -36,7 +36,9 @@ extension EtcdLog {
         contentProblem = nil
         if local.isSettled, let write = local.markRepaired() { effects.persist.append(write) }
         let isVacant = state.leader.map { $0.kind == .successor && $0.node == settings.id } ?? true
-        if isVacant, configuration.isVoter(settings.id), !isImpeded, local.unapplied.isEmpty,
+        // etcd has the whole log, so a witness never needs to lead.
+        if isVacant, configuration.isVoter(settings.id), !settings.isWitness, !isImpeded,
+            local.unapplied.isEmpty,
             local.end == head.end
         {
             return campaign(state)

@@ -22,7 +22,7 @@ package struct NodePlacement: Hashable, Sendable, Codable {
 
     package var id: NodeID
     package var site: String?
-    /// A witness opens no endpoint.
+    /// A witness votes and stores the log, but handles no keys.
     package var isWitness: Bool
     package var endpoints: [Endpoint]
 
@@ -78,7 +78,8 @@ package enum TopologyCommand: Hashable, Sendable, Codable {
 
     var auditEntry: (action: String, subject: String) {
         switch self {
-        case .placeNode(let placement): ("node.place", "\(placement.id)")
+        case .placeNode(let placement):
+            ("node.place", "\(placement.id)" + (placement.isWitness ? ", witness" : ""))
         case .listMechanisms(let name, _): ("endpoint.mechanisms", "\(name)")
         case .declareSite(let name, let isDown): (isDown ? "site.down" : "site.up", name)
         }

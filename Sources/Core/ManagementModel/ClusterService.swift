@@ -99,6 +99,9 @@ extension ManagementError {
 package protocol LocalNode: Sendable {
     func status() async -> ClusterStatus
 
+    /// Whether it is a witness, which handles no keys.
+    var isWitness: Bool { get }
+
     /// Whether it can sign and derive, and whether it leads.
     func fitness() async -> NodeFitness
 

@@ -272,6 +272,13 @@ package struct CatalogView: Hashable, Sendable, Codable {
     package var appliedIndex: LogIndex
     /// What the stores lack that are not active; nil from a node of an earlier version.
     package var gaps: [KeyStoreGap]?
+    /// Nil if there are none, and from older nodes.
+    package var recoveryKeys: [TransportPublicKey]?
+
+    /// `Catalog.pinnedDestinations` as of this view.
+    package var pinnedDestinations: [TransportPublicKey] {
+        endpoints.compactMap(\.pinnedDestination) + (recoveryKeys ?? [])
+    }
 
     init(_ catalog: Catalog, appliedIndex: LogIndex) {
         keyStores = catalog.keyStores.values.sorted { $0.name < $1.name }
@@ -281,6 +288,8 @@ package struct CatalogView: Hashable, Sendable, Codable {
             .filter { $0.state != .destroyed }
         viewEpoch = catalog.counters.viewEpoch
         gaps = KeyStoreGap.list(catalog)
+        let recovery = catalog.recovery.recoveryKeys.map(\.publicKey)
+        recoveryKeys = recovery.isEmpty ? nil : recovery
         let counts = keys.compactMap { key -> CredentialCount? in
             let count = key.application == nil ? catalog.credentials.count(on: key.operation) : 0
             return count > 0 ? CredentialCount(masterKey: key.operation, credentials: count) : nil

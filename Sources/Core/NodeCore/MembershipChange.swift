@@ -88,6 +88,10 @@ struct MembershipChange: Sendable {
 
     private func next(removing member: NodeID, _ node: Node) -> Step {
         if node.log.configuration.isMember(member) {
+            let others = node.voters.filter { $0 != member }
+            if !others.isEmpty, others.allSatisfy(node.isWitness) {
+                return .end(.refused(.catalog(.outOfBounds("only witnesses would remain as voters"))))
+            }
             return change(to: node.log.configuration.removing(member), node)
         }
         guard node.isCommitted else { return .wait }

@@ -28,7 +28,10 @@ extension Node {
     /// The catalog may name other endpoints than before.
     mutating func followEndpoints() {
         routeReports.isStale = true
-        if ownEndpoints.follow(&known, at: moment.now) { effects.endpointsChanged = true }
+        let isWitness = isWitness
+        if ownEndpoints.follow(&known, isWitness: isWitness, at: moment.now) {
+            effects.endpointsChanged = true
+        }
     }
 
     mutating func tokenHostChanged(_ name: EndpointName, _ state: TokenHostState) {

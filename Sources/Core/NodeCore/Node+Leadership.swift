@@ -10,7 +10,7 @@ struct LeadershipTransfer: Sendable {
     var target: NodeID
     /// The request, if it has an id.
     var requestID: RequestID?
-    /// Who asked; nobody when the leader's disk is full or stalled.
+    /// Who asked; nobody when the leader is a witness or its disk is full or stalled.
     var tickets: [Ticket] = []
 }
 
@@ -35,6 +35,9 @@ extension Node {
         if let wanted, !log.configuration.isVoter(wanted) {
             return answer(ticket, .refused(.nodeUnknown(wanted)))
         }
+        if let wanted, isWitness(wanted) {
+            return answer(ticket, .refused(.transferFailed(to: wanted, reason: "the node is a witness")))
+        }
         guard let target = wanted ?? bestSuccessor else {
             return answer(ticket, .refused(.transferFailed(to: nil, reason: "no other voter can be reached")))
         }
@@ -53,11 +56,11 @@ extension Node {
     /// The voter whose log is the most complete among those that can be reached.
     private var bestSuccessor: NodeID? { successors.first }
 
-    /// The voters that can be reached and can store entries, the most complete log first.
+    /// The voters that can be reached and can lead, the most complete log first.
     var successors: [NodeID] {
         log.peers
             .filter { $0.isVoter && linkedPeers.contains($0.id) && $0.flow == .replicate && !$0.isFull }
-            .filter { health(of: $0.id)?.isStorageImpeded != true }
+            .filter { health(of: $0.id)?.isStorageImpeded != true && !isWitness($0.id) }
             .sorted { ($1.matchIndex, $0.id) < ($0.matchIndex, $1.id) }.map(\.id)
     }
 

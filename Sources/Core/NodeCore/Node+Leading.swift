@@ -48,7 +48,7 @@ extension Node {
     /// Runs after every event; does nothing unless something changed or time has passed.
     mutating func continueLeading() {
         if settings.planted("hasty-configuration") { careForMembers { $0.advance($1, &$2) } }
-        guard leading?.isDue(at: moment.now, every: settings.tick) == true else { return }
+        guard leading?.isDue(at: moment.now, every: settings.tick) == true, !isWitness else { return }
         leading?.continuedAt = moment.now
         careForMembers { $0.advance($1, &$2) }
         let hasOlderNodes = !members(olderThan: HSMCommand.version).isEmpty
@@ -62,6 +62,7 @@ extension Node {
     }
 
     mutating func stepCustody(_ event: KeyCustody.Event) {
+        guard leading != nil, !isWitness else { return }
         var effects: [KeyCustody.Effect] = []
         leading?.custody.step(event, at: moment, knowing: &known, into: &effects)
         for effect in effects {

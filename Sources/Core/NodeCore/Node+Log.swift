@@ -46,6 +46,7 @@ extension Node {
         let term = log.term
         guard leading?.custody.term != term else { return }
         stepDown()
+        handover = nil
         leading = LeaderWork(custody: KeyCustody(term: term, settings: settings, at: moment))
     }
 
@@ -178,7 +179,7 @@ extension Node {
                 isInService ? .info : .warning,
                 "endpoint \(name) is \(word)\(reason.map { ": \($0)" } ?? "")",
                 ["endpoint": "\(name)"])
-        case .topology(.placeNode): routeReports.isStale = true
+        case .topology(.placeNode): followEndpoints()
         case .topology(.declareSite(let site, let isDown)) where outcome == .done:
             notice(
                 isDown ? .warning : .info, "site \(site) was declared \(isDown ? "down" : "up")",

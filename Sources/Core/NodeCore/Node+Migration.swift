@@ -44,8 +44,8 @@ extension Node {
     /// Whether the catalog contains the last entry of the current engine.
     var isFenced: Bool { catalog.counters.controlPlane?.epoch ?? 0 > controlPlane.epoch }
 
-    /// A leader proposes nothing after a migration, unless the catalog rejects it.
-    var mayPropose: Bool { !isFenced && leading?.isMigrating != true }
+    /// A leader proposes nothing after a migration, unless the catalog rejects it. A witness never proposes.
+    var mayPropose: Bool { !isFenced && leading?.isMigrating != true && !isWitness }
 
     /// The reply to a migration that is not to be proposed.
     func obstacle(to wanted: Migration) -> ClientReply? {

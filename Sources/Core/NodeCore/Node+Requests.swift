@@ -31,6 +31,12 @@ extension Node {
         _ request: ClientRequest, _ id: ClientRequestID, _ fresh: Identifier128,
         _ origin: RequestOrigin? = nil
     ) {
+        guard !isWitness || request.accepted(fromWitness: settings.id) != nil else {
+            if id.rawValue & ownRequestBit == 0 {
+                effects.replies.append((id, rejection(ofWitness: settings.id)))
+            }
+            return
+        }
         let request = LocalRequest(
             request: request, origin: origin, freshIdentifier: fresh, askedAt: moment.wallClock,
             arrivedAt: moment.now, leaderlessSince: moment.now)
@@ -57,7 +63,8 @@ extension Node {
 
     var standing: RequestDesk.Standing {
         RequestDesk.Standing(
-            isLeader: isLeader, leader: log.leader, links: linkedPeers, isRemoved: isRemoved,
+            isLeader: isLeader, leader: log.leader, isLedByWitness: log.leader.map(isWitness) == true,
+            links: linkedPeers, isRemoved: isRemoved,
             isStorageImpeded: log.isImpeded, reachableVoters: reachableVoters, voters: voters.count,
             quorum: log.quorum(of: voters.count), outage: log.condition.outage,
             electionDelay: log.electionDelay,
@@ -97,7 +104,21 @@ extension Node {
     mutating func serve(_ forwarded: ForwardedRequest, for peer: NodeID) {
         let ticket = Ticket.remote(peer, life: forwarded.life, sequence: forwarded.sequence)
         guard isLeader, log.configuration.isMember(peer) else { return bounce(ticket) }
-        origins[ticket] = forwarded.origin
+        guard forwarded.request.isRead || !isWitness else { return bounce(ticket) }
+        var forwarded = forwarded
+        if isWitness(peer) {
+            guard let request = forwarded.request.accepted(fromWitness: peer) else {
+                return answer(ticket, rejection(ofWitness: peer))
+            }
+            (forwarded.request, forwarded.origin) = (request, nil)
+        }
+        guard !forwarded.request.isReservedForLeader else {
+            notice(
+                .warning, "node \(peer) forwarded a command that only the leader may issue",
+                ["peer": "\(peer)"])
+            return answer(ticket, .refused(.catalog(.outOfBounds("only the leader issues this command"))))
+        }
+        origins[ticket] = forwarded.origin(vouchedForBy: peer)
         execute(forwarded.request, forwarded.freshIdentifier, forwarded.askedAt, for: ticket)
     }
 

@@ -55,9 +55,9 @@ extension Node {
         handOverIfImpeded()
     }
 
-    /// Lets one after the other of the voters try, and begins again after a while.
+    /// Lets one after the other of the voters try, and begins again after a while. A witness does the same.
     mutating func handOverIfImpeded() {
-        guard log.isImpeded, isLeader, leading != nil, leading?.transfer == nil else { return }
+        guard isLeader, log.isImpeded || isWitness, leading != nil, leading?.transfer == nil else { return }
         if let since = handover?.since, moment.now - since > settings.handoverPeriod { handover = nil }
         let tried = handover?.tried ?? []
         guard let target = successors.first(where: { !tried.contains($0) }) else { return }

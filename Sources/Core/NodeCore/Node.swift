@@ -82,6 +82,8 @@ package struct EndpointCall: Hashable, Sendable {
     package var request: EndpointRequest
     /// How long the caller waits.
     package var deadline: Duration
+    /// The member that sent the request, unless this node did.
+    package var peer: NodeID?
 }
 
 /// The catalog rows that one log entry changed; written with the applied index in one transaction, in order.
@@ -205,8 +207,10 @@ package struct Node: Sendable {
     var monitor = HealthMonitor()
     /// The `storageProblem` that the log engine was last told of.
     var reportedStorageProblem: NodeHealth?
-    /// How far a leader with a full or stalled disk is in finding a successor.
+    /// How far a leader that is a witness, or has a full or stalled disk, is in finding a successor.
     var handover: Handover?
+    /// When an older witness that leads is next asked to transfer leadership.
+    var reclaimDue: Instant?
     /// When this life of the node last heard of a leader that had a majority behind it.
     var leaderSeenAt: Instant?
 
@@ -291,6 +295,7 @@ package struct Node: Sendable {
         ask(.maintain(isRemoved: isRemoved))
         checkTransfer()
         handOverIfImpeded()
+        reclaimLeadership()
         reportControlPlane()
     }
 

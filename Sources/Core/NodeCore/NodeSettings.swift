@@ -21,7 +21,7 @@ package struct NodeSettings: Sendable {
     package var site: String?
     /// The identity that this node gives the cluster if it leads one that has none.
     package var proposedIdentity: TokenOwner?
-    /// A witness votes and may lead, but opens no endpoint.
+    /// What the configuration says. `Node.isWitness` also considers the catalog.
     package var isWitness = false
     /// Whether this node has the passphrase of the software key store.
     package var hasVault = true

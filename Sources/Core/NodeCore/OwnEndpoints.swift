@@ -98,11 +98,11 @@ struct OwnEndpoints: Sendable {
 
     /// The catalog may name other endpoints than before. Returns whether it does, or one of them is opened in another
     /// way.
-    mutating func follow(_ known: inout Knowledge, at now: Instant) -> Bool {
+    mutating func follow(_ known: inout Knowledge, isWitness: Bool, at now: Instant) -> Bool {
         let catalog = known.catalog
         let placement = settings.placement
         let names = Set(settings.endpoints + catalog.definedEndpoints).filter {
-            placement.serves($0, in: catalog)
+            !isWitness && placement.serves($0, in: catalog)
         }
         .sorted()
         var isSame = names == known.endpointNames

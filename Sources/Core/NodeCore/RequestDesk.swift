@@ -36,6 +36,7 @@ struct RequestDesk: Sendable {
         var isLeader: Bool
         /// The leader that it knows; itself when it leads.
         var leader: NodeID?
+        var isLedByWitness = false
         var links: Set<NodeID>
         var isRemoved: Bool
         var isStorageImpeded: Bool
@@ -107,6 +108,12 @@ struct RequestDesk: Sendable {
         } else if standing.isRemoved, !standing.isLeader {
             let isDone = request.request == .removeNode(settings.id)
             effects.append(.answer(id, isDone ? .done : .refused(.nodeRemoved)))
+        } else if standing.isLedByWitness, !request.request.isRead {
+            // It waits for the witness to transfer leadership, which a node without a working disk cannot take.
+            if !standing.isStorageImpeded { requests[id]?.leaderlessSince = standing.now }
+            if standing.isStorageImpeded, standing.now - request.leaderlessSince > settings.leaderPatience {
+                effects.append(.answer(id, .refused(.noLeader)))
+            }
         } else if standing.isLeader {
             give(id, to: settings.id)
             effects.append(.execute(id, request))

@@ -43,11 +43,21 @@ extension OperationRequest {
 
     /// Whether an encoded request continues a stream that needs further requests. Decodes nothing else.
     package static func continuesStream(_ encoded: [UInt8]) -> Bool {
-        // The tag follows the version, the number, the session, the deadline and the output limit.
-        switch encoded.dropFirst(1 + 8 + 8 + 4 + 4).first.flatMap({ Tag(rawValue: $0) }) {
+        switch tag(of: encoded) {
         case .streamUpdate?, .streamUpdateKey?, .streamRest?: true
         default: false
         }
+    }
+
+    /// Whether an encoded request is a login or a logout.
+    package static func changesLogin(_ encoded: [UInt8]) -> Bool {
+        let tag = tag(of: encoded)
+        return tag == .logIn || tag == .logOut
+    }
+
+    /// The tag follows the version, the number, the session, the deadline and the output limit.
+    private static func tag(of encoded: [UInt8]) -> Tag? {
+        encoded.dropFirst(1 + 8 + 8 + 4 + 4).first.flatMap { Tag(rawValue: $0) }
     }
 
     /// Reads a request from an array.

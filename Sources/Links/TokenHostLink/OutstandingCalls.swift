@@ -32,8 +32,8 @@ final class OutstandingCalls {
 
     /// Enters a call and hands its frame to `transmit`, which says whether it was accepted.
     func begin(
-        _ request: EndpointRequest, deadline: Duration, completion: @escaping Completion,
-        transmit: ([UInt8]) -> Bool
+        _ request: EndpointRequest, pinned: [TransportPublicKey]? = nil, deadline: Duration,
+        completion: @escaping Completion, transmit: ([UInt8]) -> Bool
     ) {
         let limit = min(deadline, TokenHostLimits.longestDeadline)
         guard limit > .zero else { return completion(.failure(lateness)) }
@@ -41,7 +41,8 @@ final class OutstandingCalls {
         let id = nextID
         nextID += 1
         let message = TokenHostMessage.request(
-            id: id, request: request, deadlineMilliseconds: UInt64(max(1, limit.wholeMilliseconds)))
+            id: id, request: request, deadlineMilliseconds: UInt64(max(1, limit.wholeMilliseconds)),
+            pinned: pinned)
         guard let frame = TokenHostFrame.encode(message, bound: TokenHostLimits.requestBytes) else {
             let detail = "the request is larger than \(TokenHostLimits.requestBytes) bytes"
             return completion(.failure(EndpointFailure(.invalidRequest, detail: detail)))

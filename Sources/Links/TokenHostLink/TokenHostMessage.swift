@@ -84,8 +84,11 @@ package enum EndpointOutcome: Hashable, Sendable, Codable {
 package enum TokenHostMessage: Hashable, Sendable, Codable {
     /// Either side, first.
     case hello(TokenHostHello)
-    /// The node: do this; the answer is of no use after so many milliseconds.
-    case request(id: UInt64, request: EndpointRequest, deadlineMilliseconds: UInt64)
+    /// The node: do this; the answer is of no use after so many milliseconds. Keys may be wrapped only for `pinned`,
+    /// which older nodes do not send.
+    case request(
+        id: UInt64, request: EndpointRequest, deadlineMilliseconds: UInt64,
+        pinned: [TransportPublicKey]? = nil)
     /// The token host: how request `id` ended.
     case reply(id: UInt64, outcome: EndpointOutcome)
     /// The token host, after its hello and whenever it changes.

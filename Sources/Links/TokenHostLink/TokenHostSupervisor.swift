@@ -158,10 +158,10 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     /// `.deadlineExceeded` after `deadline` (the request may still take effect), with `.tokenHostLost` when
     /// the process ends first or none is there, with `.busy` when too much is outstanding.
     package func call(
-        _ request: EndpointRequest, deadline: Duration,
+        _ request: EndpointRequest, pinned: [TransportPublicKey]? = nil, deadline: Duration,
         completion: @escaping @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
     ) {
-        queue.async { self.send(request, deadline: deadline, completion: completion) }
+        queue.async { self.send(request, pinned: pinned, deadline: deadline, completion: completion) }
     }
 
     /// Ends the supervision; outstanding calls fail. The token host goes on by itself, to be adopted later,
@@ -396,7 +396,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     // MARK: - Calls
 
     private func send(
-        _ request: EndpointRequest, deadline: Duration,
+        _ request: EndpointRequest, pinned: [TransportPublicKey]?, deadline: Duration,
         completion: @escaping @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
     ) {
         guard case .serving(let link) = phase else {
@@ -404,7 +404,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
             if case .failed(let failure)? = published { detail = failure.detail }
             return completion(.failure(EndpointFailure(.tokenHostLost, detail: detail)))
         }
-        calls.begin(request, deadline: deadline, completion: completion) { frame in
+        calls.begin(request, pinned: pinned, deadline: deadline, completion: completion) { frame in
             link.channel.send(frame)
         }
     }

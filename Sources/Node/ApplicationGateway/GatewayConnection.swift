@@ -192,7 +192,9 @@ final class GatewayConnection {
     private func begin(_ call: HostCall, for client: HostClient, origin: String) {
         state.note(call)
         guard let node = state.otherNode(of: call.route) else {
-            if let response = calls.begin(call, for: client, state.directory) { send(response) }
+            if let response = calls.begin(call, for: client, origin: origin, state.directory) {
+                send(response)
+            }
             return
         }
         if state.peers[node] != nil { relayNodes.insert(node) }

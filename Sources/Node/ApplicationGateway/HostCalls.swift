@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import RingLink
 
@@ -39,15 +40,21 @@ final class HostCalls {
         var sent: RingCall?
         /// When to make sure that the token host has taken the request.
         var checkAt: Int64
+        var loginChange: RelayedLogin.Change?
     }
 
     static let checkNanoseconds: Int64 = 5_000_000
 
     private let waitingBytes: Int
+    private let peer: NodeID?
     private var entries: [Entry] = []
     private var unsubmitted: [RingClient] = []
 
-    init(limits: GatewayLimits) { waitingBytes = limits.waitingBytes }
+    /// - Parameter peer: The node that relays the calls; nil for a client's own connection.
+    init(limits: GatewayLimits, peer: NodeID? = nil) {
+        waitingBytes = limits.waitingBytes
+        self.peer = peer
+    }
 
     var count: Int { entries.count }
 
@@ -67,9 +74,14 @@ final class HostCalls {
     func contains(_ number: UInt64) -> Bool { entries.contains { $0.call.number == number } }
 
     /// Starts a call; returns the response if it has failed already.
-    func begin(_ call: HostCall, for client: HostClient, _ directory: PublishedDirectory) -> ApplicationFrame?
+    func begin(_ call: HostCall, for client: HostClient, origin: String, _ directory: PublishedDirectory)
+        -> ApplicationFrame?
     {
         var entry = Entry(call: call, client: client, checkAt: call.startedAt + Self.checkNanoseconds)
+        switch client.judge(call, from: peer, origin: origin, directory) {
+        case .send(let change): entry.loginChange = change
+        case .reject(let reply): return .reply(number: call.number, reply: (try? reply.encode()) ?? [])
+        }
         if let response = send(&entry, directory, at: call.startedAt) { return response }
         guard entry.sent != nil || entries.reduce(0, { $0 + $1.call.request.count }) <= waitingBytes else {
             return .failed(number: call.number, .busy)
@@ -111,7 +123,13 @@ final class HostCalls {
             }
             return nil
         }
-        do throws(RingError) { return .reply(number: number, reply: try sent.take()) } catch {
+        do throws(RingError) {
+            let reply = try sent.take()
+            if let change = entry.loginChange, (try? OperationReply(decoding: reply))?.returnValue == CKR.OK {
+                entry.client.confirm(change, on: entry.call.route.endpoint, from: peer)
+            }
+            return .reply(number: number, reply: reply)
+        } catch {
             return .failed(number: number, ApplicationCallFailure(error) ?? .lost)
         }
     }

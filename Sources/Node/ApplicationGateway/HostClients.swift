@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import RingLink
 
@@ -8,7 +9,9 @@ import RingLink
 /// One client's connections to this node's token hosts. Confined to the gateway's thread.
 final class HostClient {
     let identity: GatewayClient
-    private let origin: String
+    /// That of the first connection or the latest login.
+    private var origin: String
+    private var logins: [String: RelayedLogin] = [:]
     private var rings: [String: StandingRing] = [:]
     private var failovers: [String: UInt64] = [:]
     /// The number of connections and peers through which it is attached.
@@ -38,6 +41,36 @@ final class HostClient {
             client.note(failovers: failovers[endpoint] ?? 0)
         }
         return (client?.health.state == .serving ? client : nil, ring.isConnecting)
+    }
+
+    /// Decides whether a call goes to the token host.
+    /// - Parameter peer: The node that relayed it; nil if the client is connected to this one.
+    func judge(
+        _ call: HostCall, from peer: NodeID?, origin: String, _ directory: PublishedDirectory
+    ) -> RelayedLogin.Verdict {
+        let endpoint = call.route.endpoint
+        let isNode = identity.privilege == .node
+        let isTrusted = peer == nil || !directory.loginRequired || logins[endpoint]?.trusts(peer) == true
+        // A token host rejects what cannot be decoded.
+        guard isNode || !isTrusted || OperationRequest.changesLogin(call.request),
+            directory.sockets[endpoint] != nil, var request = try? OperationRequest(decoding: call.request)
+        else { return .send(nil) }
+        defer { request.wipe() }
+        if isNode {
+            let rejection = OperationReply(
+                number: request.number, returnValue: CKR.FUNCTION_NOT_SUPPORTED, origin: .tokenHost)
+            return request.operation.isUsedByNodes ? .send(nil) : .reject(rejection)
+        }
+        if case .logIn = request.operation {
+            // The audit log names the path of the login.
+            self.origin = origin
+            ring(endpoint, directory).client?.note(origin: origin)
+        }
+        return logins[endpoint, default: RelayedLogin()].judge(request, from: peer)
+    }
+
+    func confirm(_ change: RelayedLogin.Change, on endpoint: String, from peer: NodeID?) {
+        logins[endpoint]?.confirm(change, from: peer)
     }
 
     func note(failovers count: UInt64, from endpoint: String, _ directory: PublishedDirectory) {

@@ -33,10 +33,13 @@ final class PeerRelay {
     /// The interval between status messages on an idle link.
     private static let idleStatusNanoseconds: Int64 = 1_000_000_000
 
+    /// A token host keeps 128 bytes of an origin, which must include the peer.
+    private static let statedOriginBytes = 110
+
     init(node: NodeID, state: GatewayState) {
         self.node = node
         self.state = state
-        incoming = HostCalls(limits: state.settings.limits)
+        incoming = HostCalls(limits: state.settings.limits, peer: node)
     }
 
     /// The peer's token hosts, by route name.
@@ -93,7 +96,7 @@ final class PeerRelay {
             state.note(call)
             var response: ApplicationFrame? = .failed(number: call.number, .busy)
             if let client = client(of: message) {
-                response = incoming.begin(call, for: client, state.directory)
+                response = incoming.begin(call, for: client, origin: origin(of: message), state.directory)
             }
             if let response { send(RelayMessage(response)) }
         case .retain: client(of: message)?.isRetained = true
@@ -113,9 +116,16 @@ final class PeerRelay {
         if clients[identity] == nil,
             clients.count < state.settings.limits.connections || identity.privilege == .node
         {
-            clients[identity] = state.clients.attach(identity, origin: message.origin)
+            clients[identity] = state.clients.attach(identity, origin: origin(of: message))
         }
         return clients[identity]
+    }
+
+    /// Names the peer, which the link has authenticated, after what the peer states.
+    private func origin(of message: RelayMessage) -> String {
+        guard message.client?.privilege != .node else { return "node \(node)" }
+        let stated = String(decoding: message.origin.utf8.prefix(Self.statedOriginBytes), as: UTF8.self)
+        return "\(stated), via node \(node)"
     }
 
     private func finish(_ number: UInt64, _ response: (UInt64) -> ApplicationFrame) {

@@ -242,6 +242,10 @@ package final class Coordinator: Sendable {
                         await withCheckedContinuation { done in bridge.synchronize { _ in done.resume() } }
                     }
                 }
+                let (trail, terms) = (node.catalog.audit, ClusterAccess.EventTerms(node))
+                auditWriter.begin { await access.streamAudit(trail) }
+                auditSender.begin { await access.submitEvents(terms) }
+                guard !node.isWitness else { return }
                 activity.flush(node)
                 ownRings.keep(node.endpointNames)
                 if node.isLeader, node.catalog.runningCampaign != nil {
@@ -249,9 +253,6 @@ package final class Coordinator: Sendable {
                 }
                 if node.hasToReseal { resealings.begin { await keys.advanceResealing() } }
                 signer.consider(node) { await access.signAudit() }
-                let (trail, terms) = (node.catalog.audit, ClusterAccess.EventTerms(node))
-                auditWriter.begin { await access.streamAudit(trail) }
-                auditSender.begin { await access.submitEvents(terms) }
                 access.loop.components.prune(node.catalog.access.rules.ceremonies ?? [])
                 firstAdministrator.consider(node) { command in
                     await (try? access.change(command, Identifier128.fresh())) != nil

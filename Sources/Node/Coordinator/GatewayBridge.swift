@@ -90,7 +90,7 @@ final class GatewayBridge: GatewayCluster {
 
 extension GatewaySettings {
     init(_ configuration: NodeConfiguration) {
-        let listener = configuration.applicationListener
+        let listener = configuration.isWitness ? nil : configuration.applicationListener
         self.init(
             host: listener?.host, port: UInt16(clamping: listener?.port ?? 0),
             identity: configuration.identity,

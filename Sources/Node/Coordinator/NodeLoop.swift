@@ -49,6 +49,8 @@ final class NodeLoop: @unchecked Sendable {
     private var unflushed: [NodeID]?
     /// How many requests of clients are under way. Read from other threads.
     let requestsUnderWay = Atomic(0)
+    /// `Node.isWitness` as of the last tick. Read from other threads.
+    let isWitness = Atomic(false)
     private var roleObserver: (@Sendable (RoleSummary) -> Void)?
     /// Why this node has stopped taking part, or nil.
     private(set) var haltReason: String?
@@ -86,6 +88,7 @@ final class NodeLoop: @unchecked Sendable {
         access.publish(node.catalog)
         self.queue = queue
         self.logger = logger
+        isWitness.store(node.isWitness, ordering: .relaxed)
     }
 
     // MARK: Life
@@ -93,6 +96,9 @@ final class NodeLoop: @unchecked Sendable {
     func start(_ outside: Outside, onRole: @escaping @Sendable (RoleSummary) -> Void) {
         dispatchPrecondition(condition: .onQueue(queue))
         self.outside = outside
+        if node.settings.isWitness {
+            outside.gateway.rejectApplications("node \(node.settings.id) is a witness; use another node")
+        }
         applyRevocations()
         publishCondition()
         roleObserver = onRole
@@ -106,6 +112,7 @@ final class NodeLoop: @unchecked Sendable {
             guard let self else { return }
             ticks += 1
             take(.tick)
+            isWitness.store(node.isWitness, ordering: .relaxed)
             if node.lineage != toldLineage, let transport = self.outside?.transport {
                 updatePeers(of: transport)
             }
@@ -173,9 +180,9 @@ final class NodeLoop: @unchecked Sendable {
             take(.linkChanged(peer, isUp: false))
         case .frame(let frame, let peer) where frame.kind == RelayMessage.kind:
             // A removed node keeps its link, so that it can learn of its removal, but may not use keys.
-            if node.log.configuration.isMember(peer) { outside?.gateway.receive(frame.payload, from: peer) }
+            if node.sharesSecrets(with: peer) { outside?.gateway.receive(frame.payload, from: peer) }
         case .frame(let frame, let peer) where frame.kind == ComponentStore.frameKind:
-            if node.log.configuration.isMember(peer), let held = ComponentStore.Held(payload: frame.payload) {
+            if node.sharesSecrets(with: peer), let held = ComponentStore.Held(payload: frame.payload) {
                 components.add(held)
             }
         case .frame(let frame, let peer): take(frame, from: peer)
@@ -273,7 +280,7 @@ final class NodeLoop: @unchecked Sendable {
         if let snapshot = effects.installSnapshot { outside.writer.install(snapshot) }
         // Before calls are made: an endpoint may just have come.
         if effects.endpointsChanged { outside.hosts.follow(node.servedEndpoints) }
-        for call in effects.calls { make(call, of: outside.hosts) }
+        for call in effects.calls { make(call) }
         for (id, reply) in effects.replies { waiting.removeValue(forKey: id)?.reply(reply) }
         for (id, result) in effects.callResults { routedCalls.removeValue(forKey: id)?(result) }
         for notice in effects.notices { log(notice) }
@@ -286,10 +293,10 @@ final class NodeLoop: @unchecked Sendable {
         outside?.gateway.update(revoked: access.revoked)
     }
 
-    /// Copies key components into the memory of other members; nil means all of them.
+    /// Copies key components into the memory of other members, except witnesses; nil means all of them.
     func share(_ held: [ComponentStore.Held], with peers: [NodeID]? = nil) {
         for peer in node.log.configuration.members
-        where peer != node.settings.id && peers?.contains(peer) != false {
+        where peer != node.settings.id && peers?.contains(peer) != false && node.mayHoldComponents(peer) {
             for one in held {
                 _ = outside?.transport.send(
                     Frame(kind: ComponentStore.frameKind, payload: one.payload), to: peer)
@@ -350,15 +357,16 @@ final class NodeLoop: @unchecked Sendable {
         for peer in peers { transport?.flush(peer) }
     }
 
-    private func make(_ call: EndpointCall, of hosts: EndpointHosts) {
-        hosts.call(call.endpoint, call.request, deadline: call.deadline) { result in
+    private func make(_ call: EndpointCall) {
+        self.call(call.endpoint, call.request, for: call.peer, deadline: call.deadline) { result in
             self.queue.async { self.take(.answered(call.id, result)) }
         }
     }
 
-    /// Asks this node's token host of an endpoint; `completion` runs exactly once, on some queue.
-    func call(
-        _ endpoint: EndpointName, _ request: EndpointRequest, deadline: Duration,
+    /// The last step of `call`.
+    func callHost(
+        _ endpoint: EndpointName, _ request: EndpointRequest, pinned: [TransportPublicKey],
+        deadline: Duration,
         completion: @escaping @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
     ) {
         dispatchPrecondition(condition: .onQueue(queue))
@@ -366,7 +374,7 @@ final class NodeLoop: @unchecked Sendable {
             let failure = EndpointFailure(.tokenHostLost, detail: "this node has halted")
             return queue.async { completion(.failure(failure)) }
         }
-        outside.hosts.call(endpoint, request, deadline: deadline, completion: completion)
+        outside.hosts.call(endpoint, request, pinned: pinned, deadline: deadline, completion: completion)
     }
 
     /// Calls an endpoint through the token host of `via`, or over the best route when that is nil. The vault is always

@@ -56,7 +56,7 @@ struct Routes: Sendable {
             let info = operation.info
             return Route(
                 method: info.method == .get ? .get : .post, path: info.path, permission: info.permission,
-                handler: custom[info.id] ?? defaultHandler(of: operation))
+                handler: excludingWitness(custom[info.id] ?? defaultHandler(of: operation), of: info))
         }
         let console: [(String, Handler)] = [
             ("/", consoleRedirection), ("/console", consoleFile), ("/console/nodes", consoleNodes),

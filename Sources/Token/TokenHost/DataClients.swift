@@ -233,10 +233,13 @@ final class DataClient: Sendable {
     func caller(among nodes: Monitor<[UInt64: Int32]>) -> ApplicationCaller {
         let isRemote = nodes.look { $0.values.contains(peer.process) }
         // Without the process ID and the port, so that repeated events can be aggregated.
-        let address = notes.origin.split(separator: " ").last.map {
+        var parts = notes.origin.split(separator: ",")
+        let relay = parts.last?.hasPrefix(" via node ") == true ? String(parts.removeLast()) : ""
+        let address = parts.last?.split(separator: " ").last.map {
             $0[..<($0.lastIndex(of: ":") ?? $0.endIndex)]
         }
-        let source = isRemote ? "\(account(among: nodes)) at \(address ?? "")" : "local user \(peer.user)"
+        let source =
+            isRemote ? "\(account(among: nodes)) at \(address ?? "")\(relay)" : "local user \(peer.user)"
         return ApplicationCaller(user: user, partition: partition, source: source)
     }
 

@@ -195,7 +195,11 @@ package final class TokenHostServer {
             var vitals = vitals()
             vitals.activity = dataPath.takeActivity()
             _ = connection.send(.pong(sequence: sequence, vitals: vitals))
-        case .request(let id, let request, let deadline) where connection.isGreeted:
+        case .request(let id, let request, let deadline, let pinned) where connection.isGreeted:
+            if let failure = request.rejection(unlessPinned: pinned) {
+                log.line("rejected a request: \(failure.detail)")
+                return answer(connection, id, .failure(failure))
+            }
             accept(request, id: id, deadlineMilliseconds: deadline, connection)
         case .objectsDone(let id, let outcome) where connection.isGreeted:
             desk.settle(id, outcome)

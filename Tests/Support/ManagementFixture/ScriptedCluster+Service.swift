@@ -4,6 +4,8 @@ import ClusterModel
 import ManagementModel
 
 extension ScriptedCluster {
+    package nonisolated var isWitness: Bool { false }
+
     package nonisolated var service: ClusterService {
         var service = ClusterService(node: self, access: self)
         service.handle(API.listNodes) { [self] _ in await nodes() }
@@ -18,6 +20,8 @@ extension ScriptedCluster {
         }
         service.handle(API.promoteNode) { [self] in try await promoteNode($0.parameters, requestID: $0.id) }
         service.handle(API.removeNode) { [self] in try await removeNode($0.parameters, requestID: $0.id) }
+        service.handle(API.convertWitness) { [self] in try await promoteNode($0.parameters, requestID: $0.id)
+        }
         service.handle(API.transferLeadership) { [self] in
             try await transferLeadership($0.body, requestID: $0.id)
         }

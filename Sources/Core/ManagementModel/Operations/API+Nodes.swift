@@ -7,7 +7,7 @@ extension API {
         "Nodes",
         [
             listNodes, addNode, listSites, declareSiteDown, declareSiteUp, getBackup, promoteNode, removeNode,
-            transferLeadership, migrateControlPlane,
+            convertWitness, transferLeadership, migrateControlPlane,
         ])
 
     package static let listNodes = ManagementOperation<Void, NoBody, [NodeStatus]>(
@@ -47,6 +47,13 @@ extension API {
     package static let removeNode = ManagementOperation<NodeID, NoBody, [NodeStatus]>(
         "removeNode", .post, "/v1/nodes/{id}/remove", .node, for: .administrator, "Remove a node",
         errors: [.nodeUnknown, .membershipConflict])
+
+    package static let convertWitness = ManagementOperation<NodeID, NoBody, [NodeStatus]>(
+        "convertWitness", .post, "/v1/nodes/{id}/convert", .node, for: .administrator,
+        "Convert a witness to a full member",
+        description:
+            "The node must be running without `witness: true`. Needs the same approval as adding a node.",
+        errors: [.nodeUnknown, .membershipConflict, .approvalNeeded])
 
     package static let transferLeadership = ManagementOperation<Void, TransferLeadership, [NodeStatus]>(
         "transferLeadership", .post, "/v1/nodes/transfer-leadership", .none, for: .administrator,

@@ -23,7 +23,7 @@ extension Node {
     }
 
     private mutating func startAttempt(of id: CallID) {
-        guard var call = routed.calls[id], moment.now < call.deadline else { return }
+        guard var call = routed.calls[id], moment.now < call.deadline, !isWitness else { return }
         // A deposed leader starts nothing new.
         if case .leader = call.caller, !call.tried.isEmpty, leading?.errands[id] == nil { return }
         let routes = known.routes(to: call.endpoint, serialNumber: call.serialNumber, from: settings)
@@ -39,8 +39,10 @@ extension Node {
             call: id, node: route.node, heardAt: moment.now,
             hedgeAt: call.request.mayHaveEffect ? nil : moment.now + left / 2)
         guard let report = routeReports.received[route.node] else {
-            return effects.calls.append(
-                EndpointCall(id: attempt, endpoint: call.endpoint, request: call.request, deadline: left))
+            var local = EndpointCall(
+                id: attempt, endpoint: call.endpoint, request: call.request, deadline: left)
+            if case .peer(let peer, _, _) = call.caller { local.peer = peer }
+            return effects.calls.append(local)
         }
         let request = RelayRequest(
             incarnation: life, sequence: attempt.rawValue, receiver: report.incarnation,
@@ -130,6 +132,10 @@ extension Node {
     }
 
     private func noRoute(to name: EndpointName) -> EndpointFailure {
+        if isWitness {
+            return EndpointFailure(
+                .tokenHostLost, detail: "node \(settings.id) is a witness; use another node")
+        }
         if name == .vault {
             return EndpointFailure(
                 .pinUnavailable,

@@ -10,7 +10,8 @@ extension Node {
         else { return }
         let caller = RoutedCalls.Caller.peer(
             peer, incarnation: request.incarnation, sequence: request.sequence)
-        guard topologyMembers.contains(peer), !isFormer(peer), !isRemoved, request.request.isRelayable,
+        guard topologyMembers.contains(peer), !isFormer(peer), !isRemoved, !isWitness, !isWitness(peer),
+            request.request.isRelayable,
             routed.calls.count < settings.pendingRequests,
             request.serialNumber == known.reachableToken(at: request.endpoint)?.serialNumber
         else { return respond(.declined, to: caller) }

@@ -54,7 +54,8 @@ extension Node {
         routeReports.isStale = false
         refreshTopology()
         let before = allEndpointNames.map { ($0, isReachable($0)) }
-        let reports = topologyMembers.filter(linkedPeers.contains).compactMap { routeReports.received[$0] }
+        let reports = topologyMembers.filter { linkedPeers.contains($0) && !isWitness($0) }
+            .compactMap { routeReports.received[$0] }
         let nearestFirst =
             reports.filter { $0.placement.site == settings.site }
             + reports.filter { $0.placement.site != settings.site }
@@ -67,7 +68,7 @@ extension Node {
                 }
             }
         }
-        let offers = allEndpointNames.compactMap { offer(of: $0) }
+        let offers = isWitness ? [] : allEndpointNames.compactMap { offer(of: $0) }
         if offers != routeReports.offers { routeReports.due = nil }
         routeReports.offers = offers
         for (name, wasReachable) in before where wasReachable != isReachable(name) {
@@ -93,7 +94,8 @@ extension Node {
         routeReports.due = moment.now + settings.routeReportPeriod
         let report = RouteReport(
             incarnation: life, sequence: routeReports.sequences.next(), placement: settings.placement,
-            offers: routeReports.offers, hasVault: settings.hasVault, health: routeReports.health?.rawValue,
+            offers: routeReports.offers, hasVault: settings.hasVault && !isWitness,
+            health: routeReports.health?.rawValue,
             appliedIndex: appliedIndex.rawValue)
         for peer in topologyMembers where linkedPeers.contains(peer) {
             effects.send.append(PeerEnvelope(to: peer, message: .routes(report)))

@@ -9,9 +9,6 @@ extension Node {
     /// The site that a node's configuration names.
     package func site(of node: NodeID) -> String? { placement(of: node)?.site }
 
-    /// Whether a node is configured to vote only.
-    package func isWitness(_ node: NodeID) -> Bool { placement(of: node)?.isWitness == true }
-
     /// Where an HSM is: as configured, otherwise the site that all its nodes have in common.
     package func site(ofEndpoint name: EndpointName) -> String? { known.endpointSites[name] }
 
@@ -47,7 +44,14 @@ extension Node {
         currentPlacement(of: node) ?? catalog.topology[node] ?? routeReports.lastPlacements[node]
     }
 
+    /// A witness remains one, whatever it reports, until an administrator converts it.
     private func currentPlacement(of node: NodeID) -> NodePlacement? {
+        var placement = reportedPlacement(of: node)
+        if isRecordedWitness(node) { placement?.isWitness = true }
+        return placement
+    }
+
+    func reportedPlacement(of node: NodeID) -> NodePlacement? {
         node == settings.id ? settings.placement : routeReports.received[node]?.placement
     }
 

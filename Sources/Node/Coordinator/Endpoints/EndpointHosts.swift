@@ -98,7 +98,7 @@ final class EndpointHosts: @unchecked Sendable {
     }
 
     private func beginVault() {
-        guard let passphrase = configuration.softwareStore else {
+        guard let passphrase = configuration.softwareStore, !configuration.isWitness else {
             return StateDirectory.endStrayVault(in: configuration.stateDirectory)
         }
         do {
@@ -130,8 +130,10 @@ final class EndpointHosts: @unchecked Sendable {
     }
 
     /// Passes a call on; `completion` runs exactly once, on some queue.
+    /// - Parameter pinned: The public keys for which keys may be wrapped.
     func call(
-        _ endpoint: EndpointName, _ request: EndpointRequest, deadline: Duration,
+        _ endpoint: EndpointName, _ request: EndpointRequest, pinned: [TransportPublicKey],
+        deadline: Duration,
         completion: @escaping @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
     ) {
         dispatchPrecondition(condition: .onQueue(queue))
@@ -144,7 +146,7 @@ final class EndpointHosts: @unchecked Sendable {
                         + "store: set softwareStore in its configuration")
                 return queue.async { completion(.failure(failure)) }
             }
-            return vault.call(request, deadline: deadline, completion: completion)
+            return vault.call(request, pinned: pinned, deadline: deadline, completion: completion)
         }
         guard let host = hosts[endpoint] else {
             let failure = EndpointFailure(.tokenHostLost, detail: "this node does not serve \(endpoint) now")
@@ -160,7 +162,7 @@ final class EndpointHosts: @unchecked Sendable {
                 detail: "restarting the token host of \(endpoint) to reload the PIN")
             return queue.async { completion(.failure(failure)) }
         }
-        host.supervisor.call(request, deadline: deadline, completion: completion)
+        host.supervisor.call(request, pinned: pinned, deadline: deadline, completion: completion)
     }
 
     /// Told again and again of which endpoints the cluster knows a rejected PIN.

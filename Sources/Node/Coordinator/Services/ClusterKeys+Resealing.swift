@@ -22,15 +22,14 @@ extension Node {
 
     /// Whether a change of the passphrase waits for this node.
     var hasToReseal: Bool {
-        guard !settings.isWitness, let resealing = catalog.softwareKeyStore?.resealing else { return false }
+        guard !isWitness, let resealing = catalog.softwareKeyStore?.resealing else { return false }
         return !resealing.confirmedBy.contains(settings.id) || maySealAnew(resealing)
     }
 
     /// Whether this node is to seal the keys anew: it leads, can open what it seals, and so can everybody else who has
     /// to.
     fileprivate func maySealAnew(_ resealing: Resealing) -> Bool {
-        // A witness has no vault, so its followers step in; the catalog accepts the first result.
-        (isLeader || log.leader.map(isWitness) == true) && resealing.confirmedBy.contains(settings.id)
+        isLeader && resealing.confirmedBy.contains(settings.id)
             && (resealing.isForced || Set(passphraseHolders).isSubset(of: resealing.confirmedBy))
     }
 }

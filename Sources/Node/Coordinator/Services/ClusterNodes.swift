@@ -26,6 +26,7 @@ struct ClusterNodes: LocalNode, ServicePart {
         }
         service.handle(API.promoteNode) { try await promoteNode($0.parameters, requestID: $0.id) }
         service.handle(API.removeNode) { try await removeNode($0.parameters, requestID: $0.id) }
+        service.handle(API.convertWitness) { try await convertWitness($0.parameters, requestID: $0.id) }
         service.handle(API.transferLeadership) { try await transferLeadership($0.body, requestID: $0.id) }
         service.handle(API.migrateControlPlane) { try await migrate($0.body, requestID: $0.id) }
     }
@@ -82,7 +83,7 @@ struct ClusterNodes: LocalNode, ServicePart {
         return await report().sites
     }
 
-    private func changed(
+    func changed(
         by request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> [NodeStatus] {
         _ = try await ask(request, requestID: requestID)

@@ -39,6 +39,12 @@ extension StatusReport {
         var warnings = catalog.topology.downSites.map {
             "site \($0) is declared down, so new keys need no replica there; when it is back, run 'hsmcluster sites up \($0)'"
         }
+        for id in node.log.configuration.members
+        where node.isWitness(id) && node.placementAsFullMember(of: id) != nil {
+            warnings.append(
+                "node \(id) remains a witness although its node.yaml no longer says so: restore "
+                    + "'witness: true', or run 'hsmcluster nodes convert \(id)'")
+        }
         guard sites.count > 1 else { return warnings }
         for name in catalog.presentEndpoints where node.site(ofEndpoint: name) == nil {
             warnings.append(

@@ -40,6 +40,7 @@ extension Routes {
         let nodes = try? await read(through: statusGate) {
             try await service.call(API.listNodes)
         }
-        return (nodes ?? []).compactMap(\.api).filter(ConsoleHeaders.isOrigin)
+        // The console would send a witness the user's token.
+        return (nodes ?? []).filter { $0.witness != true }.compactMap(\.api).filter(ConsoleHeaders.isOrigin)
     }
 }

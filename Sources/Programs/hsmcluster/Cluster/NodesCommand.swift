@@ -9,7 +9,7 @@ import ManagementModel
 struct Nodes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List, add and remove nodes, and transfer leadership.",
-        subcommands: [List.self, Add.self, Promote.self, Remove.self, TransferLeadership.self],
+        subcommands: [List.self, Add.self, Promote.self, Convert.self, Remove.self, TransferLeadership.self],
         defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
@@ -109,6 +109,30 @@ struct Nodes: AsyncParsableCommand {
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
                 Nodes.show(try await client.call(API.promoteNode, NodeID(node), requestID: id), options)
+            }
+        }
+    }
+
+    struct Convert: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Convert a witness to a full member, which has access to the keys.",
+            discussion: """
+                First remove 'witness: true' from the node's configuration and restart it.
+
+                Example:
+                  hsmcluster nodes convert 3
+                """)
+
+        @Argument(help: "The witness's number.")
+        var node: UInt64
+
+        @OptionGroup var request: RequestOptions
+        @OptionGroup var options: GlobalOptions
+
+        func run() async throws {
+            let id = request.idOrNew
+            try await options.perform { client throws(ManagementClientError) in
+                Nodes.show(try await client.call(API.convertWitness, NodeID(node), requestID: id), options)
             }
         }
     }

@@ -15,8 +15,7 @@ extension TestCluster {
     ) throws -> TestCluster {
         let cluster = ready { settings in
             settings.site = sites[settings.id.rawValue]
-            settings.isWitness = !serving.joined().contains(settings.id.rawValue)
-            if settings.isWitness { settings.endpoints = [] }
+            if !serving.joined().contains(settings.id.rawValue) { settings.endpoints = [] }
             for (name, nodes) in zip(endpointNames, serving) {
                 settings.endpointNodes[name] = nodes.map { NodeID($0) }
             }
@@ -135,7 +134,7 @@ extension TestCluster {
             ])
     }
 
-    @Test func aStartingWitnessKnowsMechanismsAndTopologyFromItsCatalog() throws {
+    @Test func aStartingNodeWithoutHSMsKnowsMechanismsAndTopologyFromItsCatalog() throws {
         let cluster = try TestCluster.placed([[1], [1], [2]], sites: [1: "east", 2: "west"])
         var token = try #require(cluster.member(1).localEndpoints[names[0]]?.token)
         token.mechanismDetails = [
@@ -145,9 +144,9 @@ extension TestCluster {
         cluster.run(milliseconds: 1_000)
         for id in cluster.nodes.keys { cluster.crash(id) }
         cluster.restart(NodeID(3))
-        let witness = try cluster.member(3)
-        #expect(witness.mechanisms(of: names[0]) == token.mechanismDetails)
-        #expect(witness.site(of: NodeID(2)) == "west" && witness.nodes(serving: names[2]) == [NodeID(2)])
-        #expect(witness.servedEndpoints.isEmpty && !witness.isReachable(names[0]))
+        let node = try cluster.member(3)
+        #expect(node.mechanisms(of: names[0]) == token.mechanismDetails)
+        #expect(node.site(of: NodeID(2)) == "west" && node.nodes(serving: names[2]) == [NodeID(2)])
+        #expect(node.servedEndpoints.isEmpty && !node.isReachable(names[0]))
     }
 }

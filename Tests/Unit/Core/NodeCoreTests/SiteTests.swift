@@ -3,7 +3,7 @@ import KeyCatalog
 import NodeCore
 import Testing
 
-// Site east has hsm-a and hsm-b, site west has hsm-c, and a witness leads.
+// Site east has hsm-a and hsm-b, site west has hsm-c, and a node without HSMs leads.
 
 @Suite struct SiteTests {
     private let names = TestCluster.endpointNames

@@ -1,0 +1,60 @@
+import ClusterModel
+import KeyCatalog
+
+// What another member may ask of this node's token hosts. An endpoint request names objects by CKA_ID and involves no
+// application login, so without these rules a member could use any key, or copy a key to an object that reveals it.
+
+extension Catalog {
+    /// Why this node does not execute a request for a peer; nil if it does.
+    /// - Parameter isCurrent: False if the catalog may lack recent keys, which must still be replicated.
+    package func objection(toRelayed request: EndpointRequest, isCurrent: Bool) -> String? {
+        switch request {
+        case .asOwner(_, let request): objection(toRelayed: request, isCurrent: isCurrent)
+        case .signObject(let object, _):
+            auditKey?.generated?.identity.bytes == object.identity ? nil : "the key is not the audit key"
+        case .diversify(let identity, _, _, _), .computeForCard(.derived(let identity, _, _, _), _):
+            owner(ofReplica: identity)?.master != nil ? nil : "the key is not a master key"
+        case .computeForCard(.kept(let identity, _), _):
+            owner(ofReplica: identity)?.isFactoryKey == true ? nil : "the key is not a factory key"
+        case .importKey(let replica, _), .promote(let replica, _, _, _):
+            objection(toCreating: replica, isCurrent: isCurrent)
+        case .adoptKey(let key, let original):
+            objection(toCopying: original, to: .master(key), isCurrent: isCurrent)
+        case .hsm(.adoptObject(let key, let original)):
+            objection(toCopying: original, to: .application(key), isCurrent: isCurrent)
+        case .packageObject: "an application's object is wrapped only for its own node"
+        case .inspect, .logIn, .forgetRejectedPIN, .scan, .generate, .transportKey, .exportKey, .verify,
+            .restrict, .destroy, .removeDuplicates, .combine, .vault, .computeForCard(.factory, _), .examine,
+            .importWrapped, .packageForgotten, .claim, .hsm:
+            nil
+        }
+    }
+
+    private func owner(ofReplica identity: [UInt8]) -> ManagedKey? {
+        KeyIdentity(bytes: identity).flatMap { keys[$0.operation] }
+    }
+
+    private func objection(toCreating replica: ReplicaSpecification, isCurrent: Bool) -> String? {
+        guard let key = owner(ofReplica: replica.identity) else {
+            return isCurrent ? "the catalog has no key with this CKA_ID" : nil
+        }
+        let matches =
+            switch (replica, key.kind) {
+            case (.master(let asked), .master(_, let algorithm, _)): asked.algorithm == algorithm
+            case (.application(let asked), .application(let recorded)):
+                asked.key.kind == recorded.kind && asked.key.secretBytes == recorded.forReplicas.secretBytes
+            default: false
+            }
+        return matches ? nil : "the catalog records another type of key under this CKA_ID"
+    }
+
+    private func objection(
+        toCopying original: ForeignKey, to replica: ReplicaSpecification, isCurrent: Bool
+    ) -> String? {
+        guard
+            owner(ofReplica: original.identity) == nil
+                || owner(ofReplica: replica.identity)?.adopted?.object == original
+        else { return "the original is a key of this cluster, and the catalog records no such adoption" }
+        return objection(toCreating: replica, isCurrent: isCurrent)
+    }
+}

@@ -1,0 +1,74 @@
+import ClusterModel
+import Dispatch
+import KeyCatalog
+import Logging
+import NodeCore
+
+// Every request to a token host's socket passes through here, and is judged by this node's catalog. The sender may be
+// ahead of that catalog, so the leader is consulted before a request is rejected.
+
+extension NodeLoop {
+    typealias CallCompletion = @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
+
+    private static let confirmationMilliseconds: Int64 = 1_500
+
+    /// Calls this node's token host of an endpoint; `completion` runs exactly once, on some queue.
+    /// - Parameter peer: The member that sent the request, unless this node did.
+    func call(
+        _ endpoint: EndpointName, _ request: EndpointRequest, for peer: NodeID? = nil, deadline: Duration,
+        completion: @escaping CallCompletion
+    ) {
+        dispatchPrecondition(condition: .onQueue(queue))
+        let pinned = request.destinations.isEmpty ? [] : catalog.pinnedDestinations
+        let isPinned = request.destination(notIn: pinned) == nil
+        if isPinned,
+            peer == nil || catalog.objection(toRelayed: request, isCurrent: health == .healthy) == nil
+        {
+            return callHost(endpoint, request, pinned: pinned, deadline: deadline, completion: completion)
+        }
+        let end = Clock.moment.now + deadline
+        let patience = min(Self.confirmationMilliseconds, deadline.wholeMilliseconds / 2)
+        // Not at once, because the effects of a step may still be in progress.
+        queue.async { [self] in
+            // If this node's disk is full, the leader responds with its own catalog.
+            let id = ask(isPinned ? .confirmRead : .readCatalog, fresh: .fresh()) { [self] reply in
+                queue.async { [self] in
+                    resume(endpoint, request, for: peer, after: reply, until: end, completion)
+                }
+            }
+            queue.asyncAfter(deadline: .now() + .milliseconds(Int(patience))) { [self] in cancel(id) }
+        }
+    }
+
+    private func resume(
+        _ endpoint: EndpointName, _ request: EndpointRequest, for peer: NodeID?, after reply: ClientReply,
+        until end: Instant, _ completion: @escaping CallCompletion
+    ) {
+        let node = snapshot
+        var (pinned, isCurrent) = (node.catalog.pinnedDestinations, false)
+        switch reply {
+        case .committed(let index): isCurrent = index <= node.appliedIndex
+        case .catalog(let view) where view.appliedIndex <= node.appliedIndex: isCurrent = true
+        case .catalog(let view) where node.log.leader.map(node.isWitness) == false:
+            pinned = view.pinnedDestinations
+        default: break
+        }
+        // This kind of failure lets the sender try another node.
+        let outdated = EndpointFailure(
+            .tokenHostLost,
+            detail: "\(request.name): the catalog of node \(node.settings.id) is not up to date")
+        if let peer, let objection = node.catalog.objection(toRelayed: request, isCurrent: isCurrent) {
+            let detail = "\(request.name): \(objection)"
+            logger.warning("rejected a request of node \(peer): \(detail)", metadata: ["peer": "\(peer)"])
+            return completion(
+                .failure(isCurrent ? EndpointFailure(.invalidRequest, detail: detail) : outdated))
+        }
+        if let foreign = request.destination(notIn: pinned) {
+            logger.warning(
+                "node \(peer ?? node.settings.id) asked to wrap a key for \(foreign.fingerprint), which is not pinned",
+                metadata: ["endpoint": "\(endpoint)"])
+            guard isCurrent else { return completion(.failure(outdated)) }
+        }
+        callHost(endpoint, request, pinned: pinned, deadline: end - Clock.moment.now, completion: completion)
+    }
+}

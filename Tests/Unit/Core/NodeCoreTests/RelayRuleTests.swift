@@ -1,0 +1,70 @@
+import ClusterModel
+import KeyCatalog
+import Testing
+
+@testable import NodeCore
+
+// What a member can have another node's token hosts do, and what is recorded of its requests.
+
+@Suite struct RelayRuleTests {
+    private let names = TestCluster.endpointNames
+
+    @Test func aRemovedEndpointIsNoDestination() throws {
+        let cluster = TestCluster.ready()
+        func pinned() throws -> [String] {
+            try cluster.member(1).catalog.pinnedDestinations.map {
+                String(decoding: $0.modulus, as: UTF8.self)
+            }.sorted()
+        }
+        for request in [ClientRequest.drainEndpoint(names[1]), .removeEndpoint(names[2], isForced: true)] {
+            #expect(try pinned() == ["hsm-a", "hsm-b", "hsm-c"])
+            #expect(cluster.reply(cluster.ask(request, of: NodeID(1)), of: NodeID(1)) == .done)
+        }
+        cluster.run(milliseconds: 500)
+        #expect(try pinned() == ["hsm-a", "hsm-b"])
+    }
+
+    @Test func aPeerUsesAndCopiesKeysOnlyAsTheCatalogRecordsThem() throws {
+        let cluster = TestCluster.ready()
+        let key = try cluster.keyGenerated(1)
+        cluster.run(milliseconds: 500)
+        let catalog = try cluster.member(1).catalog
+        let identity = try #require(key.generated?.identity)
+        let blob = WrappedKey(encryptedWrappingKey: [1], encryptedKey: [2], usesSHA256: false)
+        let genuine = KeySpecification(
+            identity: identity.bytes, label: key.label, algorithm: .aes256, usage: .derive,
+            isExtractable: true)
+        var (unknown, shorter) = (genuine, genuine)
+        unknown.identity =
+            KeyIdentity(operation: .init(high: 4, low: 4), term: identity.term, attempt: 1).bytes
+        shorter.algorithm = .aes128
+        let object = ObjectSpecification(
+            identity: identity.bytes, label: key.label, key: .storageKey, isExtractable: true)
+        func allows(_ request: EndpointRequest, isCurrent: Bool = true) -> Bool {
+            catalog.objection(toRelayed: request, isCurrent: isCurrent) == nil
+        }
+        #expect(allows(.importKey(.master(genuine), blob)))
+        #expect(allows(.adoptKey(genuine, from: ForeignKey(label: "other", identity: [9]))))
+        #expect(allows(.importKey(.master(unknown), blob), isCurrent: false))
+        let forbidden: [EndpointRequest] = [
+            .importKey(.master(unknown), blob), .importKey(.master(shorter), blob),
+            .importKey(.application(object), blob), .signObject(object, message: [1]),
+            .adoptKey(genuine, from: ForeignKey(label: key.label, identity: identity.bytes)),
+            .computeForCard(.kept(identity: identity.bytes, .tripleDES), .decrypt([0])),
+            .computeForCard(.kept(identity: unknown.identity, .tripleDES), .decrypt([0])),
+        ]
+        for request in forbidden { #expect(!allows(request), "\(request)") }
+    }
+
+    @Test func theOriginOfAForwardedRequestNamesTheNode() {
+        var stated = RequestOrigin(actor: "anna", roles: [])
+        stated.source = String(repeating: "x", count: 500)
+        var forwarded = ForwardedRequest(
+            life: 1, sequence: 1, request: .enableEndpoint(names[0]), freshIdentifier: .init(high: 1, low: 1),
+            askedAt: 0, origin: stated)
+        let source = forwarded.origin(vouchedForBy: NodeID(2))?.source
+        #expect(AuditRecord.subjects("hsm-a", source: source)[0].hasSuffix("x via node 2"))
+        forwarded.origin = nil
+        #expect(forwarded.origin(vouchedForBy: NodeID(2))?.actor == "node 2")
+    }
+}

@@ -42,7 +42,7 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     case `import`
     /// Making, activating and removing key stores, and the numbering of labels.
     case keyStores = "key-stores"
-    /// Taking an endpoint out of the cluster.
+    /// Taking an endpoint or a node out of the cluster.
     case endpointRemoval = "endpoint-removal"
     /// Changing accounts, tokens and the policy itself, so that nobody makes a second person up.
     case accounts
@@ -58,10 +58,13 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     /// Destroying keys.
     case destruction
 
+    /// Registering, correcting and removing cards. No other rule includes it.
+    case cards
+
     /// The role of those who may approve.
     package var approvers: AccessRole {
         switch self {
-        case .generate, .import, .keyStores, .recoveryKeys, .destruction: .custodian
+        case .generate, .import, .keyStores, .recoveryKeys, .destruction, .cards: .custodian
         case .endpointRemoval, .endpointAddition, .accounts, .applicationUsers, .keyAccess: .administrator
         }
     }
@@ -69,7 +72,7 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     /// The rule that includes this one, so that policies from before command version 11 leave no gaps.
     package var parent: ApprovalAction? {
         switch self {
-        case .generate, .import, .keyStores, .endpointRemoval, .accounts: nil
+        case .generate, .import, .keyStores, .endpointRemoval, .accounts, .cards: nil
         case .endpointAddition: .endpointRemoval
         case .recoveryKeys, .destruction: .keyStores
         case .applicationUsers, .keyAccess: .accounts
@@ -88,6 +91,13 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     }
 }
 
+/// How the caller of the API authenticated.
+package enum CallerCredential: Hashable, Sendable, Codable {
+    /// `key` is the SHA-256 of the certificate's SubjectPublicKeyInfo, in lower-case hexadecimal.
+    case certificate(key: String)
+    case token
+}
+
 /// Who is behind a request. Nodes trust each other with this: the node that was asked has checked it.
 package struct RequestOrigin: Hashable, Sendable, Codable {
     /// The account, `node N`, or `ticket` for somebody who has only an update ticket.
@@ -104,6 +114,8 @@ package struct RequestOrigin: Hashable, Sendable, Codable {
     package var partition: SlotNumber?
     /// The caller's address and certificate, for the audit log.
     package var source: String?
+    /// Nil for nodes, applications and tickets, and in requests from earlier versions.
+    package var credential: CallerCredential?
 
     /// True for a PKCS#11 application.
     package var isApplication: Bool { roles.isEmpty && actor.hasPrefix("application") }

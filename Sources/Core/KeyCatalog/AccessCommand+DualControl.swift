@@ -5,7 +5,8 @@ import ClusterModel
 extension Catalog {
     func dualControl(of command: AccessCommand) -> DualControl {
         switch command {
-        case .close, .openEnrolment, .noteAttempts, .noteSignature, .noteEvents, .ceremony(_, .finish):
+        case .close, .openEnrolment, .noteAttempts, .noteSignature, .noteEvents, .noteCredential,
+            .ceremony(_, .finish):
             .automatic
         case .enrol: .exempt("no administrator exists yet")
         case .approve, .refuse: .exempt("is the approval itself")
@@ -16,10 +17,20 @@ extension Catalog {
         case .ceremony(_, .enter): .exempt("the ceremony was approved when it started")
         case .ceremony(_, .start(let plan)): .approval(.import, "Start a key ceremony for \(plan.summary)")
         case .noteRequest(let action, let subject):
-            ExternalAction(rawValue: action).map { .approval(.endpointAddition, "\($0.title) \(subject)") }
+            ExternalAction(rawValue: action).map {
+                .approval($0.rule(access.rules), "\($0.title) \(subject)")
+            }
                 ?? .exempt("affects only availability")
-        case .createAccount(let name, let roles):
-            .approval(.accounts, "Create account \(name) with the roles \(roles.text)")
+        case .createAccount(let name, let roles, let keys):
+            .approval(
+                .accounts,
+                "Create account \(name) with the roles \(roles.text)" + CertificateBinding.suffix(keys))
+        case .bindAccount(let name, let keys):
+            keys.isEmpty
+                ? .exempt("only removes access")
+                : .approval(
+                    .accounts, "Bind account \(name) to the \(CertificateBinding.text(keys))",
+                    context: currentRoles(name))
         case .changeAccount(let name, let roles):
             .approval(
                 .accounts, "Change the roles of account \(name) to \(roles.text)", context: currentRoles(name)
@@ -53,11 +64,19 @@ extension Catalog {
 /// An action under dual control that is not a catalog command. A node commits a `noteRequest` before it acts.
 package enum ExternalAction: String, Sendable {
     case admitNode = "node.admit"
+    case removeNode = "node.dismiss"
     case loadModule = "module.load"
+
+    /// Removing a node needs approval whenever adding one does, also if the policy lists only `endpointAddition`.
+    package func rule(_ rules: AccessRules) -> ApprovalAction {
+        self == .removeNode && rules.approvals.contains(.endpointRemoval)
+            ? .endpointRemoval : .endpointAddition
+    }
 
     fileprivate var title: String {
         switch self {
         case .admitNode: "Give access to all keys to"
+        case .removeNode: "Remove"
         case .loadModule: "Load and run on a node the library"
         }
     }

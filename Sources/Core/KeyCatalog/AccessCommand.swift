@@ -27,7 +27,8 @@ package enum AccessCommand: Hashable, Sendable, Codable {
     case openEnrolment(hash: [UInt8], node: NodeID, expiresAt: Int64)
     /// The first administrator comes with it and gets a token.
     case enrol(hash: [UInt8], name: String, AccountToken, requestID: RequestID)
-    case createAccount(name: String, roles: [AccessRole])
+    /// With `keys`, the account is bound to these certificate keys.
+    case createAccount(name: String, roles: [AccessRole], keys: [String]? = nil)
     /// Give an account other roles.
     case changeAccount(name: String, roles: [AccessRole])
     /// Forget an account with its tokens.
@@ -61,13 +62,19 @@ package enum AccessCommand: Hashable, Sendable, Codable {
     case noteEvents(node: NodeID, batch: Identifier128, [AuditEvent])
     /// An export has archived the audit log up to this record.
     case noteExport(record: UInt64, hash: [UInt8])
+    /// Accept only certificates with these keys for an account.
+    case bindAccount(name: String, keys: [String])
+    /// An account has used a credential that its binding does not record yet.
+    case noteCredential(name: String, CallerCredential)
 }
 
 extension AccessCommand {
     /// The first command version that can apply it.
     var version: UInt64 {
         switch self {
-        case .createAccount(_, let roles), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6
+        case .createAccount(_, _, .some), .bindAccount, .noteCredential: CatalogCommand.revocationVersion
+        case .setApprovalPolicy(let rules, _) where rules.contains(.cards): CatalogCommand.revocationVersion
+        case .createAccount(_, let roles, _), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6
         case .setApprovalPolicy, .suspendAccount, .resumeAccount, .exchangeToken, .revokeCertificate,
             .ceremony, .noteEvents, .noteExport:
             Self.controlVersion
@@ -92,6 +99,8 @@ package struct AuditNote: Hashable, Sendable, Codable {
     package var approval: Demand?
     /// The rest of a long subject. Only in `controlled` entries.
     var continuation: [String]?
+    /// Whether `Catalog+Admission` applies. Set once all members support it, so that older entries replay unchanged.
+    var checksAdmission: Bool?
 
     /// What may need a second person.
     package struct Demand: Hashable, Sendable, Codable {
@@ -130,7 +139,9 @@ extension Catalog {
         case .close: ("access.close", "")
         case .openEnrolment(_, let node, _): ("access.enrolment", "node \(node)")
         case .enrol(_, let name, _, _): ("access.enrol", name)
-        case .createAccount(let name, let roles): ("account.create", "\(name): \(roles.text)")
+        case .createAccount(let name, let roles, let keys):
+            ("account.create", "\(name): \(roles.text)" + CertificateBinding.suffix(keys))
+        case .bindAccount(let name, let keys): ("account.bind", "\(name): \(CertificateBinding.text(keys))")
         case .changeAccount(let name, let roles): ("account.change", "\(name): \(roles.text)\(former(name))")
         case .removeAccount(let name): ("account.remove", name + former(name))
         case .suspendAccount(let name): ("account.suspend", name)
@@ -146,7 +157,7 @@ extension Catalog {
         case .refuse(let id): ("approval.refuse", request(id))
         case .ceremony(let id, let step): step.auditEntry(id)
         case .noteRequest(let action, let subject): (action, subject)
-        case .noteAttempts, .noteSignature, .noteEvents, .noteExport: ("audit.note", "")
+        case .noteAttempts, .noteSignature, .noteEvents, .noteExport, .noteCredential: ("audit.note", "")
         }
     }
 }
@@ -164,9 +175,10 @@ extension CatalogLimits {
     package static let approvals = 256
     /// How long something waits for a second person, and may be carried out then, in seconds.
     package static let approvalSeconds: Int64 = 86_400
-    /// How long a request that was carried out may be repeated under its approval, in seconds: its answer may have been
-    /// lost.
+    /// How long the repetition of an executed request gets its result, in seconds.
     package static let approvalRepeatSeconds: Int64 = 600
+    /// How long a request that recovers from a shortage of approvers is delayed, in seconds. It spans a weekend.
+    package static let approverRecoverySeconds: Int64 = 3 * 86_400
     /// The most kinds of refused attempts in one entry.
     package static let refusedAttempts = 64
     /// The most records of the audit that are kept.

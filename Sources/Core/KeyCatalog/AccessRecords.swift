@@ -51,6 +51,8 @@ package struct Account: Hashable, Sendable, Codable {
     package var tokens: [AccountToken]
     /// Who suspended the account; nil while it is active.
     package var suspendedBy: String?
+    /// Nil in an account from an earlier version that has not used a certificate since.
+    package var binding: CertificateBinding?
 
     /// Whether the account has this role and is not suspended.
     package func acts(as role: AccessRole) -> Bool { suspendedBy == nil && roles.contains(role) }
@@ -143,6 +145,10 @@ package struct Approval: Hashable, Sendable, Codable {
     package var usedAt: Int64?
     /// The request itself, if it held no secret. Rows of before lack it.
     package var asked: AskedRequest?
+    /// The end of the delay of a request that recovers from a shortage of approvers, in seconds since 1970.
+    package var notBefore: Int64?
+    /// The result of an executed change of cards, for a repeated request.
+    var tally: RegistrationTally?
 
     /// Who has approved, in order.
     package internal(set) var approvers: [String] {
@@ -172,7 +178,7 @@ package struct Approval: Hashable, Sendable, Codable {
         if usedAt != nil { return .used }
         if refusedBy != nil { return .refused }
         if now >= expiresAt { return .expired }
-        return approvers.count < (required ?? 1) ? .waiting : .approved
+        return approvers.count < (required ?? 1) || now < notBefore ?? now ? .waiting : .approved
     }
 }
 

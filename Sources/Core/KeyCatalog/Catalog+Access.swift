@@ -17,16 +17,27 @@ extension Catalog {
                 access.rules.enrolment = .init(hash: hash, node: node, expiresAt: end)
             case .enrol(let hash, let name, let token, let requestID):
                 try enrol(hash, name, token, requestID, order, &changes)
-            case .createAccount(let name, let roles):
+            case .createAccount(let name, let roles, let keys):
                 let roles = Set(roles).sorted()
+                let binding = keys.map { CertificateBinding(keys: $0, isExplicit: true) }
                 if let existing = access.accounts[name] {
                     guard existing.roles == roles else { throw .accountExists(name) }
+                    guard binding == nil || existing.binding == binding else {
+                        throw .invalid("the account exists with other keys; use 'hsmcluster access bind'")
+                    }
                     return .done
                 }
                 guard access.accounts.count < CatalogLimits.accounts, AccountName.isFit(name) else {
                     throw .accountUnknown(name)
                 }
-                store(Account(name: name, roles: roles, createdAt: order.at, tokens: []), &changes)
+                store(
+                    Account(name: name, roles: roles, createdAt: order.at, tokens: [], binding: binding),
+                    &changes)
+            case .bindAccount(let name, let keys):
+                var account = try account(name)
+                account.binding = CertificateBinding(keys: keys, isExplicit: true)
+                store(account, &changes)
+            case .noteCredential(let name, let credential): bind(name, to: credential, at: order.at, &changes)
             case .changeAccount(let name, let roles):
                 var account = try account(name)
                 account.roles = Set(roles).sorted()
@@ -114,7 +125,7 @@ extension Catalog {
         return account
     }
 
-    private mutating func store(_ account: Account, _ changes: inout [RowChange]) {
+    mutating func store(_ account: Account, _ changes: inout [RowChange]) {
         access.store(account)
         changes.append(row(Table.accounts, account.name, account))
         // From the first administrator on, certificates have the rights of their accounts.

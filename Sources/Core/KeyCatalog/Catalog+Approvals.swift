@@ -69,20 +69,29 @@ extension Catalog {
         }
     }
 
-    /// The approval that a request refers to. PKCS#11 has no request IDs that survive a call, so an application's
-    /// repeated request is recognized by its content.
+    /// The approval that a request refers to. No request ID survives a PKCS#11 call or the import of a card list, so
+    /// these requests are recognized by their content.
     func approval(for note: AuditNote) -> Approval? {
         guard let demand = note.approval, let origin = note.origin, let id = origin.requestID else {
             return nil
         }
         if let known = access.approvals[id] { return known }
-        guard demand.summary != nil, origin.isApplication else { return nil }
+        guard demand.summary != nil, origin.isApplication || demand.action == .cards else { return nil }
         let alike = access.approvals.values.filter {
             $0.digest == demand.digest && $0.requestedBy == origin.actor
         }
         .sorted { $0.id < $1.id }
         return alike.first { $0.usedBy == id } ?? alike.first { $0.state(at: note.at) == .approved }
             ?? alike.first { $0.isOpen(at: note.at) }
+    }
+
+    /// The approval of a request that was executed a short time ago and is now repeated.
+    func usedApproval(for note: AuditNote) -> Approval? {
+        guard let known = approval(for: note), let usedAt = known.usedAt,
+            known.digest == note.approval?.digest, known.requestedBy == note.origin?.actor,
+            note.at &- usedAt < CatalogLimits.approvalRepeatSeconds
+        else { return nil }
+        return known
     }
 
     /// Throws unless the request needs no approval or has it. The first attempt files the approval request.
@@ -98,6 +107,7 @@ extension Catalog {
             else { throw .requestConflict(id) }
             switch known.state(at: note.at) {
             case .approved: return
+            // Only entries without `checksAdmission` get here.
             case .used where note.at &- (known.usedAt ?? 0) < CatalogLimits.approvalRepeatSeconds: return
             case .waiting: throw .access(.approvalNeeded(known.id, demand.action))
             case .refused: throw .access(.approvalRefused(id))
@@ -105,19 +115,34 @@ extension Catalog {
             }
         }
         makeRoom(for: demand.summary == nil ? nil : origin.actor, note.at, &changes)
-        store(
-            Approval(
-                id: id, action: demand.action, subject: demand.summary ?? note.subject, digest: demand.digest,
-                requestedBy: origin.actor, requestedAt: note.at,
-                expiresAt: note.at &+ CatalogLimits.approvalSeconds,
-                required: access.rules.requiredApprovals, asked: origin.asked), &changes)
+        var approval = Approval(
+            id: id, action: demand.action, subject: demand.summary ?? note.subject, digest: demand.digest,
+            requestedBy: origin.actor, requestedAt: note.at,
+            expiresAt: note.at &+ CatalogLimits.approvalSeconds,
+            required: access.rules.requiredApprovals, asked: origin.asked)
+        if note.checksAdmission == true { allowRecovery(&approval) }
+        store(approval, &changes)
         throw .access(.approvalNeeded(id, demand.action))
     }
 
+    /// Lets a bootstrap identity repair accounts with the approvals of the administrators who remain. One person can
+    /// cause a shortage by suspending the others, so a delay gives everyone time to notice and intervene.
+    private func allowRecovery(_ approval: inout Approval) {
+        guard approval.action == .accounts, access.accounts[approval.requestedBy] == nil else { return }
+        let remaining = access.accounts.values.count {
+            $0.canApprove(as: .administrator, at: approval.requestedAt)
+        }
+        guard remaining < approval.required ?? 1 else { return }
+        approval.required = remaining
+        approval.notBefore = approval.requestedAt &+ CatalogLimits.approverRecoverySeconds
+        approval.expiresAt &+= CatalogLimits.approverRecoverySeconds
+    }
+
     /// Marks the approval of an executed request as used.
-    mutating func useApproval(_ note: AuditNote, _ changes: inout [RowChange]) {
+    mutating func useApproval(_ note: AuditNote, _ outcome: CatalogOutcome, _ changes: inout [RowChange]) {
         guard var approval = approval(for: note), approval.state(at: note.at) == .approved else { return }
         approval.usedAt = note.at
+        if case .credentials(.registered(let tally)) = outcome { approval.tally = tally }
         if approval.id != note.origin?.requestID { approval.usedBy = note.origin?.requestID }
         store(approval, &changes)
     }

@@ -12,11 +12,23 @@ extension Catalog {
         var outcome: CatalogOutcome
         do throws(CatalogRefusal) {
             guard command.isPlain else { throw .outOfBounds("commands are nested too deeply") }
+            let isChecked = note.checksAdmission == true
+            if isChecked, let origin = note.origin, let credential = origin.credential {
+                bind(origin.actor, to: credential, at: note.at, &changes)
+            }
             if let known = try answer(again: command, note) {
                 outcome = known
+            } else if isChecked, let decided = outcomeWithoutEffect(of: command, note) {
+                outcome = decided
             } else {
-                try demandApproval(note, &changes)
-                outcome = apply(command, term: term, index: index, changes: &changes)
+                // A resumed import sends the batches again that are complete.
+                if note.approval?.action != .cards || !addsNoCard(command) {
+                    try demandApproval(note, &changes)
+                }
+                outcome =
+                    isChecked
+                    ? applyAdmitted(command, note, term: term, index: index, &changes)
+                    : apply(command, term: term, index: index, changes: &changes)
             }
         } catch {
             outcome = .refused(error)
@@ -25,7 +37,7 @@ extension Catalog {
         if case .refused(let refusal) = outcome {
             result = "refused: \(refusal.code)"
         } else {
-            useApproval(note, &changes)
+            useApproval(note, outcome, &changes)
             remember(command, note, index, &changes)
         }
         record(note.origin?.actor ?? "cluster", note.at, note.action, note.subject, result, &changes)

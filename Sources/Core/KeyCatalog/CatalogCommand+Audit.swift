@@ -14,12 +14,15 @@ extension Catalog {
             return command
         }
         let (action, described) = description(of: command)
-        // The state may have changed since, so the record must not read like another change.
-        let subject = (isRepetition(command, origin) ? "repeated request, nothing changed: " : "") + described
-        let subjects = AuditRecord.subjects(subject, source: origin?.source)
         let demand = demand(for: command, origin)
         let isGuarded = demand?.action.isRequired(by: access.rules.approvals) == true
-        var note = AuditNote(origin: origin, at: at, action: action, subject: subjects[0], approval: demand)
+        var note = AuditNote(origin: origin, at: at, action: action, subject: "", approval: demand)
+        // The state may have changed since, so the record must not read like another change.
+        let isRepeated = isRepetition(command, origin) || usedApproval(for: note) != nil
+        let subject = (isRepeated ? "repeated request, nothing changed: " : "") + described
+        let subjects = AuditRecord.subjects(subject, source: origin?.source)
+        note.subject = subjects[0]
+        if origin != nil, supports(CatalogCommand.revocationVersion) { note.checksAdmission = true }
         // Only a request that waits for approval has to be stored.
         if !isGuarded { note.origin?.asked = nil }
         note.origin?.digest = nil
@@ -92,7 +95,7 @@ extension CatalogCommand {
     fileprivate var writesItself: Bool {
         guard case .access(let order) = self else { return false }
         switch order.command {
-        case .noteAttempts, .noteSignature, .noteEvents, .noteExport: return true
+        case .noteAttempts, .noteSignature, .noteEvents, .noteExport, .noteCredential: return true
         default: return false
         }
     }

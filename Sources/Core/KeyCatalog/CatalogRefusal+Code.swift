@@ -49,6 +49,7 @@ extension CredentialRefusal {
         case .credentialUnknown: "credential-unknown"
         case .retired: "credential-retired"
         case .serialRefused: "serial-refused"
+        case .serialBound: "serial-bound"
         case .noActiveKey: "no-active-key"
         case .keyState: "key-state"
         case .masterKeyUnusable: "master-key-unusable"

@@ -400,4 +400,6 @@ package enum CredentialRefusal: Error, Hashable, Sendable, Codable {
     case campaignUnknown(RequestID)
     /// Something is too long, or there is too much of it.
     case outOfBounds(String)
+    /// The card would have the key of another one.
+    case serialBound(CredentialName, to: CredentialName)
 }

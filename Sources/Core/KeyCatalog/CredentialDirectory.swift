@@ -59,6 +59,18 @@ package struct CredentialDirectory: Hashable, Sendable {
         return try? CredentialRecord(packed: Array(record), at: &offset)
     }
 
+    /// The serial numbers of a type, including those of removed cards.
+    func serials(ofType type: UInt16) -> [String] {
+        guard !leaves.isEmpty else { return [] }
+        let prefix = CredentialRecord.key(type: type, serial: "")
+        return leaves[position(of: prefix)...position(of: prefix + [0xFF])].flatMap { leaf in
+            leaf.records.compactMap { record -> String? in
+                let key = CredentialLeaf.key(of: record)
+                return key.starts(with: prefix) ? String(decoding: key.dropFirst(2), as: UTF8.self) : nil
+            }
+        }
+    }
+
     /// Which credentials a list shows.
     package struct Filter: Hashable, Sendable {
         /// Only those of this type.

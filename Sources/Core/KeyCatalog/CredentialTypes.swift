@@ -33,6 +33,11 @@ package struct CredentialType: Hashable, Sendable, Codable {
     /// For `hex` and `text` types: whether records hold the number that a PIV card reports in `hex` or in `decimal`.
     /// It affects only how cards are matched to records, never the derivation.
     package var readerSerials: SerialForm?
+    /// Set if the type got a method with `encryptsLongInputs` from an account that is not a custodian.
+    var rejectsBlockSerials: Bool?
+
+    /// The label and the separator in the input of `sp800108CMAC`.
+    static let derivationLabel = Array("CMS administration key".utf8) + [0]
 
     /// The algorithm of a secondary binding.
     package struct SecondaryBinding: Hashable, Sendable, Codable {
@@ -112,10 +117,7 @@ package struct CredentialType: Hashable, Sendable, Codable {
         case .sp800108CMAC:
             // Label, 00, context, length in bits (SP 800-108 §5.1).
             let bits = UInt16(keyKind.keyBytes * 8)
-            input =
-                Array("CMS administration key".utf8) + [0] + identifier + [
-                    UInt8(bits >> 8), UInt8(truncatingIfNeeded: bits),
-                ]
+            input = Self.derivationLabel + identifier + [UInt8(bits >> 8), UInt8(truncatingIfNeeded: bits)]
         case .ecbEncryptData:
             input = Self.blocks(identifier, block: algorithm.blockBytes, bytes: keyKind.keyBytes)
         }
@@ -125,7 +127,7 @@ package struct CredentialType: Hashable, Sendable, Codable {
     }
 
     /// As many numbered blocks as the key needs; each holds its number, the identifier and padding (ISO/IEC 9797-1,
-    /// method 2). An identifier that does not fit gives a length that the derivation refuses.
+    /// method 2). An identifier that does not fit is used as it is, so it must consist of whole blocks.
     private static func blocks(_ identifier: [UInt8], block: Int, bytes: Int) -> [UInt8] {
         guard identifier.count <= block - 2 else { return identifier }
         let tail = [0x80] + [UInt8](repeating: 0, count: block - 2 - identifier.count)

@@ -4,6 +4,7 @@ extension AccountInfo: DocumentedType {
     package static let schema: [SchemaNote] = [
         .name("Account"),
         .member("roles", .minimumCount(1)),
+        .member("keys", "The certificate keys that the account is bound to. Absent while it is not bound."),
         .member("createdAt", .dateTime),
     ]
 }
@@ -26,6 +27,7 @@ extension ApprovalInfo: DocumentedType {
     package static let schema: [SchemaNote] = [
         .name("Approval"),
         .member("requestedAt", .dateTime),
+        .member("notBefore", "The end of the delay of a recovery from too few approvers.", .dateTime),
         .member("expiresAt", .dateTime),
         .member("state", .examples(["waiting", "approved", "refused", "used", "expired"])),
         .member(

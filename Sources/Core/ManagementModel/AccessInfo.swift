@@ -13,6 +13,8 @@ package struct AccountInfo: Codable, Hashable, Sendable {
     package var tokens: [TokenInfo]
     /// Who suspended the account; absent while it is active.
     package var suspendedBy: String?
+    /// The fingerprints of the certificate keys that the account is bound to; absent while it is not bound.
+    package var keys: [String]?
 
     /// A token, without what opens the door.
     package struct TokenInfo: Codable, Hashable, Sendable {
@@ -84,6 +86,8 @@ package struct ApprovalInfo: Codable, Hashable, Sendable {
     package var requiredApprovals: Int?
     /// Present if the change would leave too few approvers.
     package var warnings: [String]?
+    /// RFC 3339. Present if the request recovers from a shortage of approvers, and must wait until then.
+    package var notBefore: String?
 
     /// Puts it together; times in seconds since 1970.
     package init(

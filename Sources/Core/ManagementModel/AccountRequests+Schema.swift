@@ -4,6 +4,13 @@ extension CreateAccount: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("name", .pattern("^[A-Za-z0-9._@-]{1,64}$")),
         .member("roles", .minimumCount(1)),
+        .member("keys", "As for bindAccount. If absent, the account is bound at its first use."),
+    ]
+}
+
+extension BindAccount: DocumentedType {
+    package static let schema: [SchemaNote] = [
+        .member("keys", "The SHA-256 of each key's SubjectPublicKeyInfo, in lower-case hexadecimal.")
     ]
 }
 

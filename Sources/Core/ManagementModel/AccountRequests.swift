@@ -30,6 +30,20 @@ package enum AccessLimits {
         return roles.sorted()
     }
 
+    /// How many certificate keys an account can be bound to.
+    package static let keys = 8
+
+    /// Throws `invalid-request` unless these are fingerprints of certificate keys.
+    static func validate(keys: [String]) throws(ManagementError) {
+        guard keys.count <= Self.keys,
+            keys.allSatisfy({ $0.utf8.count == 64 && Hex.decode($0) != nil && $0 == $0.lowercased() })
+        else {
+            throw .invalid(
+                "keys is not a list of key fingerprints",
+                "Give at most \(Self.keys) SHA-256 digests, each as 64 lower-case hexadecimal digits.")
+        }
+    }
+
     /// Throws `invalid-request` for what cannot stand in a certificate.
     package static func validate(name: String) throws(ManagementError) {
         guard AccountName.isFit(name) else {
@@ -46,17 +60,33 @@ package struct CreateAccount: CheckedBody {
     package var name: String
     /// What it may do.
     @JSONMember<AccessRole.List> package var roles: [AccessRole]
+    /// As in `BindAccount`. If absent, the account is bound at its first use.
+    package var keys: [String]?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case name, roles }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case name, roles, keys }
 
-    package init(name: String, roles: [AccessRole]) {
+    package init(name: String, roles: [AccessRole], keys: [String]? = nil) {
         self.name = name
         self.roles = roles
+        self.keys = keys
     }
 
     package func validate() throws(ManagementError) {
         try AccessLimits.validate(name: name)
+        try AccessLimits.validate(keys: keys ?? [])
     }
+}
+
+/// The body of POST /v1/accounts/:name/bind.
+package struct BindAccount: CheckedBody {
+    /// The fingerprints of the only certificate keys that the account accepts.
+    package var keys: [String]
+
+    package enum CodingKeys: String, CodingKey, CaseIterable { case keys }
+
+    package init(keys: [String]) { self.keys = keys }
+
+    package func validate() throws(ManagementError) { try AccessLimits.validate(keys: keys) }
 }
 
 /// The body of POST /v1/accounts/:name/change.

@@ -5,8 +5,8 @@ import Synchronization
 
 /// What a caller shows.
 package enum CallerProof: Hashable, Sendable {
-    /// A client certificate with this name.
-    case certificate(String)
+    /// A client certificate with this name. If the fingerprint of its key is given, the account must accept it.
+    case certificate(String, key: String? = nil)
     /// A bearer token, by its hash.
     case token(hash: [UInt8])
 }

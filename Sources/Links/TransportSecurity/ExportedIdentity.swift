@@ -25,17 +25,18 @@
             self.key = SecretValue(moving: &bytes)
         }
 
-        /// The holder and serial number of the one cluster certificate in a file.
+        /// The holder, serial number and key fingerprint of the one cluster certificate in a file.
         package static func certificate(
             in path: String, passphrase: KeyPassphrase?
-        ) throws(TransportSetupError) -> (name: CertificateName, id: CertificateID) {
+        ) throws(TransportSetupError) -> (name: CertificateName, id: CertificateID, key: String) {
             let list = try CertificateList(path: path, passphrase: try passphrase?.read())
             defer { withExtendedLifetime(list) {} }
             let named = list.certificates.filter { PeerCertificate.name(in: $0) != nil }
             guard named.count == 1, let name = PeerCertificate.name(in: named[0]),
                 let id = PeerCertificate.id(of: named[0])
             else { throw .clientNameMissing(path: path) }
-            return (name, id)
+            let key = written { i2d_PUBKEY_bio($0, X509_get0_pubkey(named[0])) }
+            return (name, id, Hex.encode(SHA256.hash(key)))
         }
     }
 

@@ -16,6 +16,8 @@ final class AccessBoard: Sendable {
         /// When this node last asked the leader about somebody it does not know, and how often in that second.
         var second: Int64 = 0
         var questions = 0
+        /// The accounts whose credential this node is recording.
+        var recording: Set<String> = []
     }
 
     /// The most questions to the leader a second about callers that this node does not know: it may lag, but whoever
@@ -46,7 +48,7 @@ final class AccessBoard: Sendable {
     func rights(of proof: CallerProof) -> CallerRights? {
         state.withLock { state in
             switch proof {
-            case .certificate(let name):
+            case .certificate(let name, _):
                 // A cluster from before accounts: as long as it has no administrator, certificates are good for
                 // everything.
                 if trustsCertificates, state.isOlder {
@@ -57,6 +59,19 @@ final class AccessBoard: Sendable {
             }
         }
     }
+
+    func accepts(_ credential: CallerCredential, for name: String) -> Bool {
+        state.withLock { $0.registry.accepts(credential, for: name) }
+    }
+
+    /// True if the account's binding lacks this credential. The caller then records it and calls `endRecording`.
+    func beginRecording(_ credential: CallerCredential, for name: String) -> Bool {
+        state.withLock {
+            $0.registry.binding(after: credential, for: name) != nil && $0.recording.insert(name).inserted
+        }
+    }
+
+    func endRecording(for name: String) { state.withLock { _ = $0.recording.remove(name) } }
 
     /// False on a node that has not received the catalog yet, and in a cluster without accounts.
     var knowsAnybody: Bool { state.withLock { !$0.registry.accounts.isEmpty } }

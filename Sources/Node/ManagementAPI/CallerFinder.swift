@@ -44,14 +44,19 @@ struct CallerFinder: Sendable {
                 .unauthorized, detail: "The certificate has expired.", whatToDo: "Renew it.")
         }
         try await service.access.admit(certificate.id, expiresAt: certificate.expiresAt)
-        let identity = certificate.identity
+        let (identity, credential) = (
+            certificate.identity, CallerCredential.certificate(key: certificate.key)
+        )
         switch identity {
         case .node: return Caller(identity: identity, kind: .node, roles: [])
         case .client(let name) where bootstrap.contains(name):
-            return Caller(identity: identity, kind: .certificate, roles: Self.everyRole)
+            return Caller(
+                identity: identity, kind: .certificate, roles: Self.everyRole, credential: credential)
         case .client(let name):
-            let rights = try await service.access.rights(of: .certificate(name))
-            return Caller(identity: identity, kind: .certificate, roles: Set(rights?.roles ?? []))
+            let rights = try await service.access.rights(of: .certificate(name, key: certificate.key))
+            return Caller(
+                identity: identity, kind: .certificate, roles: Set(rights?.roles ?? []),
+                credential: credential)
         }
     }
 
@@ -69,6 +74,7 @@ struct CallerFinder: Sendable {
         }
         let shown = ShownCertificate(
             identity: identity, id: CertificateID(holder: identity, serial: certificate.serialNumber),
+            key: Hex.encode(SHA256.hash(try certificate.extractPublicKey().toSPKIBytes())),
             expiresAt: Int64(certificate.notValidAfter))
         holders.note(shown, of: channel)
         return shown
@@ -85,7 +91,7 @@ struct CallerFinder: Sendable {
             // Whoever has a token is let in whatever others did at the same address, such as a load balancer's.
             return Caller(
                 identity: .client(rights.name), kind: .token, roles: Set(rights.roles), expiresAt: end,
-                isSignInLink: rights.isSignInLink, isSuspended: rights.isSuspended)
+                isSignInLink: rights.isSignInLink, isSuspended: rights.isSuspended, credential: .token)
         }
         if let wait = lockOut.refused(address) {
             var error = ManagementError(
@@ -102,6 +108,8 @@ struct CallerFinder: Sendable {
 private struct ShownCertificate {
     var identity: CallerIdentity
     var id: CertificateID
+    /// The fingerprint of its public key.
+    var key: String
     var expiresAt: Int64
 }
 
@@ -133,6 +141,7 @@ struct Caller: Hashable, Sendable {
     var expiresAt: Int64?
     var isSignInLink = false
     var isSuspended = false
+    var credential: CallerCredential?
 
     /// The name that stands in the audit.
     var actor: String {

@@ -151,7 +151,7 @@ extension Routes {
     }
 
     /// Frequent requests that never need approval, so that their bodies need not be kept.
-    private static let unguarded = ["/v1/credential"]
+    private static let unguarded = ["/v1/credentials/", "/v1/credential-"]
 
     private static func prefersNotToWait(_ request: Request) -> Bool {
         request.headers[values: .prefer].contains { $0.lowercased().contains("respond-async") }

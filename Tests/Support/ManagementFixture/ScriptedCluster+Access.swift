@@ -55,7 +55,7 @@ extension ScriptedCluster {
     package func rights(of proof: CallerProof) async throws(ManagementError) -> CallerRights? {
         if access.hasNoCatalog { throw ManagementError(.noLeader, detail: "There is no catalog yet.") }
         return switch proof {
-        case .certificate(let name):
+        case .certificate(let name, _):
             access.accounts[name].map { CallerRights(name: name, roles: $0.roles) }
         case .token(let hash): access.tokens[hash]
         }
@@ -96,6 +96,14 @@ extension ScriptedCluster {
     ) async throws(ManagementError) -> AccountInfo {
         try await note(requestID)
         access.accounts[name]?.roles = request.roles
+        return try known(account: name)
+    }
+
+    package func bindAccount(_ name: String, _ request: BindAccount, requestID: RequestID)
+        async throws(ManagementError) -> AccountInfo
+    {
+        try await note(requestID)
+        access.accounts[name]?.keys = request.keys
         return try known(account: name)
     }
 

@@ -127,6 +127,9 @@ extension ScriptedCluster {
         service.handle(API.changeAccount) { [self] in
             try await changeAccount($0.parameters, $0.body, requestID: $0.id)
         }
+        service.handle(API.bindAccount) { [self] in
+            try await bindAccount($0.parameters, $0.body, requestID: $0.id)
+        }
         service.handle(API.removeAccount) { [self] in try await removeAccount($0.parameters, requestID: $0.id)
         }
         service.handle(API.issueToken) { [self] in

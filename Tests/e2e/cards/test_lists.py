@@ -35,33 +35,37 @@ def test_take_back_removes_only_what_the_import_added(registry, kind):
 
 
 def test_an_export_loses_nothing(registry, kind):
-    registry.load(
-        registry.file(
-            "serial|holder|note|states|key|keyAlgorithm\n"
-            f"123456789012|{NAME}|=1+1  _x0041_|Issued|active|aes192\n0012||TRUE|Retired||\n12E4|007||||aes256\n"
-        ),
-        kind,
+    original = registry.file(
+        "serial|holder|note|states|key|keyAlgorithm\n"
+        f"123456789012|{NAME}|=1+1  _x0041_|Issued|active|aes192\n0012||TRUE|Retired||\n12E4|007||||aes256\n"
     )
+    registry.load(original, kind)
     assert registry.cards(kind)["123456789012"]["holder"] == NAME
 
     def essence(name):
         fields = ("serial", "holder", "note", "status", "masterKey", "key")
         return [[card.get(field) for field in fields] for card in registry.cards(name).values()]
 
-    for name in "out.csv", "out.xlsx":
-        file, copy = registry.folder / name, registry.define("--family", "piv")
+    files, expected = [registry.folder / name for name in ("out.csv", "out.xlsx")], essence(kind)
+    for file in files:
         assert registry.json("credentials", "export", file, "--type", kind)["retired"] == 1
-        registry.load(file, copy, "--ignore-column", "type")
-        assert essence(copy) == essence(kind)
         assert registry.json("credentials", "changes", file)["unchanged"] == 3
     assert '"=""123456789012"""' in (registry.folder / "out.csv").read_text()
     book = openpyxl.load_workbook(file)
     assert [cell.value for cell in book.active["B"]] == ["serial", "0012", "123456789012", "12E4"]
     book.active["F4"] = "edited"
-    book.save(file)
-    assert registry.json("credentials", "changes", file)["changed"] == 1
+    edited = registry.folder / "edited.xlsx"
+    book.save(edited)
+    assert registry.json("credentials", "changes", edited)["changed"] == 1
     assert registry.cards(kind)["12E4"]["note"] == "edited"
     registry.run("credentials", "export", registry.folder / "out.xls", status=64)
+    # A card with a derived key can be in only one type.
+    registry.run("credentials", "remove", kind, "123456789012")
+    for file in files:
+        copy = registry.define("--family", "piv")
+        registry.load(file, copy, "--ignore-column", "type")
+        assert essence(copy) == expected
+        registry.load(file, copy, "--ignore-column", "type", "--take-back")
 
 
 def test_an_old_export_does_not_revert_later_changes(registry, kind):

@@ -189,7 +189,7 @@ def test_suspension_is_immediate_and_lowers_no_threshold(cluster):
     leaver = request_approval(cluster, "access", "token", "otto", by="otto")["id"]
     for _ in range(2):
         assert cluster.json("approvals", "approve", request, by="otto")[0]["state"] == "waiting"
-    assert "too few" not in cluster.cli("access", "suspend", "otto", by="anna").text
+    assert "too few" in cluster.cli("access", "suspend", "otto", by="anna").text
     assert cluster.call("/v1/status", by="otto")[0] == 401
     assert wait_for("the rejection record", lambda: audit_records(cluster, "GET /v1/status"))[0]["actor"] == "otto"
     assert approval(cluster, leaver)["state"] == "refused"
@@ -197,7 +197,7 @@ def test_suspension_is_immediate_and_lowers_no_threshold(cluster):
     cluster.cli("approvals", "carry-out", request, by="anna", ok=False)
     assert "too few approvers" in cluster.cli("access", "remove", "olga", by="anna", ok=False).stderr
     assert "too few approvers" in waiting(cluster, "Remove account olga")[0]["warnings"][0]
-    run_approved(cluster, "access", "resume", "otto", by="anna", approvers=["olga", "admin"])
+    run_approved(cluster, "access", "resume", "otto", by="admin", approvers=["olga", "anna"])
     cluster.cli("approvals", "approve", request, by="otto")
     cluster.cli("approvals", "carry-out", request, by="anna")
 

@@ -8,6 +8,7 @@ extension API {
         [
             getMe, renewToken, listAccounts, createAccount, changeAccount, removeAccount, issueToken,
             revokeToken, enrol, suspendAccount, resumeAccount, listRevocations, revokeCertificate,
+            bindAccount,
         ])
 
     package static let getMe = ManagementOperation<Void, NoBody, CallerInfo>(
@@ -33,6 +34,11 @@ extension API {
         "changeAccount", .post, "/v1/accounts/{name}/change", .account, for: .administrator,
         "Change an account's roles", errors: [.accountUnknown, .lastAdministrator],
         examples: [#"{"roles": ["custodian", "auditor"]}"#])
+
+    package static let bindAccount = ManagementOperation<String, BindAccount, AccountInfo>(
+        "bindAccount", .post, "/v1/accounts/{name}/bind", .account, for: .administrator,
+        "Set the certificate keys that an account accepts", errors: [.accountUnknown, .approvalNeeded],
+        examples: [#"{"keys": ["abababababababababababababababababababababababababababababababab"]}"#])
 
     package static let removeAccount = ManagementOperation<String, NoBody, [AccountInfo]>(
         "removeAccount", .post, "/v1/accounts/{name}/remove", .account, for: .administrator,

@@ -11,8 +11,8 @@ extension API {
         ])
 
     package static let listApprovals = ManagementOperation<Void, NoBody, [ApprovalInfo]>(
-        "listApprovals", .get, "/v1/approvals", .none, for: .reading(.administrator, .custodian),
-        "List approval requests")
+        "listApprovals", .get, "/v1/approvals", .none, for: .reading(.administrator, .custodian, .frontEnd),
+        "List approval requests; for a front end, only its own")
 
     package static let approve = ManagementOperation<RequestID, NoBody, ApprovalInfo>(
         "approve", .post, "/v1/approvals/{id}/approve", .approval, for: .roles([.administrator, .custodian]),

@@ -52,8 +52,9 @@ extension ClusterAccess {
             review.administrators[name] = ends.max().map { Timestamp.text(secondsSince1970: $0) }
         }
         review.warnings = policy(registry.rules, accounts).shortages().map {
-            $0 + "; add an approver, if necessary with access.bootstrap in node.yaml"
+            $0 + "; add an approver, if necessary by a request of an access.bootstrap identity"
         }
+        review.warnings += approverWarnings(registry)
         if unexported >= AuditSpool.nearlyFull {
             review.warnings.append(
                 "\(unexported) audit records are not exported, and the cluster keeps only \(CatalogLimits.auditRecords): "
@@ -71,8 +72,11 @@ extension ClusterAccess {
     func policy(_ rules: AccessRules, _ accounts: [Account]) -> AccessPolicy {
         var policy = AccessPolicy(approvals: rules.approvals, requiredApprovals: rules.requiredApprovals ?? 1)
         let roles = Set(ApprovalAction.allCases.map(\.approvers))
+        let now = Clock.wallClockSeconds
         policy.approvers = Dictionary(
-            uniqueKeysWithValues: roles.map { ($0.rawValue, people($0, accounts).count) })
+            uniqueKeysWithValues: roles.map { role in
+                (role.rawValue, accounts.count { $0.canApprove(as: role, at: now) })
+            })
         return policy
     }
 
@@ -92,13 +96,22 @@ extension ClusterAccess {
 
 extension ServicePart {
     /// Throws unless the policy allows an action that is not a catalog command.
-    func demandApproval(for action: ExternalAction, _ subject: String) async throws(ManagementError) {
+    /// - Parameter isDone: Whether the action's effect exists. An approval is used once, so a request that is repeated
+    ///   after a lost response gets its result only in this way.
+    /// - Returns: False if the action must be skipped because it is done.
+    @discardableResult
+    func demandApproval(
+        for action: ExternalAction, _ subject: String, isDone: (Node) -> Bool = { _ in false }
+    )
+        async throws(ManagementError) -> Bool
+    {
         let access = ClusterAccess(handle: handle)
-        guard ApprovalAction.endpointAddition.isRequired(by: try await access.rules().approvals) else {
-            return
-        }
+        let rules = try await access.rules()
+        guard action.rule(rules).isRequired(by: rules.approvals) else { return true }
+        guard !isDone(try await currentNode()) else { return false }
         try await access.change(
             .noteRequest(action: action.rawValue, subject: subject), CallContext.origin?.requestID ?? .fresh()
         )
+        return true
     }
 }

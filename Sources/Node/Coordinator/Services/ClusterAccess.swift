@@ -15,6 +15,7 @@ struct ClusterAccess: AccessControl, ServicePart {
         service.handle(API.changeAccount) {
             try await changeAccount($0.parameters, $0.body, requestID: $0.id)
         }
+        service.handle(API.bindAccount) { try await bindAccount($0.parameters, $0.body, requestID: $0.id) }
         service.handle(API.removeAccount) { try await removeAccount($0.parameters, requestID: $0.id) }
         service.handle(API.issueToken) { try await issueToken($0.parameters, $0.body, requestID: $0.id) }
         service.handle(API.revokeToken) {
@@ -49,7 +50,13 @@ struct ClusterAccess: AccessControl, ServicePart {
 
     /// What somebody may do who shows this.
     package func rights(of proof: CallerProof) async throws(ManagementError) -> CallerRights? {
-        if let known = loop.access.rights(of: proof) { return known }
+        if let known = loop.access.rights(of: proof) {
+            switch proof {
+            case .certificate(_, let key): if let key { try admit(key: key, for: known.name) }
+            case .token: noteUse(of: .token, by: known.name)
+            }
+            return known
+        }
         // This node may not have applied yet what another one has acknowledged.
         if loop.access.mayAsk(at: Clock.moment.wallClock) {
             do throws(ManagementError) {
@@ -70,7 +77,7 @@ struct ClusterAccess: AccessControl, ServicePart {
 
     private func agreedRights(of proof: CallerProof) async throws(ManagementError) -> CallerRights? {
         switch proof {
-        case .certificate(let name):
+        case .certificate(let name, _):
             let account = try await accessView(.account(name)).accounts.first
             return account.map { CallerRights(account: $0) }
         case .token(let hash):
@@ -89,7 +96,9 @@ struct ClusterAccess: AccessControl, ServicePart {
     package func createAccount(
         _ request: CreateAccount, requestID: RequestID
     ) async throws(ManagementError) -> AccountInfo {
-        try await change(.createAccount(name: request.name, roles: request.roles), requestID)
+        let keys = request.keys.map { Set($0).sorted() }
+        let command = AccessCommand.createAccount(name: request.name, roles: request.roles, keys: keys)
+        try await keys == nil ? change(command, requestID) : changeAfterUpgrade(command, requestID)
         return try await account(request.name)
     }
 
@@ -188,7 +197,9 @@ struct ClusterAccess: AccessControl, ServicePart {
     package func approvals() async throws(ManagementError) -> [ApprovalInfo] {
         let now = Clock.moment.wallClock
         let view = try await accessView(.all)
-        return view.approvals.map { approval in
+        let caller = CallContext.origin
+        let seesAll = caller?.roles.contains { [.administrator, .custodian, .auditor].contains($0) } ?? true
+        return view.approvals.filter { seesAll || $0.requestedBy == caller?.actor }.map { approval in
             var info = ApprovalInfo(approval, at: now)
             if [.waiting, .approved].contains(approval.state(at: now)), let request = approval.asked {
                 let warnings = shortages(after: request, view)
@@ -221,8 +232,12 @@ struct ClusterAccess: AccessControl, ServicePart {
     ) async throws(ManagementError) -> AccessPolicy {
         let (rules, required) = (Set(policy.approvals).sorted(), policy.requiredApprovals)
         let fitsOlderNodes = required == nil && rules.allSatisfy { $0.parent == nil }
-        try await change(
-            fitsOlderNodes ? .setPolicy(rules) : .setApprovalPolicy(rules, required: required), requestID)
+        if rules.contains(.cards) {
+            try await changeAfterUpgrade(.setApprovalPolicy(rules, required: required), requestID)
+        } else {
+            try await change(
+                fitsOlderNodes ? .setPolicy(rules) : .setApprovalPolicy(rules, required: required), requestID)
+        }
         return try await self.policy()
     }
 
@@ -270,6 +285,7 @@ extension AccountInfo {
                 TokenInfo(id: $0.id, comment: $0.comment, createdAt: $0.createdAt, expiresAt: $0.expiresAt)
             })
         suspendedBy = account.suspendedBy
+        keys = account.isUnbound ? nil : account.binding?.keys
     }
 }
 
@@ -282,5 +298,6 @@ extension ApprovalInfo {
             state: approval.state(at: now).rawValue)
         request = approval.asked
         requiredApprovals = approval.required ?? 1
+        notBefore = approval.notBefore.map { Timestamp.text(secondsSince1970: $0) }
     }
 }

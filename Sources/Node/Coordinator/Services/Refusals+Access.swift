@@ -34,7 +34,10 @@ extension ManagementError {
         case .approvalRefused(let id): self = make(.approvalRefused, "Request \(id) was denied.")
         case .approvalUnknown(let id): self = make(.approvalUnknown, "Request \(id) is not pending.")
         case .approvalOwn(let id): self = make(.notAllowed, "You cannot approve your own request \(id).")
-        case .roleNeeded(let role): self = make(.notAllowed, "The role \(role.rawValue) is required.")
+        case .roleNeeded(let role):
+            self = make(
+                .notAllowed,
+                "An account with the role \(role.rawValue) is required. Bootstrap identities cannot approve.")
         case .secretShown(let id):
             self = make(
                 .secretShown, "Request \(id) has completed, and its response is not stored.")
@@ -70,6 +73,11 @@ extension ManagementError {
                 make(
                     .invalidRequest, "'\(serial.quotable)' is not a valid serial number for this type.",
                     "See the type's format in 'hsmcluster credentials types list'.")
+            case .serialBound(let card, let other):
+                make(
+                    .credentialConflict, "\(card) would have the key of the card \(other).",
+                    "If that record is a mistake, remove it. If its card is out of use, retire it and rotate the master key."
+                )
             case .noActiveKey:
                 make(
                     .credentialState, "There is no active master key.",

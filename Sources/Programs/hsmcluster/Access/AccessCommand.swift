@@ -22,7 +22,7 @@ struct Access: ParsableCommand {
             """,
         subcommands: [
             Me.self, List.self, Add.self, Change.self, Remove.self, Token.self, Link.self, Revoke.self,
-            Enrolment.self, Suspend.self, Resume.self,
+            Enrolment.self, Suspend.self, Resume.self, Bind.self,
         ])
 
     static func show(_ accounts: [AccountInfo], _ options: GlobalOptions) {
@@ -45,7 +45,15 @@ struct Access: ParsableCommand {
                     token.comment.isEmpty ? "-" : token.comment)
             }
         }
-        return table.text(otherwise: "no accounts; create one with 'hsmcluster access add NAME --role ROLE'")
+        let text = table.text(
+            otherwise: "no accounts; create one with 'hsmcluster access add NAME --role ROLE'")
+        guard accounts.contains(where: { $0.keys != nil }) else { return text }
+        var bindings = Table("ACCOUNT", "BOUND TO CERTIFICATE KEY")
+        for account in accounts {
+            guard let keys = account.keys else { continue }
+            for key in keys.isEmpty ? ["none (tokens only)"] : keys { bindings.add(account.name, key) }
+        }
+        return text + "\n\n" + bindings.text(otherwise: "")
     }
 
     /// Writes a token where only its owner can read it, or to standard output.
@@ -105,7 +113,7 @@ extension Access {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List accounts with their roles and tokens.",
+            abstract: "List accounts with their roles, tokens and certificate keys.",
             discussion: """
                 Example:
                   hsmcluster access list
@@ -124,7 +132,8 @@ extension Access {
         static let configuration = CommandConfiguration(
             abstract: "Create an account.",
             discussion: """
-                The roles apply to client certificates with the URI hsmcluster://CLUSTER/client/NAME.
+                The roles apply to client certificates with the URI hsmcluster://CLUSTER/client/NAME. \
+                Unless you name its key, an administrator or custodian is bound to the first credential used.
 
                 Examples:
                   hsmcluster access add anna --role custodian
@@ -137,13 +146,16 @@ extension Access {
         @Option(help: "A role to grant; may be repeated.")
         var role: [AccessRole]
 
+        @OptionGroup var binding: BindingOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
             let id = request.idOrNew
+            let keys = try options.reading { () throws(CommandFailure) in try binding.keys(of: name, options)
+            }
             try await options.perform { client throws(ManagementClientError) in
-                let body = CreateAccount(name: name, roles: role)
+                let body = CreateAccount(name: name, roles: role, keys: binding.isGiven ? keys : nil)
                 Access.show([try await client.call(API.createAccount, body: body, requestID: id)], options)
             }
         }

@@ -28,6 +28,10 @@ struct Approvals: ParsableCommand {
         print(table.text(otherwise: "no approval requests"))
         for approval in approvals {
             for warning in approval.warnings ?? [] { Terminal.note("warning: \(approval.id): \(warning).") }
+            if let time = approval.notBefore, approval.state == "waiting" {
+                Terminal.note(
+                    "warning: \(approval.id): too few approvers remain; it is delayed until \(time).")
+            }
         }
     }
 
@@ -170,11 +174,12 @@ struct Policy: ParsableCommand {
                   key-stores           changing key stores; includes:
                     recovery-keys      enrolling and removing recovery keys; every action includes it
                     destruction        destroying keys; if listed, also through PKCS#11
-                  endpoint-removal     removing HSMs, declaring a site down; includes:
+                  endpoint-removal     removing HSMs and nodes, declaring a site down; includes:
                     endpoint-addition  adding, trying or re-enrolling HSMs; adding nodes
                   accounts             changing accounts, tokens and this policy; includes:
                     application-users  adding and changing application users
                     key-access         moving keys or widening access to them
+                  cards                registering, correcting and removing cards
 
                 Always include 'accounts'. Otherwise an administrator could create an account to approve \
                 their own requests.

@@ -60,7 +60,7 @@ extension Certificates {
         private func target(in cluster: String?) throws(CommandFailure) -> RevokeCertificate {
             switch (file, holder, serial) {
             case (let file?, nil, nil):
-                let found: (name: CertificateName, id: CertificateID)
+                let found: (name: CertificateName, id: CertificateID, key: String)
                 do throws(TransportSetupError) {
                     found = try ExportedIdentity.certificate(
                         in: file, passphrase: options.keyPassphraseFile.map { .file($0) })

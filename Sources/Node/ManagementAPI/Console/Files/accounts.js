@@ -49,6 +49,7 @@ export const accounts = {
           h('strong', {}, account.name), account.name === state.me.name && h('span', { class: 'quiet' }, ' you')] },
         { title: 'Roles', kind: 'wide', cell: (account) => account.roles.join(', ') + (account.suspendedBy ? ` (suspended by ${account.suspendedBy})` : '') },
         { title: 'Created', cell: (account) => account.createdAt ? time(account.createdAt) : '–' },
+        { title: 'Certificate key', kind: 'wide', cell: keys },
         { title: 'Tokens', kind: 'wide', cell: tokens },
         { title: 'Actions', kind: 'actions', cell: actions },
       ], known.accounts, {
@@ -60,6 +61,12 @@ export const accounts = {
 }
 
 const path = (account, verb) => `/v1/accounts/${encodeURIComponent(account.name)}/${verb}`
+
+function keys(account) {
+  if (!account.keys) return 'not bound'
+  if (!account.keys.length) return 'tokens only'
+  return account.keys.map((key) => h('div', { key }, h('code', { title: key }, `${key.slice(0, 16)}…`)))
+}
 
 function tokens(account) {
   if (!account.tokens?.length) return '–'

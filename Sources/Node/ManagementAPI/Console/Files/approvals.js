@@ -18,9 +18,10 @@ const readers = ['administrator', 'custodian', 'auditor']
 const actions = {
   generate: 'Generate a master key', import: 'Import a master key', 'key-stores': 'Change key stores',
   'recovery-keys': 'Change recovery keys', destruction: 'Destroy keys',
-  'endpoint-removal': 'Remove an endpoint', 'endpoint-addition': 'Add an HSM or node',
+  'endpoint-removal': 'Remove an HSM or node', 'endpoint-addition': 'Add an HSM or node',
   accounts: 'Change accounts, tokens and this policy',
   'application-users': 'Change application users', 'key-access': 'Widen access to keys',
+  cards: 'Register, correct or remove cards',
 }
 
 /** The rule that includes each of these. */
@@ -34,10 +35,15 @@ const tally = (approval) => `${approval.approvedBy.length} of ${approval.require
 
 /** Warns if taking these roles from one person leaves too few approvers. */
 export function shortage(lost) {
-  const rules = { administrator: ['endpoint-addition', 'application-users', 'key-access'], custodian: ['generate', 'import', 'recovery-keys', 'destruction'] }
+  const rules = { administrator: ['endpoint-addition', 'application-users', 'key-access'], custodian: ['generate', 'import', 'recovery-keys', 'destruction', 'cards'] }
   const needed = (known.policy?.requiredApprovals ?? 1) + 1
   return lost.filter((role) => known.policy?.approvers?.[role] <= needed && rules[role].some(isRequired)).map((role) => notice('warn',
     `Without this ${role}, too few approvers are left: ${known.policy.approvers[role] - 1}, but a request and its approval need ${needed}.`))
+}
+
+function progress(approval) {
+  const votes = approval.approvedBy?.length > 0 && `${tally(approval)}, by ${approval.approvedBy.join(', ')}`
+  return approval.notBefore ? [votes && `${votes}. `, 'Too few approvers: delayed until ', time(approval.notBefore)] : votes
 }
 
 const title = (approval) => actions[approval.action] ?? approval.action
@@ -89,7 +95,7 @@ export const approvals = {
       panel('Requests for approval', null, table('Requests for approval', [
         { title: 'Action', kind: 'wide', cell: (each) => explained(h('strong', {}, title(each)), each.subject) },
         { title: 'Requested by', cell: (each) => explained(each.requestedBy, time(each.requestedAt)) },
-        { title: 'State', cell: (each) => explained(mark(each.state), each.approvedBy?.length > 0 && `${tally(each)}, by ${each.approvedBy.join(', ')}`) },
+        { title: 'State', cell: (each) => explained(mark(each.state), progress(each)) },
         { title: 'Id', kind: 'wide', cell: (each) => h('code', {}, each.id) },
         { title: 'Actions', kind: 'actions', cell: answers },
       ], known.approvals, { key: (each) => each.id, empty: 'No approval requests.' })),

@@ -1,0 +1,65 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+
+// Binds accounts to the keys of their certificates.
+
+extension ClusterAccess {
+    func bindAccount(_ name: String, _ request: BindAccount, requestID: RequestID)
+        async throws(ManagementError) -> AccountInfo
+    {
+        try await changeAfterUpgrade(.bindAccount(name: name, keys: Set(request.keys).sorted()), requestID)
+        return try await account(name)
+    }
+
+    /// Throws if the account is bound to other keys.
+    func admit(key: String, for name: String) throws(ManagementError) {
+        guard loop.access.accepts(.certificate(key: key), for: name) else {
+            throw ManagementError(
+                .unauthorized,
+                detail: "The account '\(name)' is not bound to this certificate's key, \(key).",
+                whatToDo: "If the key is yours, ask an administrator to run 'hsmcluster access bind \(name)'."
+            )
+        }
+        noteUse(of: .certificate(key: key), by: name)
+    }
+
+    /// Records a credential in the background, because reads must work without a quorum. A change records its own
+    /// credential when it is applied.
+    func noteUse(of credential: CallerCredential, by name: String) {
+        guard loop.access.beginRecording(credential, for: name) else { return }
+        Task {
+            try? await changeAfterUpgrade(.noteCredential(name: name, credential), .fresh())
+            // Limits the attempts while they fail.
+            try? await Task.sleep(for: .seconds(1))
+            loop.access.endRecording(for: name)
+        }
+    }
+
+    /// For a command that an older leader would not decode, or would apply without its new fields.
+    func changeAfterUpgrade(_ command: AccessCommand, _ requestID: RequestID) async throws(ManagementError) {
+        let older = await onLoop { $0.snapshot.members(olderThan: CatalogCommand.revocationVersion) }
+        guard older.isEmpty else {
+            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
+        }
+        try await change(command, requestID)
+    }
+
+    /// What `doctor` reports about approvers.
+    func approverWarnings(_ registry: AccessRegistry) -> [String] {
+        guard !registry.rules.approvals.isEmpty else { return [] }
+        let unbound = registry.accounts.values.filter { $0.hasApproverRole && $0.isUnbound }.map(\.name)
+        let now = Clock.wallClockSeconds
+        let recoveries = registry.approvals.values.filter {
+            $0.notBefore != nil && [.waiting, .approved].contains($0.state(at: now))
+        }
+        return unbound.sorted().map {
+            "any certificate with the name \($0) can approve: run 'hsmcluster access bind \($0)', or use the account once"
+        }
+            + recoveries.map {
+                "request \($0.id) of \($0.requestedBy) will change accounts with fewer approvals than the policy "
+                    + "requires: reject it if it is unexpected"
+            }
+    }
+}

@@ -267,16 +267,20 @@ extension Library {
             let wrapping = try self.flagged(
                 wrappingKey, .wrap, in: view, otherwise: Refusal(CKR_WRAPPING_KEY_HANDLE_INVALID))
             let wanted = try self.source(key, in: view)
+            let sources = [wrapping, wanted] + flat.sources
+            func send() throws(Refusal) -> OperationReply.Body {
+                try self.perform(session: session.handle, in: view, sources: sources, using: flat) {
+                    .wrap(wrappingKey: $0[0], flat.wire($0.dropFirst(2)), key: $0[1])
+                }.reply.body
+            }
             if case .token(let number) = wanted, let key = view.key(number: number),
                 !key.flags.contains(.extractable)
             {
+                // The token host rejects it too, and records the attempt in the audit log.
+                if key.livesOnTokens { _ = try? send() }
                 throw Refusal(CKR_KEY_UNEXTRACTABLE)
             }
-            let sources = [wrapping, wanted] + flat.sources
-            let done = try self.perform(session: session.handle, in: view, sources: sources, using: flat) {
-                .wrap(wrappingKey: $0[0], flat.wire($0.dropFirst(2)), key: $0[1])
-            }
-            guard case .bytes(let bytes) = done.reply.body else { throw .device }
+            guard case .bytes(let bytes) = try send() else { throw .device }
             return bytes
         }
         try handOut(wrapped, into: output, length: length)

@@ -105,7 +105,22 @@ package struct ApplicationActivity: Hashable, Sendable, Codable {
         }
     }
 
+    /// An export of a key, or a use that was denied.
+    package struct Event: Hashable, Sendable, Codable {
+        package var key: OperationID
+        package var caller: ApplicationCaller
+        /// What was attempted, such as `sign`; nil for an export that succeeded.
+        package var deniedUse: String?
+
+        package init(key: OperationID, caller: ApplicationCaller, deniedUse: String?) {
+            self.key = key
+            self.caller = caller
+            self.deniedUse = deniedUse
+        }
+    }
+
     package var uses: [Use: Int] = [:]
+    package var events: [Event: Int]?
     /// The user is nil if no user has the given name, which may be a mistyped password.
     package var failedLogins: [ApplicationCaller: Int] = [:]
     /// A provider without support for partitions is logged in.

@@ -26,7 +26,7 @@ package enum KeyTransition: String, Hashable, Sendable, Codable, CaseIterable {
 package struct LifecyclePolicy: Hashable, Sendable, Codable {
     /// How long a destroyed key can be undeleted. Zero removes keys from the HSMs immediately.
     package var deletionDelaySeconds: Int64 = 0
-    /// The number of destroyed application keys that are retained. Beyond it, the oldest is purged early.
+    /// The number of destroyed application keys that are retained. Beyond it, one is purged early.
     package var deletedKeyLimit = 256
     /// The age at which the current master key is due for rotation. Zero disables the warning.
     package var rotationPeriodSeconds: Int64 = 0

@@ -36,6 +36,7 @@ extension Catalog {
             throw .outOfBounds("the check value must have six hexadecimal digits")
         }
         try demandNumbering(intent)
+        let group = try copyGroup(for: intent.origin, in: Partition.defaultSlot)
         let number =
             if intent.isFactoryKey == true {
                 try nameFactoryKey(intent, &changes)
@@ -62,7 +63,7 @@ extension Catalog {
         } else if counters.numbering == .hexadecimal {
             key.labelText = KeyLabel.generated(number, counters.numbering)
         }
-        store(key, &changes)
+        store(new: &key, from: intent.origin, in: group, &changes)
         return .key(key)
     }
 

@@ -123,6 +123,9 @@ extension Catalog {
         }
         if let problem = application.problem { throw .objectRefused(problem) }
         try admit(.generate(application), of: order.owner)
+        let group = try copyGroup(
+            for: application.origin, in: order.owner?.partition ?? Partition.defaultSlot,
+            publicKey: application.publicAttributes)
         var key = ManagedKey(
             operation: order.operation, requestID: order.requestID,
             number: try takeNumbers(&changes), kind: .application(application), comment: "",
@@ -132,7 +135,7 @@ extension Catalog {
         assign(&key, to: order.owner)
         if order.owner != nil { notePartitionSupport(&changes) }
         if importedCheckValue == nil { key.application?.publicAttributes = [] }
-        store(key, &changes)
+        store(new: &key, from: application.origin, in: group, &changes)
         return .key(key)
     }
 

@@ -111,12 +111,13 @@ extension Catalog {
         return isPublicHalf ? "public key \((application.publicTemplate ?? []).name)" : application.summary
     }
 
-    /// The partition of an object, and whether a new key will be exportable there.
+    /// The partition of an object, whether a new key will be exportable there, and what it is a copy of.
     func placement(_ key: ApplicationKey?, _ order: ObjectOrder) -> String {
         guard let slot = order.owner?.partition else { return "" }
         let isExportable =
             partitions[slot]?.allowsExport == true && key?.template.flag(CKA.EXTRACTABLE) == true
         return (isExportable ? ", exportable" : "") + ", partition \(partitions.name(of: slot))"
+            + suffix(for: key?.origin)
     }
 
     func description(of request: ObjectRequest, _ order: ObjectOrder) -> (action: String, subject: String) {

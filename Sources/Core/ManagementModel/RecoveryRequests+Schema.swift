@@ -26,6 +26,8 @@ extension RestoreKey: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("record", "The member `record` of the key in the backup."),
         .member("copies", "The key, wrapped for the transport key of each endpoint."),
+        .member(
+            "restoreUses", "If the key still exists, also return the uses that it has lost since the backup."),
     ]
 }
 

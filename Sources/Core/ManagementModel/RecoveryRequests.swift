@@ -96,8 +96,9 @@ package struct RestoreKey: CheckedBody {
     package var record: String
     /// The key, wrapped for the transport key of each endpoint.
     package var copies: [String: WrappedCopy]
+    package var restoreUses: Bool?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case record, copies }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case record, copies, restoreUses }
 
     package init(record: String, copies: [String: WrappedCopy]) {
         self.record = record

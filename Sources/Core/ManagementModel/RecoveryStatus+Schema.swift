@@ -52,7 +52,11 @@ extension KeyLifecycleInfo: DocumentedType {
 }
 
 extension KeyEventInfo: DocumentedType {
-    package static let schema: [SchemaNote] = [.member("subject", "An endpoint, a recovery key or a state.")]
+    package static let schema: [SchemaNote] = [
+        .member("subject", "An endpoint, a recovery key, a state, a use or a copy."),
+        .member("count", "For exports, copies and denied uses: how often it has happened."),
+        .member("lastAt", "When it last happened."),
+    ]
 }
 
 extension SignedKeyHistory: DocumentedType {

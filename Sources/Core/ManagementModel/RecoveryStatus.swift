@@ -142,6 +142,8 @@ package struct KeyEventInfo: Hashable, Sendable, Codable {
     package var actor: String?
     package var approvedBy: [String]?
     package var reason: String?
+    package var count: UInt64?
+    package var lastAt: String?
 
     package init(event: String, subject: String) {
         self.event = event

@@ -29,10 +29,12 @@ final class ActivityRecorder: Sendable {
     private let state = Mutex(State())
 
     let results: ResultReporter
+    let keys: KeyActivityRecorder
 
     init(loop: NodeLoop) {
         self.loop = loop
         results = ResultReporter(loop: loop)
+        keys = KeyActivityRecorder(loop: loop)
     }
 
     /// Counts an operation that did not pass through a token host's data path.
@@ -43,6 +45,11 @@ final class ActivityRecorder: Sendable {
         results.record((activity.results ?? []).filter { $0.endpoint == endpoint })
         for (use, count) in activity.uses where use.isCheck != true {
             add(count, use.key, use.caller.map { $0.user ?? Self.anonymousUser } ?? Self.apiUser)
+        }
+        for (event, count) in activity.events ?? [:] {
+            keys.record(
+                event.key, deniedUse: event.deniedUse, actor: event.caller.actor, source: event.caller.source,
+                count: count)
         }
         if activity.hasOlderProvider { state.withLock { $0.hasOlderProvider = true } }
         for (caller, count) in activity.failedLogins {
@@ -91,6 +98,7 @@ final class ActivityRecorder: Sendable {
     /// Sends what is due. Called on the node's queue.
     func flush(_ node: Node) {
         results.flush(node)
+        keys.flush(node)
         let command: PartitionCommand? = state.withLock { state in
             let isNews = state.hasOlderProvider && !node.catalog.partitions.hasOlderProvider
             guard !state.isSending, isNews || !state.counts.isEmpty && state.nextBatch <= .now,

@@ -2,7 +2,7 @@ import ClusterModel
 import RingLink
 import Synchronization
 
-// Counts key use and failed logins in memory. The node collects the counts with its health checks.
+// Counts key use, exports, denials and failed logins in memory. The node collects the counts with its health checks.
 
 /// The operations of one user, by the key's CKA_ID on the HSM.
 final class UseCounter: Sendable {
@@ -26,6 +26,8 @@ final class ActivityLog: Sendable {
 
     private let counters = Mutex<[ApplicationCaller?: UseCounter]>([:])
     private let failedLogins = Mutex<[ApplicationCaller: Int]>([:])
+    private let exports = Mutex<[ApplicationActivity.Event: Int]>([:])
+    private let denials = Mutex<[ApplicationActivity.Event: Int]>([:])
     private let sawOlderProvider = Atomic<Bool>(false)
 
     /// - Parameter caller: Nil for a node.
@@ -45,6 +47,17 @@ final class ActivityLog: Sendable {
         }
     }
 
+    /// - Parameter identifier: Must be in the key policy, which bounds the number of entries.
+    func note(_ identifier: [UInt8], by caller: ApplicationCaller, deniedUse: String?) {
+        guard let key = KeyIdentity(bytes: identifier)?.operation else { return }
+        func add(to counts: inout [ApplicationActivity.Event: Int]) {
+            var event = ApplicationActivity.Event(key: key, caller: caller, deniedUse: deniedUse)
+            if counts[event] == nil, counts.count >= Self.sources { event.caller.source = nil }
+            counts[event, default: 0] += 1
+        }
+        if deniedUse == nil { exports.withLock { add(to: &$0) } } else { denials.withLock { add(to: &$0) } }
+    }
+
     func noteOlderProvider() { sawOlderProvider.store(true, ordering: .relaxed) }
 
     /// What has happened since the last call; nil if nothing has.
@@ -56,6 +69,16 @@ final class ActivityLog: Sendable {
                 activity.uses[.init(key: key, caller: caller, isCheck: use.isCheck)] = count
             }
         }
+        var events: [ApplicationActivity.Event: Int] = [:]
+        func move(from counts: inout [ApplicationActivity.Event: Int]) {
+            for event in Array(counts.keys.prefix(Self.sources)) {
+                events[event] = counts.removeValue(forKey: event)
+            }
+        }
+        // Separately, so that denials cannot delay exports.
+        exports.withLock { move(from: &$0) }
+        denials.withLock { move(from: &$0) }
+        activity.events = events.isEmpty ? nil : events
         activity.results = results.isEmpty ? nil : results
         activity.failedLogins = failedLogins.withLock { exchange(&$0, with: [:]) }
         activity.hasOlderProvider = sawOlderProvider.exchange(false, ordering: .relaxed)

@@ -100,6 +100,10 @@ extension DataWorker {
             let owned = client.owned(UInt(number)), owned.handle.isValid
         else { throw DataRefusal.objectHandle }
         guard owned.lineage != nil else { throw DataRefusal(.functionNotSupported) }
+        return try fingerprint(of: owned, client)
+    }
+
+    func fingerprint(of owned: DataClient.Owned, _ client: DataClient) throws -> [UInt8] {
         let own = try ownSession()
         let type = try own.session.attribute(.keyType, of: owned.handle).map { UInt64($0.rawValue) }
         let (function, mechanism): (DataFunction, UInt64) =

@@ -354,8 +354,11 @@ final class DataWorker: RingWorker {
         case .wrap(let wrappingKey, let wire, let key):
             let mechanism = try mechanism(wire, client)
             let (wrapping, wrapped) = (try find(wrappingKey, client), try find(key, client))
-            return .bytes(
-                try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism))
+            let exported = try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism)
+            if case .clusterKey(_, let identifier) = key {
+                service.activity.note(identifier, by: client.caller(among: service.nodes), deniedUse: nil)
+            }
+            return .bytes(exported)
         case .getAttributes(let reference, let types):
             if types == [CKA.VALUE_LEN], let carrier = carrier(reference, client) {
                 return .attributes(try attributes(carrier, types))

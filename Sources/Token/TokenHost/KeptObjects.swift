@@ -28,6 +28,7 @@ extension DataWorker {
         else { throw DataRefusal.objectHandle }
         guard !owned.isWeak || key.masterAlgorithm == nil else { throw DataRefusal(.actionProhibited) }
         var key = key
+        let isCopyOfTokenKey = owned.rulesOfOriginal != nil
         if let required = owned.requiredAttributes { try Self.impose(required, on: &key.template) }
         if let packed = owned.unwrapTemplate {
             try Self.impose([ObjectAttribute(CKA.UNWRAP_TEMPLATE, packed)], on: &key.template)
@@ -42,7 +43,23 @@ extension DataWorker {
         if owned.needsAuthentication {
             key.template.set(ObjectAttribute(CKA.storedAlwaysAuthenticate, true))
         }
+        if isCopyOfTokenKey {
+            let original = owned.provenance.sources.first.flatMap { KeyIdentity(bytes: $0.identifier) }
+            key.origin = original.map { .tokenKey($0.operation) }
+        } else if owned.provenance.isCopy {
+            key.origin = .sessionKey(
+                digest: key.kind?.isPair == true ? [] : try digest(ofCopy: owned, client))
+        }
         return .keep(key, object: owned.supplied.offer(owned.handle))
+    }
+
+    /// Empty if the HSM does not compute with the key, which must not prevent the copy.
+    private func digest(ofCopy owned: DataClient.Owned, _ client: DataClient) throws -> [UInt8] {
+        do {
+            return try fingerprint(of: owned, client)
+        } catch let error as PKCS11Error where !error.isTransient && !isRecoverable(error) {
+            return []
+        }
     }
 
     private static func impose(_ required: [ObjectAttribute], on template: inout [ObjectAttribute])

@@ -22,6 +22,18 @@ private enum KeyRole {
         case .modified, .inspected(revealsKey: false): nil
         }
     }
+
+    /// How a denial is recorded; nil if the request does not use the key.
+    var name: String? {
+        switch self {
+        case .key(let permission, _): CKA.name(of: permission)?.dropFirst("CKA_".count).lowercased()
+        case .parameter: "parameter"
+        case .digested: "digest"
+        case .wrapped: "export"
+        case .copied, .offered: "copy"
+        case .modified, .inspected: nil
+        }
+    }
 }
 
 /// What an operation was authorized for. A multi-part operation keeps it, and has it checked again at each step.
@@ -98,12 +110,44 @@ extension DataWorker {
         throws(DataRefusal)
     {
         guard authorization.isPrivate, service.login.isRequired, !isNode else { return }
-        try client.checkPermission(for: authorization.operation)
+        do {
+            try client.checkPermission(for: authorization.operation)
+        } catch {
+            // A provider learns from this error that it has to repeat its login.
+            if error != DataRefusal(.userNotLoggedIn) {
+                for key in authorization.keys { noteDenial(of: key, client) }
+            }
+            throw error
+        }
+    }
+
+    /// A session key's denial is recorded for the cluster keys that it was made from.
+    private func noteDenial(of key: Authorization.Key, _ client: DataClient) {
+        guard let use = key.role.name, let known = service.policy?.current.keys else { return }
+        let caller = client.caller(among: service.nodes)
+        if case .clusterKey(_, let identifier) = key.reference, known[identifier] != nil {
+            service.activity.note(identifier, by: caller, deniedUse: use)
+        }
+        for source in key.provenance?.sources ?? [] where known[source.identifier] != nil {
+            service.activity.note(source.identifier, by: caller, deniedUse: "\(use) with a session key")
+        }
     }
 
     /// Returns the rules of a cluster key.
     private func check(_ key: Authorization.Key, _ client: DataClient, isNode: Bool) throws(DataRefusal)
         -> [ObjectAttribute]?
+    {
+        do {
+            return try permittingRules(of: key, client, isNode: isNode)
+        } catch {
+            // The API records its own callers.
+            if !isNode { noteDenial(of: key, client) }
+            throw error
+        }
+    }
+
+    private func permittingRules(of key: Authorization.Key, _ client: DataClient, isNode: Bool)
+        throws(DataRefusal) -> [ObjectAttribute]?
     {
         guard case .clusterKey(_, let identifier) = key.reference else {
             guard let provenance = key.provenance, let use = key.role.use else { return nil }

@@ -25,6 +25,8 @@ struct KeyProvenance {
     var sources: Set<Source> = []
     /// The users who used a cluster key for it, or saved it in a package. It may outlive their logins.
     var users: Set<UserGrant> = []
+    /// It was made by C_CopyObject. Not inherited.
+    var isCopy = false
 }
 
 extension DataWorker {
@@ -33,6 +35,7 @@ extension DataWorker {
         -> KeyProvenance
     {
         var provenance = KeyProvenance()
+        if case .copyObject = operation { provenance.isCopy = true }
         let isUnwrapping = if case .unwrap = operation { true } else { false }
         for reference in operation.objects {
             switch reference {

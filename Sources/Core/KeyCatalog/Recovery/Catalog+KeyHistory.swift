@@ -7,6 +7,10 @@ package struct KeyEvent: Hashable, Sendable, Codable {
     package enum Kind: String, Hashable, Sendable, Codable {
         case requested, generated, imported, adopted, copied, promoted, restricted, lost, detached, wrapped
         case state, failed, purged, erased, recovered
+        /// Uses were removed or returned.
+        case uses
+        /// See `KeyActivity`.
+        case exported, duplicated, denied
         /// The events before this one were reconstructed from the key's record.
         case reconstructed
     }
@@ -23,6 +27,9 @@ package struct KeyEvent: Hashable, Sendable, Codable {
     package var subject: String
     package var serialNumber: String?
     package var cause: Cause?
+    /// For a `KeyActivity`: how often it has happened, and when it last did.
+    package var count: UInt64?
+    package var lastAt: Int64?
 
     init(_ kind: Kind, _ subject: String, _ cause: Cause?) {
         self.kind = kind
@@ -138,6 +145,15 @@ extension Catalog {
             let verified = key.replicas.values.map(\.verifiedAt).max()
             let activation = old == nil ? nil : verified.map { KeyEvent.Cause(at: $0) }
             events.append(KeyEvent(.state, key.keyState.rawValue, cause ?? activation))
+        }
+        if hasKeySafeguards, let old {
+            let (before, now) = (
+                Set(old.application?.removedUses ?? []), Set(key.application?.removedUses ?? [])
+            )
+            for (verb, uses) in [("removed", now.subtracting(before)), ("returned", before.subtracting(now))]
+            where !uses.isEmpty {
+                events.append(KeyEvent(.uses, "\(verb) \(Self.names(ofUses: Array(uses)))", cause))
+            }
         }
         if case .failed(let reason) = key.state, old?.state != key.state {
             events.append(key.isDestroyed ? KeyEvent(.purged, "", cause) : KeyEvent(.failed, reason, cause))

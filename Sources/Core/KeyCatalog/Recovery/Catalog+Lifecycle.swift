@@ -61,7 +61,9 @@ extension Catalog {
         case .activate: try enter(.active, from: [.suspended])
         case .suspend: try enter(.suspended, from: [.active])
         case .deactivate: try enter(.deactivated, from: [.active, .suspended])
-        case .compromise: try enter(.compromised, from: [.active, .suspended, .deactivated])
+        case .compromise:
+            try enter(.compromised, from: [.active, .suspended, .deactivated])
+            compromiseCopies(of: key, at: time, &changes)
         case .purge: throw refusal("has not been destroyed", "Destroy it first.")
         case .destroy:
             try demandUnused(key, isForced: isForced)
@@ -70,6 +72,7 @@ extension Catalog {
             guard key.isDeleted else { return }
             if !isForced { try demandFreeNames(of: key, "Rename or destroy that key first, or use --force.") }
             key.undelete()
+            if hasKeySafeguards { key.application?.removedUses = nil }
             if partitions[key.partition] == nil { key.owner?.partition = Partition.unassignedSlot }
         }
         store(key, &changes)
@@ -137,18 +140,23 @@ extension Catalog {
         store(key, &changes)
         guard key.application != nil, retained.count >= policy.deletedKeyLimit else { return }
         recovery.cause?.reason = "the limit of deleted keys was reached"
-        // Measured time comes first, because a clock that is behind makes a recent deletion look old.
-        func age(_ key: ManagedKey) -> (Int64, Int64, UInt64) {
-            (key.lifecycle?.delayStart ?? .max, key.lifecycle?.destroyedAt ?? 0, key.number)
+        for excess in keysToPurgeEarly(among: retained, and: key) { purge(excess, at: time, &changes) }
+    }
+
+    /// What a transition does besides changing the key's state, for approvers and the requester.
+    package func sideEffect(of transition: KeyTransition, on key: ManagedKey) -> String? {
+        guard hasKeySafeguards else { return nil }
+        if transition == .undelete {
+            return Self.effect(ofReturning: key.isDeleted ? key.application?.removedUses ?? [] : [])
         }
-        let oldest = retained.sorted { age($0) < age($1) }
-        // The partition that retains the most keys gives way, so that one application cannot purge another's keys.
-        let byAge = oldest + [key]
-        var queues = Dictionary(grouping: byAge.indices) { byAge[$0].partition }.values.map { $0[...] }
-        for _ in policy.deletedKeyLimit..<byAge.count {
-            queues.sort { ($1.count, $0.first ?? 0) < ($0.count, $1.first ?? 0) }
-            if let position = queues[0].popFirst() { purge(byAge[position], at: time, &changes) }
-        }
+        let others = copies(of: key).filter { $0.state == .usable }.map { "\($0.number)" }
+        guard !others.isEmpty else { return nil }
+        return (transition == .compromise ? "also compromises" : "does not affect")
+            + " the keys with the same value: \(Self.summary(others))"
+    }
+
+    static func effect(ofReturning uses: [UInt64]) -> String? {
+        uses.isEmpty ? nil : "returns the removed uses \(names(ofUses: uses))"
     }
 
     mutating func purge(_ key: ManagedKey, at time: Int64, _ changes: inout [RowChange]) {

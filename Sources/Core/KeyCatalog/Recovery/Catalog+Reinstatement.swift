@@ -33,6 +33,12 @@ extension ManagedKey {
         if isInternal { requestID = .replaced(operation, isStorageKey: application?.kind?.isPair == false) }
     }
 
+    fileprivate mutating func returnUses(_ uses: [UInt64]) {
+        guard !uses.isEmpty else { return }
+        let remaining = (application?.removedUses ?? []).filter { !uses.contains($0) }
+        application?.removedUses = remaining.isEmpty ? nil : remaining
+    }
+
     /// Whether this application key has returned to the catalog. Only then is its label on the HSMs recorded.
     package var wasRecovered: Bool { application != nil && labelText != nil }
 
@@ -102,7 +108,13 @@ extension Catalog {
                 .conflict, "The backup holds a different key than the cluster's '\(saved.displayName)'.",
                 "Use another backup.")
         }
-        guard known?.state != .usable else { return }
+        let returning = usesRemoved(since: saved)
+        if var key = known, key.state == .usable {
+            guard !returning.isEmpty else { return }
+            recovery.cause?.reason = "restored from a backup"
+            key.returnUses(returning)
+            return store(key, &changes)
+        }
         guard !saved.isInternal else {
             throw .outOfBounds("an internal key is restored only with its catalog")
         }
@@ -114,6 +126,7 @@ extension Catalog {
         if let known {
             key.updateLifecycle { $0.state = known.lifecycle?.state ?? .active }
             key.updateLifecycle { $0.purgedSince = known.lifecycle?.purgedSince }
+            key.updateLifecycle { $0.copyGroup = known.lifecycle?.copyGroup }
         }
         // A new CKA_ID keeps pending and late destructions of the old objects away from the new ones.
         let attempt =
@@ -121,7 +134,14 @@ extension Catalog {
         key.generated?.identity = KeyIdentity(operation: key.operation, term: term, attempt: attempt)
         recovery.cause?.reason = "restored from a backup"
         try readmit(&key, known: known, wasFound: false)
+        key.returnUses(returning)
         try admit(key, known: known, becomesCurrent: false, &changes)
+    }
+
+    /// The uses that a key had in a backup and that restoring it returns.
+    package func usesRemoved(since saved: ManagedKey) -> [UInt64] {
+        guard hasKeySafeguards, let template = saved.application?.effectiveTemplate else { return [] }
+        return (keys[saved.operation]?.application?.removedUses ?? []).filter(template.flag)
     }
 
     private mutating func admit(

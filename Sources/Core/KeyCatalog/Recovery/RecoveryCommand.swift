@@ -27,6 +27,10 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     /// Purges a destroyed key if its delay has expired.
     case expire(OperationID)
     case confirmDestruction(KeyIdentity, EndpointName)
+    /// Sets `Catalog.hasKeySafeguards`.
+    case enableKeySafeguards
+    /// Adds the exports and denied uses that a node has counted to the keys' histories.
+    case recordKeyActivity([KeyActivity])
 
     // Requested by operators.
 
@@ -37,11 +41,13 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case removeRecoveryKey(name: String, isForced: Bool)
     case setPolicy(deletionDelay: Int64?, deletedKeyLimit: Int?, rotationPeriod: Int64?)
     case transition(OperationID, KeyTransition, reason: String, isForced: Bool)
+    /// Authorizes a wrapped import, before an HSM uses the wrapping key.
+    case authorizeUnwrap(request: String)
     /// Authorizes the `recover` commands of one request.
     case beginRecovery(fromCluster: String?)
     /// Adds a quarantined key to the catalog with the replicas that were found and verified.
     case recover(ManagedKey)
-    /// Adds a key from a backup to the catalog, without replicas.
+    /// Adds a key from a backup to the catalog, without replicas, or returns the uses that it had in the backup.
     case reinstate(ManagedKey)
     /// Records a verified replica that was unwrapped from a backup.
     case recordRestored(KeyIdentity, EndpointName, KeyProof, isExtractable: Bool)
@@ -59,6 +65,7 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
         case .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed,
             .reserveLabels:
             Self.safeguardsVersion
+        case .enableKeySafeguards, .recordKeyActivity, .authorizeUnwrap: CatalogCommand.revocationVersion
         case .recover(let key) where key.isInternal: Self.safeguardsVersion
         default: Self.version
         }
@@ -112,6 +119,7 @@ extension Catalog {
                 "key.begin-recovery",
                 "quarantined keys" + (other.map { ", including those of cluster '\($0)'" } ?? "")
             )
+        case .authorizeUnwrap(let request): return ("master-key.unwrap", request)
         case .markReconciled: return ("cluster.reconciled", "")
         case .reserveLabels(let label, let partition):
             return ("labels.reserve", "through \(label.quoted) in partition \(partition.quoted)")
@@ -119,7 +127,7 @@ extension Catalog {
             return ("labels.conflict", "\(name): \(labels.isEmpty ? "none" : Self.summary(labels))")
         case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
             .sourceRestricted, .confirmDestruction, .noteRecoveryAndLostLabels, .finishLabelSearch,
-            .recordElapsed:
+            .recordElapsed, .enableKeySafeguards, .recordKeyActivity:
             return ("other", "")
         }
     }
@@ -129,8 +137,10 @@ extension Catalog {
         switch command {
         case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
             .sourceRestricted, .expire, .confirmDestruction, .recover, .recordRestored, .markReconciled,
-            .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed:
+            .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed,
+            .enableKeySafeguards, .recordKeyActivity:
             return .automatic
+        case .authorizeUnwrap(let request): return .approval(.import, "Import \(request)")
         case .reserveLabels: return .approval(.import, "Reserve all master key labels \(subject)")
         case .takeOver: return .approval(.endpointAddition, "Take over these HSMs: \(subject)")
         case .refill: return .approval(.endpointAddition, "Copy all keys to the new tokens of \(subject)")
@@ -140,15 +150,18 @@ extension Catalog {
         case .setPolicy(nil, nil, _): return .exempt("the rotation period only causes a warning")
         case .setPolicy: return .approval(.destruction, "Set \(subject)")
         case .transition(_, .suspend, _, false): return .exempt("suspension is urgent and reversible")
-        case .transition(_, let transition, _, _):
+        case .transition(let operation, let transition, _, _):
             let grantsUse = [.activate, .undelete, .suspend].contains(transition)
             return .approval(
                 grantsUse ? .keyAccess : .destruction,
-                "Change a key's state: \(transition.rawValue) \(subject)")
+                "Change a key's state: \(transition.rawValue) \(subject)",
+                context: keys[operation].flatMap { sideEffect(of: transition, on: $0) } ?? "")
         case .beginRecovery: return .approval(.import, "Recover all \(subject)")
         case .reinstate(let key):
             let digest = Hex.encode(Array(SHA256.hash((try? CBOREncoder.encode(key)) ?? []).prefix(16)))
-            return .approval(.import, "Restore \(subject) from a backup (record \(digest))")
+            return .approval(
+                .import, "Restore \(subject) from a backup (record \(digest))",
+                context: Self.effect(ofReturning: usesRemoved(since: key)) ?? "")
         }
     }
 
@@ -167,7 +180,10 @@ extension Catalog {
         defer { recovery.cause = outer }
 
         switch command {
-        case .establish, .beginRecovery: break
+        case .establish, .beginRecovery, .authorizeUnwrap: break
+        case .enableKeySafeguards: updateSettings(&changes) { $0.hasKeySafeguards = true }
+        case .recordKeyActivity(let activities):
+            for activity in activities { record(activity, &changes) }
         case .noteRecovery: noteRecovery(at: time, term: term, searchesLabels: false, &changes)
         case .noteRecoveryAndLostLabels: noteRecovery(at: time, term: term, searchesLabels: true, &changes)
         case .finishLabelSearch(let found, let foundApplicationKeys):

@@ -37,6 +37,8 @@ package struct RecoverySettings: Hashable, Sendable, Codable {
     package var lostLabels: LostLabels?
     /// For each endpoint, the master key labels under which it holds a key other than the cluster's.
     package var labelConflicts: [String: [String]]?
+    /// See `Catalog.hasKeySafeguards`.
+    var hasKeySafeguards: Bool?
 }
 
 /// A restore from a backup, or a recovery from quorum loss.
@@ -97,8 +99,16 @@ package struct KeyLifecycle: Hashable, Sendable, Codable {
     var publicTemplate: [ObjectAttribute]?
     /// Sources that were added in place of a drained one.
     package var standbySources: [EndpointName] = []
+    /// Set for a copy; see `ManagedKey.copyGroup`.
+    var copyGroup: Identifier128?
 
     package init() {}
+}
+
+extension Catalog {
+    /// Whether copies are linked, removed uses return with a key, short-lived keys are purged first, and histories
+    /// record key activity. It is set once every member is upgraded, so that earlier entries replay as they did.
+    package var hasKeySafeguards: Bool { recovery.settings?.hasKeySafeguards == true }
 }
 
 /// Why a recovery or lifecycle rule rejects a request.

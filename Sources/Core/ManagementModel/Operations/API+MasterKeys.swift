@@ -74,7 +74,7 @@ extension API {
     package static let importWrappedKey = ManagementOperation<Void, ImportWrappedKey, MasterKeyStatus>(
         "importWrappedKey", .post, "/v1/master-keys/import-wrapped", .none, for: .custodian,
         "Import a wrapped key", status: 201, options: [.longRunning, .importsKeys],
-        errors: importErrors,
+        errors: importErrors + [.keyUnknown, .keyState],
         examples: [
             """
             {"algorithm": "aes256", "wrapped": \

@@ -20,7 +20,7 @@ extension KeyCustody {
             let key = catalog.keys[identity.operation], let application = key.application
         {
             intent.label = key.applicationLabel
-            intent.template = application.template
+            intent.template = application.effectiveTemplate
             intent.parameters.usage = application.masterUsage
         }
         submit(

@@ -17,6 +17,7 @@ extension KeyCustody {
             requestID: request.requestID, keyStore: request.keyStore, algorithm: request.algorithm,
             parameters: request.parameters)
         generate.factoryLabel = request.factoryLabel
+        generate.origin = request.origin
         startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
     }
 
@@ -26,7 +27,8 @@ extension KeyCustody {
     ) {
         guard hold(request, for: asking.ticket) else { return }
         switch masterKey(application, request.requestID, in: asking.partition) {
-        case .success(let generate)?:
+        case .success(var generate)?:
+            generate.origin = application.origin
             startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
         case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
         case nil:

@@ -80,6 +80,7 @@ extension KeyCustody {
         var (application, order) = (application, objectOrder(requestID, asking))
         // An older node would not store it.
         if order.owner == nil { application.isLocalCopy = nil }
+        if !catalog.hasKeySafeguards { application.origin = nil }
         if asking.owner != nil,
             catalog.needsSingleReplica(application, in: asking.partition, minimum: settings.minimumReplicas)
         {

@@ -91,6 +91,7 @@ extension Node {
 
     /// Gives the cluster its identity once every member is known to understand the command.
     mutating func establishIdentity() {
+        enableKeySafeguards()
         guard catalog.recovery.settings == nil, let identity = settings.proposedIdentity else { return }
         if catalog.keys.isEmpty, catalog.keyStores.isEmpty, catalog.objects.isEmpty {
             leading?.sawEmptyCatalog = true
@@ -102,5 +103,14 @@ extension Node {
         proposeUpkeep(
             "establish",
             .recovery(.establish(identity, isNew: leading?.sawEmptyCatalog == true), at: moment.wallClock))
+    }
+
+    private mutating func enableKeySafeguards() {
+        guard catalog.recovery.settings != nil, !catalog.hasKeySafeguards else { return }
+        let isUnderstood = log.configuration.members.allSatisfy {
+            gossip.commandVersion(of: $0) ?? 0 >= CatalogCommand.revocationVersion
+        }
+        guard isUnderstood else { return }
+        proposeUpkeep("key safeguards", .recovery(.enableKeySafeguards, at: moment.wallClock))
     }
 }

@@ -128,6 +128,7 @@ extension KeyCustody {
             numbering: catalog.counters.numbering)
         intent.label = request.label
         intent.template = request.template
+        intent.origin = catalog.hasKeySafeguards ? request.origin : nil
         intent.isFactoryKey = request.factoryLabel == nil ? nil : true
         unappliedIntents[intent.operation] = moment.now
         submit(

@@ -119,11 +119,8 @@ final class KeyBoard: Sendable {
         }
     }
 
-    /// Names the state as the cause. The token host enforces it, but can report only a CKR_ value.
-    func demandState(of key: Directory.Key, permits use: UInt64) throws(ManagementError) {
-        guard let record = state.withLock({ $0.inactive[key.number] }), !record.permits(use) else { return }
-        throw .keyState(key.label, record.keyState)
-    }
+    /// The record of a key that is not active.
+    func inactiveRecord(of key: Directory.Key) -> ManagedKey? { state.withLock { $0.inactive[key.number] } }
 
     /// The latest view; nil before the node has looked at its catalog.
     var view: KeyView? {

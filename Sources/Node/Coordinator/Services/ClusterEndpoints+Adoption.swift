@@ -61,6 +61,14 @@ extension ClusterEndpoints {
         case .success(.hsm(.publicObject(let attributes))):
             _ = try await ask(.objects(.create(attributes), requestID: requestID), requestID: requestID)
         case .success(.hsm(.foreignKey(var key, let proof, let isExtractable))):
+            // The original outlives the purge of a key that was adopted from it.
+            let compromised = catalog.keys.values.first {
+                $0.adopted?.object == object.name && $0.lifecycle?.state == .compromised
+            }
+            if let compromised {
+                throw deny(
+                    "adopt", of: compromised, .keyState(request.label, .compromised, requestID: requestID))
+            }
             let shape = KeyShape(key.kind ?? .aes, isMasterKey: false, isImported: false)
             let reach =
                 isExtractable

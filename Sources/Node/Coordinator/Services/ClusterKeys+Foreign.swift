@@ -29,19 +29,50 @@ extension ClusterKeys {
                 whatToDo: "Create an HSM key store first ('hsmcluster keystore add NAME').",
                 requestID: requestID)
         }
-        let node = await onLoop { $0.snapshot }
+        let node = try await currentNode()
         let targets = try importTargets(node, requestID)
+        let checkValue = Hex.encode(request.checkValue.prefix(3)).uppercased()
+        // A repeated request gets its key even if the wrapping key may no longer be used.
+        if node.catalog.key(ofRequest: requestID)?.state == .usable,
+            node.catalog.keyAwaitingImport(request.algorithm, checkValue: checkValue) == nil
+        {
+            return try await bringIn(
+                CombinedKey(keyCheckValue: checkValue, packages: []), targets, request.algorithm,
+                request.parameters, requestID, supplier: request.supplier)
+        }
         let wrapped = WrappedMasterKey(
             algorithm: request.algorithm, wrapped: request.wrapped, wrapping: request.wrapping,
             wrappingKey: request.wrappingKey, checkValue: request.checkValue,
             destinations: targets.compactMap(\.transportKey))
         if let name = request.endpoint { try demand(name, node, requestID) }
+        let origin = try await authorizeUnwrapping(request, node.catalog, requestID)
         let names = request.endpoint.map { [$0] } ?? reachable(node)
         let combined = try await packages(
             by: .importWrapped(wrapped), count: targets.count, from: names, requestID)
         return try await bringIn(
             combined, targets, request.algorithm, request.parameters, requestID,
-            supplier: request.supplier)
+            supplier: request.supplier, origin: origin)
+    }
+
+    /// Checks the wrapping key, and has the request approved and audited before an HSM uses that key.
+    private func authorizeUnwrapping(_ request: ImportWrappedKey, _ catalog: Catalog, _ requestID: RequestID)
+        async throws(ManagementError) -> KeyOrigin?
+    {
+        let name = try checkWrappingKey(request.wrappingKey, request.wrapping, in: catalog, requestID)
+        guard catalog.hasKeySafeguards else {
+            guard ApprovalAction.import.isRequired(by: catalog.access.rules.approvals) else { return nil }
+            throw ManagementError(Catalog.notEstablished, requestID: requestID)
+        }
+        let details: [String?] = [
+            "\(request.algorithm)", "KCV \(Hex.encode(request.checkValue).uppercased())",
+            request.wrapping.rawValue,
+            request.endpoint.map { "on \($0)" },
+        ]
+        let text = Catalog.unwrapRequest(
+            with: name, supplier: request.supplier, details.compactMap(\.self), request.parameters)
+        let command = CatalogCommand.recovery(.authorizeUnwrap(request: text), at: Clock.wallClockSeconds)
+        _ = try await ask(.change(command), requestID: requestID)
+        return .unwrapped(wrappingKey: name, request: text)
     }
 
     /// Looks at the tokens for master keys that the cluster did not make.
@@ -64,7 +95,8 @@ extension ClusterKeys {
                 discovery.keys.append(await discovered(object, on: name, node.catalog, numbering))
             }
         }
-        for key in node.catalog.mislabelledKeys {
+        // Examining a key computes with it.
+        for key in node.catalog.mislabelledKeys where key.keyState == .active {
             guard let (name, object) = Self.standing(key) else { continue }
             var found = await discovered(object, on: name, node.catalog, numbering)
             found.label = key.applicationLabel
@@ -202,7 +234,12 @@ extension ClusterKeys {
         let node = await onLoop { $0.snapshot }
         try demand(request.endpoint, node, requestID)
         let catalog = node.catalog
-        let ofApplications = catalog.mislabelledKeys.filter { $0.applicationLabel == request.label }
+        let labelled = catalog.mislabelledKeys.filter { $0.applicationLabel == request.label }
+        // The master key would be active.
+        if let key = labelled.first, !labelled.contains(where: { $0.keyState == .active }) {
+            throw deny("adopt", of: key, .keyState(request.label, key.keyState, requestID: requestID))
+        }
+        let ofApplications = labelled.filter { $0.keyState == .active }
             .compactMap(Self.standing).filter { $0.0 == request.endpoint }.map(\.1)
         func isWanted(_ object: KeyObject) -> Bool {
             Self.isForeign(object, catalog) && object.label == request.label

@@ -62,7 +62,8 @@ extension ClusterKeys {
     /// Gives the leader a key that is wrapped for each of the targets.
     func bringIn(
         _ combined: CombinedKey, _ targets: [EndpointRecord], _ algorithm: KeyAlgorithm,
-        _ parameters: MasterKeyParameters, _ requestID: RequestID, supplier: String?
+        _ parameters: MasterKeyParameters, _ requestID: RequestID, supplier: String?,
+        origin: KeyOrigin? = nil
     ) async throws(ManagementError) -> MasterKeyStatus {
         if await onLoop({ $0.catalog.keyAwaitingImport(algorithm, checkValue: combined.keyCheckValue) })
             == nil
@@ -77,6 +78,7 @@ extension ClusterKeys {
             parameters: parameters.defaulting(to: supplier == nil ? nil : .factoryKey),
             keyCheckValue: combined.keyCheckValue, packages: packages)
         imported.factoryLabel = supplier
+        imported.origin = origin
         return try await finished(
             supplier == nil ? .importKey(imported) : .importFactoryKey(imported), requestID)
     }

@@ -22,8 +22,9 @@ extension ClusterRecovery {
         let scope: KeyScope =
             request.masterKeyOnly == true
             ? .masterKeys : request.action == .undelete || request.action == .purge ? .deletedKeys : .keys
-        let key = try await currentNode().catalog.key(
-            KeySelector(request.key, in: request.partition), among: scope)
+        let before = try await currentNode().catalog
+        let key = try before.key(KeySelector(request.key, in: request.partition), among: scope)
+        let sideEffect = before.sideEffect(of: request.action, on: key)
         try await submit(
             .transition(
                 key.operation, request.action, reason: request.reason ?? "", isForced: request.force == true),
@@ -35,6 +36,7 @@ extension ClusterRecovery {
         if key.application == nil, info.state != KeyState.active.rawValue {
             info.warning = ChangeKeyState.unknownCardsWarning
         }
+        if let sideEffect { info.warning = "This \(sideEffect)." + (info.warning.map { " " + $0 } ?? "") }
         return info
     }
 
@@ -77,6 +79,8 @@ extension KeyEventInfo {
     fileprivate init(_ event: KeyEvent) {
         self.init(event: event.kind.rawValue, subject: event.subject)
         serialNumber = event.serialNumber
+        count = event.count
+        lastAt = event.lastAt.map { Timestamp.text(secondsSince1970: $0) }
         at = event.cause.map { Timestamp.text(secondsSince1970: $0.at) }
         (actor, approvedBy, reason) = (event.cause?.actor, event.cause?.approvers, event.cause?.reason)
     }

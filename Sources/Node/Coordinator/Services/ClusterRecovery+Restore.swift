@@ -27,7 +27,8 @@ extension ClusterRecovery {
                 .recoveryConflict, detail: "No writable HSM supports this key.",
                 whatToDo: "Check 'hsmcluster endpoints list', and add or refill an HSM.")
         }
-        if node.catalog.keys[saved.operation]?.state != .usable {
+        let returnsUses = request.restoreUses == true && !node.catalog.usesRemoved(since: saved).isEmpty
+        if node.catalog.keys[saved.operation]?.state != .usable || returnsUses {
             try await submit(.reinstate(saved), id)
             node = try await currentNode()
         }

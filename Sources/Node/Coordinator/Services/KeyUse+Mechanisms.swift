@@ -4,14 +4,21 @@ import KeyCatalog
 import ManagementModel
 import OperationWire
 
-// Applies a master key's CKA_ALLOWED_MECHANISMS to the API. A derivation is allowed if an application could compute the
-// same result with an allowed mechanism, whichever mechanism the HSM uses for it.
+// Applies a master key's uses and CKA_ALLOWED_MECHANISMS to the API. A derivation is allowed if an application could
+// compute the same result with an allowed mechanism, whichever mechanism the HSM uses for it.
 
 extension MasterKey {
     func demandMechanisms(for request: DiversificationRequest) throws(ManagementError) {
-        guard let allowed = record.template?.allowedMechanisms,
-            let plan = try? DiversificationPlan(request, master: algorithm)
+        guard let template = record.template, let plan = try? DiversificationPlan(request, master: algorithm)
         else { return }
+        // The replicas can derive even if the application that created the key did not allow it.
+        let uses = [CKA.DERIVE, CKA.ENCRYPT] + (plan.isEncryption ? [] : [CKA.SIGN])
+        guard uses.contains(where: template.flag) else {
+            throw .invalid(
+                "the uses of \(record.label) do not permit the method \(request.method.rawValue)",
+                "Use a master key with CKA_DERIVE or CKA_ENCRYPT.")
+        }
+        guard let allowed = template.allowedMechanisms else { return }
         // ECB, CBC, and the derivations by ECB and CBC encryption. A CMAC can be built from each of them.
         var sufficient: [UInt64] =
             algorithm.isTripleDES

@@ -28,7 +28,7 @@ struct KeyUse: ServicePart {
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
-        try handle.keyBoard.demandState(of: key, permits: CKA.SIGN)
+        try demandState(of: key, permits: CKA.SIGN, "sign")
         guard key.number >= ApplicationObjectLimits.firstNumber || request.mayRevealDerivedKeys else {
             throw ManagementError(
                 .revealNotAllowed,
@@ -56,7 +56,7 @@ struct KeyUse: ServicePart {
         let view = try keyView()
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
-        try handle.keyBoard.demandState(of: key, permits: CKA.VERIFY)
+        try demandState(of: key, permits: CKA.VERIFY, "verify")
         func check(_ reference: ObjectReference) -> OperationWire.Operation {
             .data(
                 .verify, key: reference, signed.mechanism.wire, input: signed.data,
@@ -142,7 +142,15 @@ struct KeyUse: ServicePart {
         let patience = max(end - Clock.moment.now, Self.leastTime)
         let node = await onLoop { $0.snapshot }
         let usable = try await usableKey(labelled: request.master, node.catalog)
-        guard usable.key.keyState == .active else { throw .keyState(request.master, usable.key.keyState) }
+        let record = usable.key.record
+        guard record.isFactoryKey != true else {
+            let detail =
+                "'\(request.master.quotable)' is a supplier's factory key, which only card updates may use."
+            throw deny("derive", of: record, ManagementError(.masterKeyUnknown, detail: detail))
+        }
+        guard record.keyState == .active else {
+            throw deny("derive", of: record, .keyState(request.master, record.keyState))
+        }
         do {
             _ = try DiversificationPlan(request.request, master: usable.key.algorithm)
         } catch {
@@ -207,6 +215,14 @@ struct KeyUse: ServicePart {
     private static func disagreement(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
         guard case .failed(.disagreement, _) = outcome else { return nil }
         return ManagementError(.derivationFailed, ofCheck: .disagreement)
+    }
+
+    /// Names the state as the cause. The token host enforces it, but can report only a CKR_ value.
+    private func demandState(of key: Directory.Key, permits use: UInt64, _ name: String)
+        throws(ManagementError)
+    {
+        guard let record = handle.keyBoard.inactiveRecord(of: key), !record.permits(use) else { return }
+        throw deny(name, of: record, .keyState(key.label, record.keyState))
     }
 
     private func keyView() throws(ManagementError) -> KeyView {
@@ -306,7 +322,9 @@ extension KeyView {
     {
         guard let first = requests.first, let master = master(first.master) else { return nil }
         // `KeyUse.derive` checks restricted keys.
-        guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }) else {
+        guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }),
+            master.key.flags.contains(.derive) || master.key.flags.contains(.encrypt)
+        else {
             return nil
         }
         let holders = holders(of: master.key)

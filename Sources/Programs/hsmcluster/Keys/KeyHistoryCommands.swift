@@ -76,8 +76,10 @@ extension KeyHistoryReport {
         var table = Table("TIME", "EVENT", "SUBJECT", "BY", "APPROVED BY", "REASON")
         for event in events {
             let subject = event.subject + (event.serialNumber.map { " (token \($0))" } ?? "")
+            let times = event.count.flatMap { $0 > 1 ? " (\($0) times until \(event.lastAt ?? "-"))" : nil }
             table.add(
-                event.at ?? "-", event.event, subject.isEmpty ? "-" : subject, event.actor ?? "-",
+                event.at ?? "-", event.event + (times ?? ""), subject.isEmpty ? "-" : subject,
+                event.actor ?? "-",
                 event.approvedBy?.joined(separator: ", ") ?? "-", event.reason ?? "-")
         }
         let footer =

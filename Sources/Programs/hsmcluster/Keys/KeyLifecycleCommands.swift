@@ -187,7 +187,10 @@ struct KeyStateOptions: ParsableArguments {
         try await options.perform { client throws(ManagementClientError) in
             let key = try await client.call(API.changeKeyState, body: body, requestID: request.idOrNew)
             if options.output == .json { Output.json(key) } else { print(Tables.keyStates([key])) }
-            if let warning = key.warning, yes || effect == nil {
+            // The confirmation has shown the warning about cards.
+            if let warning = key.warning,
+                yes || effect == nil || warning != ChangeKeyState.unknownCardsWarning
+            {
                 Terminal.note("warning: \(warning.printable)")
             }
         }

@@ -247,6 +247,26 @@ struct BackupCommands: AsyncParsableCommand {
             return try await client.call(API.getRecovery)
         }
 
+        /// Restoring all keys only repairs replicas, and must not wait for an approval to return uses.
+        private func send(_ body: RestoreKey, _ client: ManagementClient) async throws(ManagementClientError)
+            -> KeyLifecycleInfo
+        {
+            guard only != nil else {
+                return try await client.call(API.restoreKey, body: body, requestID: RequestOptions.fresh)
+            }
+            var complete = body
+            complete.restoreUses = true
+            do {
+                return try await client.call(API.restoreKey, body: complete, requestID: request.idOrNew)
+            } catch {
+                // An older node rejects the member by its name.
+                guard case .problem(let problem) = error.kind, problem.detail.contains("'restoreUses'") else {
+                    throw error
+                }
+                return try await client.call(API.restoreKey, body: body, requestID: request.idOrNew)
+            }
+        }
+
         private func restore(
             _ key: BackupKey, _ decryptor: any RecoveryDecryptor, _ status: RecoveryStatus,
             _ client: ManagementClient
@@ -263,9 +283,7 @@ struct BackupCommands: AsyncParsableCommand {
                 return Outcome(key, error.description, failed: true)
             }
             do {
-                let info = try await client.call(
-                    API.restoreKey, body: body,
-                    requestID: only == nil ? RequestOptions.fresh : request.idOrNew)
+                let info = try await send(body, client)
                 let writable = info.replicas.map(\.rawValue).filter { body.copies[$0] != nil }.joined(
                     separator: ", ")
                 let state = info.undeletable ? "deleted; use 'hsmcluster keys undelete'" : info.state

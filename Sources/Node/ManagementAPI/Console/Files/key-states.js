@@ -135,7 +135,7 @@ function showHistory(key) {
     title: `History of ${key.label}`,
     content: [refusal(result.problem), result.signed && table('Events', [
       { title: 'Time', cell: (event) => event.at ? time(event.at) : '–' },
-      { title: 'Event', kind: 'wide', cell: (event) => explained(`${event.event} ${event.subject}`, event.reason) },
+      { title: 'Event', kind: 'wide', cell: (event) => explained(`${event.event} ${event.subject}`, event.count > 1 ? `${event.count} times` : event.reason) },
       { title: 'By', cell: (event) => explained(event.actor ?? '–', event.approvedBy && `approved by ${event.approvedBy.join(', ')}`) },
     ], JSON.parse(result.signed.report).events)],
     answers: [closing(dialog, 'Close'), h('button', { type: 'button', key: 'save', disabled: !result.signed, onclick: save }, 'Download signed report')],

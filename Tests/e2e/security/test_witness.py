@@ -93,3 +93,27 @@ def test_full_member_takes_over_when_only_the_witness_is_up_to_date(new_cluster,
         assert cluster.leader() == 2
         assert cluster.json("masterkey", "list")[0]["comment"] == "without node 2"
         assert cluster.holders(cluster.generate()["label"]) == ["hsm-c", "hsm-d"]
+
+
+# In the stream of test_upgrade, which builds the same previous release.
+@pytest.mark.long
+@pytest.mark.stream(2)
+@pytest.mark.limit(3600)
+def test_upgrade_takes_leadership_from_an_older_witness(new_cluster, programs, previous_programs):
+    cluster = new_cluster(programs=previous_programs, topology="two-sites", faults=True)
+    older, cluster.bin = cluster.provider, programs
+    with cluster.direct("hsm-a") as session:
+        expected = session.derive(session.key(MASTER))
+    lead(cluster, WITNESS)
+    for node in cluster.nodes:
+        restart(cluster, node)
+        cluster.settle()
+        wait_for("a full member to lead", lambda: cluster.leader() != WITNESS)
+        label = cluster.generate()["label"]
+        wait_for("all replicas", lambda label=label: cluster.holders(label) == cluster.endpoints)
+    assert_is_witness(cluster)
+    with (
+        routes_cut(cluster, [route for route in cluster.routes if route[0] == 1], silent=False),
+        cluster.application(nodes=[1, WITNESS], library=older) as session,
+    ):
+        assert session.derive(session.key(MASTER)) == expected

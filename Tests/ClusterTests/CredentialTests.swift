@@ -96,10 +96,11 @@ extension LocalCluster {
         _ = try await credentials(
             "types", "define", type, "--family", family.rawValue, "--card-key", kind.rawValue,
             as: CredentialTypeInfo.self)
+        let serial = (family == .piv ? "0A1B" : "0A1C") + Hex.encode([kind.pivAlgorithm]).uppercased()
         _ = try await credentials(
-            "register", type, "0A1B2C", "--card-key", "factory", as: RegistrationAnswer.self)
+            "register", type, serial, "--card-key", "factory", as: RegistrationAnswer.self)
         let card = SimulatedCard(family, kind, factory: family == .piv ? .counting : .zero)
-        return (CredentialName(type: type, serial: "0A1B2C"), card)
+        return (CredentialName(type: type, serial: serial), card)
     }
 }
 

@@ -80,6 +80,7 @@ extension Account {
         guard let new else { return true }
         return roles.contains { acts(as: $0) && !new.acts(as: $0) }
             || suspendedBy == nil && new.suspendedBy != nil
+            || new.binding?.isExplicit == true && new.binding != binding
             || tokens.contains { old in
                 !new.tokens.contains { $0.hash == old.hash && $0.expiresAt >= old.expiresAt }
             }

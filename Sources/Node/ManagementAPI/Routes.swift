@@ -86,6 +86,7 @@ struct Routes: Sendable {
                 var origin = RequestOrigin(
                     actor: caller?.actor ?? nobody, roles: caller?.roles.sorted() ?? [])
                 origin.source = context.source
+                origin.credential = caller?.credential
                 return try await CallContext.$trace.withValue(context.trace) {
                     try await CallContext.$origin.withValue(origin) {
                         try await route.handler(request, context)

@@ -50,8 +50,8 @@ struct CredentialBench: AsyncParsableCommand {
                     API.defineCredentialType, body: DefineCredentialType(name: type, family: .minidriver),
                     requestID: Self.fresh)
             }
-            try await register(client, "bench", count - campaign)
-            if campaign > 0 { try await register(client, "campaign", campaign) }
+            try await register(client, "bench", 0..<count - campaign)
+            if campaign > 0 { try await register(client, "campaign", count - campaign..<count) }
             try memory("after registration")
             let key = try await client.call(
                 API.generateMasterKey, body: GenerateMasterKey(algorithm: .aes256), requestID: Self.fresh)
@@ -68,12 +68,12 @@ struct CredentialBench: AsyncParsableCommand {
         return .version4(using: &generator)
     }
 
-    private func register(_ client: ManagementClient, _ type: String, _ count: Int) async throws {
+    private func register(_ client: ManagementClient, _ type: String, _ numbers: Range<Int>) async throws {
         let start = ContinuousClock.now
-        var next = 0
+        var next = numbers.lowerBound
         func batch() -> RegisterCredentials? {
-            guard next < count else { return nil }
-            let end = min(next + CredentialLimits.batch, count)
+            guard next < numbers.upperBound else { return nil }
+            let end = min(next + CredentialLimits.batch, numbers.upperBound)
             defer { next = end }
             return RegisterCredentials(
                 type: type, status: [.assigned, .issued],

@@ -56,8 +56,10 @@ struct ClusterNodes: LocalNode, ServicePart {
                 "Use an address such as 10.0.0.4:7100 and an api such as https://10.0.0.4:7200.")
         }
         let record = NodeRecord(id: request.id, peerAddress: "\(address)", apiAddress: "\(api)")
-        try await demandApproval(
-            for: .admitNode, "node \(record.id) at \(record.peerAddress), API \(record.apiAddress)")
+        let isNeeded = try await demandApproval(
+            for: .admitNode, "node \(record.id) at \(record.peerAddress), API \(record.apiAddress)"
+        ) { $0.catalog.nodes[record.id] == record && $0.catalog.membership?.contains(record.id) == true }
+        guard isNeeded else { return await nodes() }
         return try await changed(by: .addNode(record), requestID)
     }
 
@@ -72,7 +74,11 @@ struct ClusterNodes: LocalNode, ServicePart {
     package func removeNode(
         _ id: NodeID, requestID: RequestID
     ) async throws(ManagementError) -> [NodeStatus] {
-        try await changed(by: .removeNode(id), requestID)
+        let isNeeded = try await demandApproval(for: .removeNode, "node \(id) from the cluster") {
+            $0.catalog.membership?.former?.contains(id) == true
+        }
+        guard isNeeded else { return await nodes() }
+        return try await changed(by: .removeNode(id), requestID)
     }
 
     /// Declares a site down, or withdraws that.

@@ -118,7 +118,8 @@ struct NodeProgram: AsyncParsableCommand {
             metadata: [
                 "version": "\(SoftwareVersion.current)", "peers": "\(configuration.peerListener)",
                 "api": "\(configuration.apiListener)",
-                "applications": "\(configuration.applicationListener.map(\.description) ?? "off")",
+                "applications": configuration.isWitness
+                    ? "off" : "\(configuration.applicationListener.map(\.description) ?? "off")",
             ])
         notifier.startWatchdog { coordinator.isResponsive }
         var services = ServiceGroupConfiguration(

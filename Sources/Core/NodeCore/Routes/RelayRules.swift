@@ -16,8 +16,10 @@ extension Catalog {
             owner(ofReplica: identity)?.master != nil ? nil : "the key is not a master key"
         case .computeForCard(.kept(let identity, _), _):
             owner(ofReplica: identity)?.isFactoryKey == true ? nil : "the key is not a factory key"
-        case .importKey(let replica, _), .promote(let replica, _, _, _):
-            objection(toCreating: replica, isCurrent: isCurrent)
+        case .importKey(let replica, _): objection(toCreating: replica, isCurrent: isCurrent)
+        case .promote(let replica, _, _, let proof):
+            owner(ofReplica: replica.identity)?.generated?.proof.matches(proof) == false
+                ? "the proof is not that of this key" : objection(toCreating: replica, isCurrent: isCurrent)
         case .adoptKey(let key, let original):
             objection(toCopying: original, to: .master(key), isCurrent: isCurrent)
         case .hsm(.adoptObject(let key, let original)):
@@ -40,12 +42,13 @@ extension Catalog {
         }
         let matches =
             switch (replica, key.kind) {
-            case (.master(let asked), .master(_, let algorithm, _)): asked.algorithm == algorithm
+            case (.master(let asked), .master(_, let algorithm, let usage)):
+                asked.algorithm == algorithm && (asked.usage == usage || !isCurrent)
             case (.application(let asked), .application(let recorded)):
                 asked.key.kind == recorded.kind && asked.key.secretBytes == recorded.forReplicas.secretBytes
             default: false
             }
-        return matches ? nil : "the catalog records another type of key under this CKA_ID"
+        return matches ? nil : "the catalog records another type or other uses for this CKA_ID"
     }
 
     private func objection(

@@ -32,9 +32,11 @@ import Testing
         let identity = try #require(key.generated?.identity)
         let blob = WrappedKey(encryptedWrappingKey: [1], encryptedKey: [2], usesSHA256: false)
         let genuine = KeySpecification(
-            identity: identity.bytes, label: key.label, algorithm: .aes256, usage: .derive,
+            identity: identity.bytes, label: key.label, algorithm: .aes256,
+            usage: try #require(key.master).usage,
             isExtractable: true)
-        var (unknown, shorter) = (genuine, genuine)
+        var (unknown, shorter, wrapping) = (genuine, genuine, genuine)
+        wrapping.usage.insert(.wrap)
         unknown.identity =
             KeyIdentity(operation: .init(high: 4, low: 4), term: identity.term, attempt: 1).bytes
         shorter.algorithm = .aes128
@@ -47,6 +49,9 @@ import Testing
         #expect(allows(.adoptKey(genuine, from: ForeignKey(label: "other", identity: [9]))))
         #expect(allows(.importKey(.master(unknown), blob), isCurrent: false))
         let forbidden: [EndpointRequest] = [
+            .importKey(.master(wrapping), blob),
+            .promote(
+                .master(genuine), blob, challenge: [], proof: KeyProof(keyCheckValue: "1", probe: "other")),
             .importKey(.master(unknown), blob), .importKey(.master(shorter), blob),
             .importKey(.application(object), blob), .signObject(object, message: [1]),
             .adoptKey(genuine, from: ForeignKey(label: key.label, identity: identity.bytes)),

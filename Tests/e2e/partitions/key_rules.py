@@ -205,7 +205,7 @@ REQUESTS_WITHOUT_RULE = {
     "enterComponent cancelCeremony",
     "replicates keys in every state": "addEndpoint enableEndpoint shareEndpoint removeEndpoint createKeyStore "
     "activateKeyStore changePassphrase removeKeyStore getBackup addRecoveryKey removeRecoveryKey "
-    "takeOverEndpoints refillEndpoints",
+    "takeOverEndpoints refillEndpoints getSealing setSealing checkSealing",
     "reads or annotates the catalog": "listKeyStores listMasterKeys activateMasterKey commentMasterKey listKeys "
     "findKey getRecovery listKeyStates",
     "lists objects of other programs": "listTokenObjects discoverMasterKeys",

@@ -11,7 +11,9 @@ package struct AccessBaseline: Sendable {
     private let accounts: [String: Account]
     private let revocations: Int
     private let isClosed: Bool
+    private let hasDualControl: Bool
     private let members: [NodeID]
+    private let topology: Topology
 
     package init(_ catalog: Catalog) {
         restrictedKeys = catalog.keyIndex.restrictions
@@ -19,6 +21,8 @@ package struct AccessBaseline: Sendable {
         accounts = catalog.access.accounts
         revocations = catalog.access.rules.revocations?.count ?? 0
         isClosed = catalog.access.rules.isClosed
+        hasDualControl = !catalog.access.rules.approvals.isEmpty
+        topology = catalog.topology
         members = catalog.membership.map { $0.voters + $0.learners } ?? Array(catalog.nodes.keys)
     }
 
@@ -29,13 +33,22 @@ package struct AccessBaseline: Sendable {
         if catalog.keyIndex.restrictions != restrictedKeys { return true }
         if rules.isClosed && !isClosed || rules.revocations?.count ?? 0 > revocations { return true }
         if let membership = catalog.membership, !members.allSatisfy(membership.contains) { return true }
+        if members.contains(where: {
+            topology[$0]?.isWitness == false && catalog.topology[$0]?.isWitness == true
+        }) {
+            return true
+        }
+        // Dual control makes nodes enforce the certificate bindings of all approvers.
+        if !hasDualControl, !rules.approvals.isEmpty { return true }
         if catalog.partitions.revision != partitions.revision {
             // A partition command changes an object only to move or destroy it.
             if changes.contains(where: { $0.table == Catalog.Table.objects }) { return true }
             if partitions.isReduced(in: catalog.partitions) { return true }
         }
         return accounts != catalog.access.accounts
-            && accounts.values.contains { $0.isReduced(in: catalog.access.accounts[$0.name]) }
+            && accounts.values.contains {
+                $0.isReduced(in: catalog.access.accounts[$0.name], hasDualControl: hasDualControl)
+            }
     }
 }
 
@@ -76,8 +89,14 @@ extension PartitionRegistry {
 }
 
 extension Account {
-    fileprivate func isReduced(in new: Account?) -> Bool {
+    fileprivate func isReduced(in new: Account?, hasDualControl: Bool) -> Bool {
         guard let new else { return true }
+        if let now = new.binding, now != binding, now.isExplicit || hasDualControl,
+            isUnbound || now.isExplicit != binding?.isExplicit
+                || binding?.keys.allSatisfy(now.keys.contains) == false
+        {
+            return true
+        }
         return roles.contains { acts(as: $0) && !new.acts(as: $0) }
             || suspendedBy == nil && new.suspendedBy != nil
             || new.binding?.isExplicit == true && new.binding != binding

@@ -47,6 +47,8 @@ package struct ClusterService: Sendable {
 
     package let node: any LocalNode
     package let access: any AccessControl
+    /// Nil for a service that is not part of a cluster.
+    package var enforcement: (any AccessEnforcement)?
     private var registrations: [String: any Sendable] = [:]
 
     package init(node: any LocalNode, access: any AccessControl) {

@@ -116,6 +116,7 @@ extension Node {
         guard entry.index > appliedIndex, effects.fatal == nil, !isFenced else { return }
         var changes: [RowChange] = []
         var outcome = CatalogOutcome.done
+        let baseline = AccessBaseline(catalog)
         if case .command(let bytes) = entry.payload {
             do {
                 let own = leading?.uncommitted[entry.index]
@@ -137,6 +138,7 @@ extension Node {
             changes += membershipApplied(configuration, entry.index)
         }
         appliedIndex = entry.index
+        if baseline.isReduced(in: catalog, changes: changes) { noteWithdrawal() }
         effects.applied.append(AppliedEntry(index: entry.index, term: entry.term, changes: changes))
         if let proposal = leading?.uncommitted.removeValue(forKey: entry.index) {
             if case .migrate = proposal.command?.plain { leading?.isMigrating = false }

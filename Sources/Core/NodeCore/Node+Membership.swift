@@ -92,6 +92,10 @@ extension Node {
             voters: configuration.voters, learners: configuration.learners, index: index,
             lineage: configuration.lineage)
         known.catalog.apply(membership, changes: &changes)
+        // A new member has never served, so it has no earlier withdrawal to confirm.
+        for node in configuration.members where !before.isEmpty && !before.contains(node) {
+            withdrawals.confirm(index.rawValue, by: node)
+        }
         notice(
             .info, "the members are now \(membership.summary)", ["index": "\(index)"])
         membersChanged()

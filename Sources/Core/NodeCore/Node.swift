@@ -205,6 +205,9 @@ package struct Node: Sendable {
     /// Where the members are, as one of them has told a node that joins.
     var introduced: [NodeRecord] = []
     var monitor = HealthMonitor()
+    package internal(set) var withdrawals = WithdrawalTracker()
+    /// Whether this node has stopped serving after its removal; nil until the runtime has reported.
+    var hasStoppedServing: Bool?
     /// The `storageProblem` that the log engine was last told of.
     var reportedStorageProblem: NodeHealth?
     /// How far a leader that is a witness, or has a full or stalled disk, is in finding a successor.
@@ -287,6 +290,7 @@ package struct Node: Sendable {
         stepGossip(.tick)
         noteLeadership()
         checkHealth()
+        checkWithdrawals()
         publishObservations()
         reportRoutes()
         recordTopology()

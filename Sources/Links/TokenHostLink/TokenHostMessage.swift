@@ -45,6 +45,8 @@ package struct TokenHostVitals: Hashable, Sendable, Codable {
     package var residentKibibytes: UInt64
     /// Nil if nothing has happened since the last pong.
     package var activity: ApplicationActivity?
+    /// The terms of the ping that is answered. They apply to all later requests.
+    package var terms: ServiceTerms?
     package init(
         busyThreads: Int, stuckThreads: Int, queuedRequests: Int, longestCallMilliseconds: UInt64,
         openingMilliseconds: UInt64 = 0, residentKibibytes: UInt64
@@ -94,7 +96,7 @@ package enum TokenHostMessage: Hashable, Sendable, Codable {
     /// The token host, after its hello and whenever it changes.
     case state(TokenHostState)
     /// The node: are you there?
-    case ping(sequence: UInt64)
+    case ping(sequence: UInt64, terms: ServiceTerms? = nil)
     /// The token host: yes.
     case pong(sequence: UInt64, vitals: TokenHostVitals)
     /// The token host: an application asks the cluster for this. Repeating it changes nothing more. The user is whom

@@ -1,6 +1,7 @@
 import ClusterModel
 import Dispatch
 import Glibc
+import Synchronization
 
 // Keeps one endpoint served. A vendor module may crash, hang, leak or lie, and the node may restart at any
 // time, so the supervisor never assumes: it connects to the socket first and adopts the process that listens
@@ -75,6 +76,8 @@ package final class TokenHostSupervisor: @unchecked Sendable {
     private var mayRefresh = true
     private var published: TokenHostState?
     private var stopHandlers: [@Sendable () -> Void] = []
+    private var terms: ServiceTerms?
+    private let acknowledged = Mutex<ServiceTerms?>(nil)
 
     enum Phase {
         case idle
@@ -164,6 +167,17 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         queue.async { self.send(request, pinned: pinned, deadline: deadline, completion: completion) }
     }
 
+    /// Sends terms to the token host now, and to each one that replaces it.
+    package func impose(_ terms: ServiceTerms) {
+        queue.async { [self] in
+            self.terms = terms
+            if case .serving(let link) = phase { ping(link) } else { acknowledgeIfAbsent() }
+        }
+    }
+
+    /// The last terms that are known to be in force.
+    package var acknowledgedTerms: ServiceTerms? { acknowledged.withLock { $0 } }
+
     /// Ends the supervision; outstanding calls fail. The token host goes on by itself, to be adopted later,
     /// unless `killHost`: then it is asked to end, and killed if it doesn't within `retireLimit`.
     /// `completion` runs on the queue when that is done, even if nobody else holds the supervisor any more.
@@ -236,10 +250,20 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         if let child, child != link.process { _ = hasEnded(child) }
         if case .serving = phase {
             if SuspendingClock.now - link.since >= timing.stableAfter { startsInARow = 0 }
-            link.sequence += 1
-            transmit(.ping(sequence: link.sequence), on: link)
+            ping(link)
         }
         wake(after: timing.pingInterval)
+    }
+
+    private func ping(_ link: Link) {
+        link.sequence += 1
+        transmit(.ping(sequence: link.sequence, terms: terms), on: link)
+    }
+
+    /// A token host that starts later waits for the terms before it serves.
+    private func acknowledgeIfAbsent() {
+        guard let terms, ServingLock.holder(configuration.lockPath) == nil else { return }
+        acknowledged.withLock { $0 = terms }
     }
 
     private func transmit(_ message: TokenHostMessage, on link: Link) {
@@ -264,6 +288,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
             }
             link.unansweredTicks = 0
             phase = .serving(link)
+            if terms != nil { ping(link) }
         case (.serving(let link), .reply(let id, let outcome)):
             guard calls.finish(id, with: outcome.result) else {
                 return lose(link, "it returned an unexpected response", signal: SIGKILL)
@@ -271,6 +296,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         case (.serving(let link), .state(let state)): adoptState(state, link)
         case (.serving(let link), .pong(_, let vitals)):
             link.unansweredTicks = 0
+            acknowledged.withLock { $0 = vitals.terms }
             judge(vitals, link)
         case (.serving(let link), .objects(let id, let request, let user, let caller)):
             pass(id, request, of: caller ?? ApplicationCaller(user: user), from: link)
@@ -364,6 +390,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         let (isGone, how) = hasEnded(ending.process)
         if isGone {
             if ending.isFinal { return finishStopping() }
+            acknowledgeIfAbsent()
             if let how { publishLoss("\(ending.reason); \(how)") }
             startsInARow += 1
             earliestStart = SuspendingClock.now + backoff

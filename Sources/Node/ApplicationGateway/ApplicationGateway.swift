@@ -123,8 +123,11 @@ package final class ApplicationGateway: Sendable {
     /// Tells all applications.
     package func update(_ condition: NodeCondition) { mailbox.post(.condition(condition)) }
 
-    /// Closes all connections of applications, and rejects later ones with this reason.
-    package func rejectApplications(_ reason: String) { mailbox.post(.rejectApplications(reason: reason)) }
+    /// Closes the connections of applications and rejects later ones with this reason, until it is set to nil.
+    /// - Parameter exceptLocal: Applications on this machine can still reach the token hosts of other nodes.
+    package func rejectApplications(_ reason: String?, exceptLocal: Bool = false) {
+        mailbox.post(.rejectApplications(reason: reason, exceptLocal: exceptLocal))
+    }
 
     package func linkChanged(_ node: NodeID, isUp: Bool) { mailbox.post(.linkChanged(node, isUp: isUp)) }
 

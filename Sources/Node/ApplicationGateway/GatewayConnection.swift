@@ -30,7 +30,7 @@ final class GatewayConnection {
     var isListed = false
     private let state: GatewayState
     /// A local application reads the directory from its file.
-    private let isLocal: Bool
+    let isLocal: Bool
     private var client: HostClient?
     /// Nil before the hello.
     private var origin: String?

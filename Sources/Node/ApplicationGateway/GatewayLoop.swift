@@ -26,8 +26,8 @@ final class GatewayLoop {
     private var rejectionLoggedAt: Int64 = 0
     private var isSynchronizing = false
     private var isStopped = false
-    /// Why no application is served any more.
-    private var rejectionOfAll: String?
+    /// Why applications are not served.
+    private var outage: (remote: String?, local: String?)
     private var revoked: Set<CertificateID> = []
 
     private static let idleMilliseconds: Int32 = 100
@@ -125,8 +125,8 @@ final class GatewayLoop {
             state.relay(call, for: client, origin: client.name, respond: result.finish)
         case .directoryChanged: state.directory.expire()
         case .condition(let condition): state.condition = condition
-        case .rejectApplications(let reason):
-            rejectionOfAll = reason
+        case .rejectApplications(let reason, let exceptLocal):
+            outage = (reason, exceptLocal ? nil : reason)
             swept.at = 0
         case .synchronized(let freshness):
             isSynchronizing = false
@@ -148,7 +148,9 @@ final class GatewayLoop {
             {
                 throw .certificateRejected(.revoked)
             }
-            if rejectionOfAll != nil, connection.rejection == nil { throw .stopped }
+            if (connection.isLocal ? outage.local : outage.remote) != nil, connection.rejection == nil {
+                throw .stopped
+            }
             try connection.serve(isReadable: isReadable, at: now)
             let watched = connection.watched
             guard watched == connection.registered || descriptors.watch(watched) else {
@@ -198,7 +200,7 @@ final class GatewayLoop {
 
     private func rejection(of accepted: AcceptedConnection) -> String? {
         let (limits, node) = (state.settings.limits, state.settings.node)
-        if let rejectionOfAll { return rejectionOfAll }
+        if let reason = accepted.isLocal ? outage.local : outage.remote { return reason }
         if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
             state.cluster.noteRevoked(certificate, from: "\(accepted.address)")
             return "the certificate (\(certificate)) is revoked"

@@ -14,7 +14,7 @@ enum GatewayEvent: Sendable {
     case call(HostCall, RelayedCall)
     case directoryChanged
     case condition(NodeCondition)
-    case rejectApplications(reason: String)
+    case rejectApplications(reason: String?, exceptLocal: Bool)
     case revoked(Set<CertificateID>)
     case synchronized(DirectoryFreshness)
     case drain

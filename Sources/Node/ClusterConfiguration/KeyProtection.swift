@@ -13,6 +13,8 @@ package struct KeyProtection: Hashable, Sendable {
     package var restrictsMasterKeys = false
     /// Vendor-defined attributes that token keys may have although the cluster does not enforce them.
     package var ignoredAttributes: [UInt64] = []
+    /// How long the node and its token hosts serve without confirmation from a quorum; nil for no limit.
+    package var maxStaleness: Duration?
 
     /// Concatenation, XOR and extraction: the derived key contains the input key or a part of it.
     private static let revealingDerivations: ClosedRange<UInt64> =
@@ -30,7 +32,22 @@ package struct KeyProtection: Hashable, Sendable {
         sessionKeyFailover = try Self.flag("sessionKeyFailover", &section) ?? true
         restrictsMasterKeys = try Self.flag("restrictMasterKeys", &section) ?? false
         ignoredAttributes = try Self.attributes(&section)
+        maxStaleness = try Self.staleness(&section)
         try section.finish()
+    }
+
+    /// A shorter limit than 5 s would interrupt service during an ordinary election.
+    private static func staleness(_ section: inout MappingReader) throws(ConfigurationError) -> Duration? {
+        let key = "maxStaleness"
+        guard let text = try section.optionalText(key, example: "5m") else { return nil }
+        guard let unit = ["s": 1, "m": 60, "h": 3_600][String(text.suffix(1))],
+            let number = UInt32(text.dropLast()), (5...168 * 3_600).contains(Int(number) * unit)
+        else {
+            throw section.failure(
+                key, at: nil, "expected a duration from 5s to 168h",
+                "Write '\(key): 5m', or omit it to serve without a limit.")
+        }
+        return .seconds(Int(number) * unit)
     }
 
     private static func flag(_ key: String, _ section: inout MappingReader) throws(ConfigurationError)

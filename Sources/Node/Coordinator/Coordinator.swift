@@ -103,7 +103,8 @@ package final class Coordinator: Sendable {
         let loop = NodeLoop(
             node: node, etcd: EtcdRuntime(cluster: configuration.cluster, client: etcd),
             access: AccessBoard(configuration),
-            audit: AuditSpool(directory: stateDirectory, logger: logger), queue: queue, logger: logger)
+            audit: AuditSpool(directory: stateDirectory, logger: logger),
+            serviceGuard: ServiceGuard(configuration, logger: logger), queue: queue, logger: logger)
         self.loop = loop
         let transport = try Self.transport(configuration, node, queue) { event in
             loop.take(event)
@@ -155,7 +156,9 @@ package final class Coordinator: Sendable {
             cards,
             access, ClusterPartitions(handle: handle), ClusterRecovery(handle: handle),
         ]
-        service = parts.reduce(into: ClusterService(node: nodes, access: access)) { $1.register(in: &$0) }
+        var base = ClusterService(node: nodes, access: access)
+        base.enforcement = nodes
+        service = parts.reduce(into: base) { $1.register(in: &$0) }
     }
 
     /// Opens the stores; on a full disk, once more with the room of the reserve.
@@ -309,7 +312,7 @@ package final class Coordinator: Sendable {
         gateway.drain()
         transport.stop()
         gateway.stop()
-        loop.queue.sync { loop.halt("the node is shutting down", at: .info) }
+        loop.queue.sync { loop.halt("the node is shutting down", isFailure: false) }
         let flushed = DispatchSemaphore(value: 0)
         DispatchQueue.global().async { [self] in
             writer.flush()

@@ -41,7 +41,7 @@ final class DirectoryPublisher: @unchecked Sendable {
 
     private let configuration: NodeConfiguration
     private let logger: Logger
-    private let policy: KeyPolicyPublisher
+    let policy: KeyPolicyPublisher
     private let writing = DispatchQueue(label: "hsmcluster.directory")
     private let runDirectory: String
     /// Where the node itself looks.

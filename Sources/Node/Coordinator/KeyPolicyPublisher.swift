@@ -18,6 +18,7 @@ final class KeyPolicyPublisher: Sendable {
         var endpoints: [EndpointName: EndpointRecord]
         var partitions: PartitionRegistry
         var isCatchingUp: Bool
+        var withdrawal: UInt64
     }
 
     private let path: String
@@ -31,6 +32,7 @@ final class KeyPolicyPublisher: Sendable {
     private let content = Mutex(Content())
     /// Whether the policy has an access section, on which the form of every entry depends.
     private let hasAccess = Atomic(false)
+    private let indexOnFile = Atomic<UInt64>(0)
 
     private struct Content {
         /// The policy on file, without the rules in `entries`; nil if the file is out of date.
@@ -49,6 +51,7 @@ final class KeyPolicyPublisher: Sendable {
         self.configuration = configuration
         previous =
             (try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))) ?? KeyPolicy()
+        indexOnFile.store(previous.appliedIndex, ordering: .relaxed)
         // Turning failover on again must not bring back the packages that turning it off has invalidated.
         packagesValidSince =
             configuration.keyProtection.sessionKeyFailover
@@ -60,7 +63,8 @@ final class KeyPolicyPublisher: Sendable {
         let applied = node.appliedIndex.rawValue
         let current = Inputs(
             keys: node.catalog.keyIndex.cursor, endpoints: node.catalog.endpoints,
-            partitions: node.catalog.partitions, isCatchingUp: mayBeBehind && applied < previous.appliedIndex)
+            partitions: node.catalog.partitions, isCatchingUp: mayBeBehind && applied < previous.appliedIndex,
+            withdrawal: node.withdrawals.applied)
         let former = inputs.withLock { inputs in
             defer { inputs = current }
             return inputs
@@ -85,9 +89,14 @@ final class KeyPolicyPublisher: Sendable {
         let changed = isContinuation ? catalog.keyIndex.changes(since: former?.keys) : nil
         let keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
         queue.async { [self, policy] in
+            // The index on file must show every withdrawal, even one that changes no rule.
+            if writtenIndex < current.withdrawal { content.withLock { $0.written = nil } }
             write(policy, keys, current.partitions, isComplete: changed == nil, applied: applied)
         }
     }
+
+    /// The log index of the policy that token hosts can read.
+    var writtenIndex: UInt64 { indexOnFile.load(ordering: .acquiring) }
 
     var isCatchingUp: Bool { inputs.withLock { $0?.isCatchingUp == true } }
 
@@ -112,6 +121,7 @@ final class KeyPolicyPublisher: Sendable {
                 guard content.written != policy else { return }
                 try SystemFile.replace(path, with: try stamped.encode(with: content.entries))
                 content.written = policy
+                indexOnFile.store(applied, ordering: .releasing)
             }
         } catch {
             logger.error(

@@ -60,6 +60,7 @@ extension NodeConfiguration {
             })
         settings["softwareStore"] = softwareStore == nil ? "not set" : "set"
         settings["keyProtection.sessionKeyFailover"] = "\(keyProtection.sessionKeyFailover)"
+        if let limit = keyProtection.maxStaleness { settings["keyProtection.maxStaleness"] = "\(limit)" }
         settings["keyProtection.restrictMasterKeys"] = "\(keyProtection.restrictsMasterKeys)"
         settings["keyProtection.allowDerivations"] = list(keyProtection.allowedDerivations.map(hex))
         settings["keyProtection.ignoreAttributes"] = list(keyProtection.ignoredAttributes.map(hex))

@@ -6,6 +6,7 @@ import Gossip
 import KeyCatalog
 import LogModel
 import Logging
+import ManagementModel
 import NodeCore
 import OperationWire
 import Storage
@@ -27,6 +28,7 @@ final class NodeLoop: @unchecked Sendable {
     let etcd: EtcdRuntime
     let access: AccessBoard
     let audit: AuditSpool
+    let serviceGuard: ServiceGuard
     let components = ComponentStore()
     private var outside: Outside?
     private var timer: (any DispatchSourceTimer)?
@@ -78,10 +80,13 @@ final class NodeLoop: @unchecked Sendable {
     }
 
     init(
-        node: Node, etcd: EtcdRuntime, access: AccessBoard, audit: AuditSpool, queue: DispatchQueue,
-        logger: Logger
+        node: Node, etcd: EtcdRuntime, access: AccessBoard, audit: AuditSpool, serviceGuard: ServiceGuard,
+        queue: DispatchQueue, logger: Logger
     ) {
+        var node = node
+        serviceGuard.restore(&node)
         self.node = node
+        self.serviceGuard = serviceGuard
         self.etcd = etcd
         self.access = access
         self.audit = audit
@@ -100,6 +105,7 @@ final class NodeLoop: @unchecked Sendable {
             outside.gateway.rejectApplications("node \(node.settings.id) is a witness; use another node")
         }
         applyRevocations()
+        guardService()
         publishCondition()
         roleObserver = onRole
         let timer = DispatchSource.makeTimerSource(queue: queue)
@@ -116,6 +122,10 @@ final class NodeLoop: @unchecked Sendable {
             if node.lineage != toldLineage, let transport = self.outside?.transport {
                 updatePeers(of: transport)
             }
+            if haltReason == nil {
+                guardService()
+                serviceGuard.consultQuorum(through: self, latestWithdrawal: node.withdrawals.latest)
+            }
             publishCondition()
             let isTimeForDuties = ticks % Self.ticksBetweenDuties == 0
             guard isTimeForDuties || node.appliedIndex != appliedAtLook else { return }
@@ -127,12 +137,18 @@ final class NodeLoop: @unchecked Sendable {
         etcd.check(self)
     }
 
-    /// Takes no further part in the cluster; clients are told why. Token hosts go on.
-    func halt(_ reason: String, at level: Logger.Level = .critical) {
+    /// Takes no further part in the cluster; clients are told why. After a failure, the node also stops serving unless
+    /// it is the only member, because it would not learn of withdrawals.
+    func halt(_ reason: String, isFailure: Bool = true) {
         dispatchPrecondition(condition: .onQueue(queue))
         guard haltReason == nil else { return }
         haltReason = reason
-        logger.log(level: level, "this node has halted: \(reason)")
+        logger.log(level: isFailure ? .critical : .info, "this node has halted: \(reason)")
+        if isObsolete {
+            guardService(failure: .obsolete)
+        } else if isFailure, node.log.configuration.members != [node.settings.id] {
+            guardService(failure: .halted)
+        }
         timer?.cancel()
         timer = nil
         lastTick.store(.max, ordering: .relaxed)
@@ -200,13 +216,19 @@ final class NodeLoop: @unchecked Sendable {
         guard haltReason == nil else { return }
         isObsolete = true
         halt(StoppedNode.overtakenText)
-        // Older providers do not compare lineages, and would use this node's keys and permissions.
-        outside?.gateway.rejectApplications("node \(node.settings.id) has obsolete state; rejoin it")
         onOvertaken?()
     }
 
+    private func guardService(failure: ServiceOutage? = nil) {
+        if let outside { serviceGuard.update(&node, failure: failure, outside) }
+    }
+
+    func forgetWithdrawals(after index: LogIndex) { node.forgetWithdrawals(after: index) }
+
     private func publishCondition() {
-        let condition = NodeCondition(lineage: outside?.publisher.lineage, isHealthy: health == .healthy)
+        var condition = NodeCondition(lineage: outside?.publisher.lineage, isHealthy: health == .healthy)
+        // The publisher follows a new lineage a moment later.
+        if condition.lineage == node.withdrawals.lineage { condition.policy = serviceGuard.policy }
         guard condition != toldCondition else { return }
         toldCondition = condition
         outside?.gateway.update(condition)

@@ -123,6 +123,7 @@ enum StateDirectory {
             users: users.map(ApplicationUser.init))
         configuration.keyPolicyPath = keyPolicy(in: state)
         configuration.defersLogins = true
+        configuration.awaitsTerms = true
         configuration.failureVendor = routing.vendor(ofModule: endpoint.module)
         configuration.failureOverrides = routing.overrides.isEmpty ? nil : routing.overrides
         return (configuration, "\(directory)/configuration.cbor")

@@ -144,10 +144,24 @@ extension Routes {
             isLongRunning ? .generationPending : .timeout,
             detail: "The cluster did not finish within \(deadline).",
             requestID: id)
+        // The leader checks every card operation, so changes to cards need no confirmation by other nodes.
+        let writes = isGuarded ? RequestWrites() : nil
+        let end = ContinuousClock.now + deadline
         let value = try await CallContext.$origin.withValue(origin) {
-            try await gate.run(deadline: deadline, expired: expired, call)
+            try await RequestWrites.$current.withValue(writes) {
+                try await gate.run(deadline: deadline, expired: expired, call)
+            }
         }
-        return try JSONResponse.make(value, status: HTTPResponse.Status(code: info.status), requestID: id)
+        var response = try JSONResponse.make(
+            value, status: HTTPResponse.Status(code: info.status), requestID: id)
+        if let summary = writes?.summary, let name = HTTPField.Name(UnconfirmedHeader.name),
+            let nodes = await service.enforcement?.unconfirmedNodes(
+                after: summary, within: end - ContinuousClock.now),
+            !nodes.isEmpty
+        {
+            response.headers[name] = UnconfirmedHeader.value(nodes)
+        }
+        return response
     }
 
     /// Frequent requests that never need approval, so that their bodies need not be kept.

@@ -54,15 +54,23 @@ struct Routes: Sendable {
         let custom = customRoutes
         let operations = API.served.flatMap(\.operations).map { operation in
             let info = operation.info
+            let handler = custom[info.id] ?? defaultHandler(of: operation)
             return Route(
                 method: info.method == .get ? .get : .post, path: info.path, permission: info.permission,
-                handler: excludingWitness(custom[info.id] ?? defaultHandler(of: operation), of: info))
+                handler: excludingWitness(whileServing(handler, of: info), of: info))
         }
         let console: [(String, Handler)] = [
             ("/", consoleRedirection), ("/console", consoleFile), ("/console/nodes", consoleNodes),
             ("/console/{file}", consoleFile),
         ]
         return operations + console.map { Route(method: .get, path: $0, permission: .everybody, handler: $1) }
+    }
+
+    private func whileServing(_ handler: @escaping Handler, of operation: OperationInfo) -> Handler {
+        { [service] request, context in
+            try service.enforcement?.admit(operation)
+            return try await handler(request, context)
+        }
     }
 
     private func defaultHandler(of operation: some AnyOperation) -> Handler {

@@ -97,6 +97,8 @@ final class DataClient: Sendable {
     private let shared = Monitor<State>(State())
     private let requests = Atomic<UInt64>(0)
     private let nextLoginCheck = Atomic<Int64>(.min)
+    /// The policy index that the last login check reflects.
+    private let checkedIndex = Atomic<UInt64>(0)
     private static let loginCheckNanoseconds: Int64 = 100_000_000
     private let peer: RingPeer
     private let notes: RingClientNotes
@@ -275,9 +277,12 @@ final class DataClient: Sendable {
     /// Applies changes to the user. If the login is no longer valid, all sessions end with their objects.
     func checkLogin(in users: UserDirectory) {
         let now = RingClock.now()
-        guard now >= nextLoginCheck.load(ordering: .acquiring), let login = shared.look({ $0.login }) else {
-            return
-        }
+        let index = users.policy?.loadedIndex ?? 0
+        guard
+            now >= nextLoginCheck.load(ordering: .acquiring)
+                || index != checkedIndex.load(ordering: .acquiring),
+            let login = shared.look({ $0.login })
+        else { return }
         var current = users.candidates(for: login.claim).first { $0.passwordHash == login.passwordHash }
         // The user may have been disabled and enabled again since the client's last request.
         if let grant = login.grant, users.role(of: grant, in: login.claim.slot) == nil { current = nil }
@@ -292,6 +297,7 @@ final class DataClient: Sendable {
             forgetObjects()
         }
         nextLoginCheck.store(now + Self.loginCheckNanoseconds, ordering: .releasing)
+        checkedIndex.store(index, ordering: .releasing)
     }
 
     /// False if the connection belongs to another partition.

@@ -133,6 +133,7 @@ package final class TokenHostServer {
         expire(now)
         pool.replaceStuck(now: now)
         dataPath.invalidateCaches()
+        dataPath.announceAvailability()
         announceState()
         dropFaulty()
     }
@@ -190,10 +191,12 @@ package final class TokenHostServer {
             connection.isGreeted = true
             dataPath.nodes.change { $0[connection.number] = connection.process }
             _ = connection.send(.state(state))
-        case .ping(let sequence) where connection.isGreeted:
+        case .ping(let sequence, let terms) where connection.isGreeted:
+            if let terms { dataPath.impose(terms) }
             if configuration.defersLogins == true { custodian.deferLogins() }
             var vitals = vitals()
             vitals.activity = dataPath.takeActivity()
+            vitals.terms = terms
             _ = connection.send(.pong(sequence: sequence, vitals: vitals))
         case .request(let id, let request, let deadline, let pinned) where connection.isGreeted:
             if let failure = request.rejection(unlessPinned: pinned) {
@@ -213,6 +216,13 @@ package final class TokenHostServer {
     ) {
         guard drainUntil == nil else {
             return answer(connection, id, .failure(Self.stopping))
+        }
+        // Replication and repair continue, because only a leader with a quorum requests them.
+        switch request {
+        case .diversify where !dataPath.gate.isOpen, .computeForCard where !dataPath.gate.isOpen:
+            let detail = "the node of this token host may be out of date; see 'hsmcluster status'"
+            return answer(connection, id, .failure(EndpointFailure(.tokenHostLost, detail: detail)))
+        default: break
         }
         let longest = TokenHostLimits.longestDeadline.wholeMilliseconds
         let limit = min(Int64(clamping: deadlineMilliseconds), longest)

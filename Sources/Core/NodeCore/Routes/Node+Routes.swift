@@ -37,6 +37,8 @@ extension Node {
         if let last, last.incarnation == report.incarnation, last.sequence >= report.sequence { return }
         last?.sequence = report.sequence
         last?.appliedIndex = report.appliedIndex
+        last?.withdrawals = report.withdrawals
+        if let withdrawals = report.withdrawals { take(withdrawals, from: peer) }
         if let index = report.appliedIndex { monitor.peerApplied(index) }
         if last != report { routeReports.isStale = true }
         routeReports.received[peer] = report
@@ -96,7 +98,7 @@ extension Node {
             incarnation: life, sequence: routeReports.sequences.next(), placement: settings.placement,
             offers: routeReports.offers, hasVault: settings.hasVault && !isWitness,
             health: routeReports.health?.rawValue,
-            appliedIndex: appliedIndex.rawValue)
+            appliedIndex: appliedIndex.rawValue, withdrawals: withdrawalReport)
         for peer in topologyMembers where linkedPeers.contains(peer) {
             effects.send.append(PeerEnvelope(to: peer, message: .routes(report)))
         }

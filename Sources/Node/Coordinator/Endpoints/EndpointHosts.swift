@@ -63,6 +63,8 @@ final class EndpointHosts: @unchecked Sendable {
     /// Endpoints whose former token host has not ended yet: two would fight over the socket.
     private var retiring: Set<EndpointName> = []
     private var isStopped = false
+    private var hasBegun = false
+    private var terms: ServiceTerms?
     /// Endpoints of which the cluster has seen a rejected PIN since their token hosts started.
     private var rejected: Set<EndpointName> = []
     /// The vault of the software key store, on a node that has its passphrase.
@@ -95,6 +97,25 @@ final class EndpointHosts: @unchecked Sendable {
         }
         beginVault()
         follow(served)
+        hasBegun = true
+    }
+
+    /// Sends terms to all token hosts, including those that start later.
+    func impose(_ terms: ServiceTerms) {
+        guard terms != self.terms else { return }
+        self.terms = terms
+        for host in hosts.values { host.supervisor.impose(terms) }
+    }
+
+    /// What all token hosts have acknowledged of the policy index and the suspension; nil if that is unknown.
+    var acknowledged: (policyIndex: UInt64, isSuspended: Bool)? {
+        guard hasBegun, retiring.isEmpty, let terms else { return nil }
+        var common = (policyIndex: terms.policyIndex, isSuspended: terms.isSuspended)
+        for endpoint in wanted {
+            guard let one = hosts[endpoint.name]?.supervisor.acknowledgedTerms else { return nil }
+            common = (min(common.policyIndex, one.policyIndex), common.isSuspended && one.isSuspended)
+        }
+        return common
     }
 
     private func beginVault() {
@@ -209,6 +230,7 @@ final class EndpointHosts: @unchecked Sendable {
             if requestSocket != nil, case .credential = opening.pin { hasCopiedPIN = true }
             hosts[endpoint.name] = Host(
                 served: endpoint, supervisor: supervisor, hasCopiedPIN: hasCopiedPIN)
+            if let terms { supervisor.impose(terms) }
             supervisor.start()
         } catch {
             logger.error("\(error)", metadata: ["endpoint": "\(endpoint.name)"])

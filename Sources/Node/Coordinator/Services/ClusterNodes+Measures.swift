@@ -96,6 +96,9 @@ extension NodeLoop {
         }
         if isRemoved { return NodeFitness(obstacle: "it was removed from the cluster", isLeader: isLeader) }
         let node = snapshot
+        if let outage = serviceGuard.outage {
+            return NodeFitness(obstacle: outage.description(of: node.settings.id), isLeader: isLeader)
+        }
         if health != .healthy, node.hasHealthyPeer {
             return NodeFitness(
                 obstacle:

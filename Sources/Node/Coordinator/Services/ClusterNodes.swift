@@ -77,6 +77,7 @@ struct ClusterNodes: LocalNode, ServicePart {
         let isNeeded = try await demandApproval(for: .removeNode, "node \(id) from the cluster") {
             $0.catalog.membership?.former?.contains(id) == true
         }
+        RequestWrites.current?.note(removing: id)
         guard isNeeded else { return await nodes() }
         return try await changed(by: .removeNode(id), requestID)
     }

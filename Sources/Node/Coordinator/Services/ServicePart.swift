@@ -41,7 +41,8 @@ extension ServicePart {
         let (node, health, haltReason) = await onLoop { ($0.snapshot, $0.health, $0.haltReason) }
         return StatusReport(
             configuration: configuration, node: node, health: health, haltReason: haltReason,
-            validity: handle.validity(), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints)
+            validity: handle.validity(), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints,
+            outage: loop.serviceGuard.outage)
     }
 
     /// Waits until this node has applied everything that was committed before the call. If its catalog is stalled, the
@@ -76,6 +77,7 @@ extension ServicePart {
     func ask(
         _ request: ClientRequest, requestID: RequestID?, fresh: Identifier128 = Identifier128.fresh()
     ) async throws(ManagementError) -> ClientReply {
+        if request.isWrite { RequestWrites.current?.note() }
         let reply = await reply(to: request, fresh)
         guard case .refused(let refusal) = reply else { return reply }
         throw ManagementError(refusal, requestID: requestID)

@@ -18,6 +18,7 @@ struct StatusReport {
     var haltReason: String?
     var validity: CertificateValidity
     var unreachableEtcdEndpoints: [String]
+    var outage: ServiceOutage?
 
     var status: ClusterStatus {
         let leader = haltReason == nil ? node.log.leader : nil
@@ -128,6 +129,7 @@ struct StatusReport {
         status.site = node.site(of: voter.id)
         status.witness = node.isWitness(voter.id) ? true : nil
         status.health = health(of: voter.id)?.rawValue
+        status.unconfirmed = unconfirmedNodes.contains(voter.id) ? true : nil
         return status
     }
 
@@ -291,7 +293,7 @@ struct StatusReport {
                     : "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be "
                         + "reached; this status may be out of date")
         }
-        warnings += listedNodes.compactMap { healthWarning(of: $0.id) }
+        warnings += listedNodes.compactMap { healthWarning(of: $0.id) } + withdrawalWarnings
         let outdated = node.members(olderThan: node.settings.commandVersion).map(\.description)
         if !outdated.isEmpty {
             warnings.append(
@@ -338,6 +340,22 @@ extension StatusReport {
             "node \(id) has no contact with the leader: check its link to the leader"
         case .obsolete, .halted, .removed, .noQuorum, .healthy, nil: nil
         }
+    }
+
+    /// A halted or removed node no longer hears confirmations.
+    private var unconfirmedNodes: [NodeID] {
+        haltReason != nil || node.isRemoved ? [] : node.members(notEnforcing: node.withdrawals.due)
+    }
+
+    private var withdrawalWarnings: [String] {
+        var warnings = unconfirmedNodes.map {
+            "node \($0) has not confirmed a withdrawal of access and may still permit it: repair the node, "
+                + "or stop it with its token hosts and remove it"
+        }
+        if let outage, haltReason == nil, !node.isRemoved {
+            warnings.append("no applications are served: \(outage.description(of: node.settings.id))")
+        }
+        return warnings
     }
 
     /// What is still to be done about who may do what.

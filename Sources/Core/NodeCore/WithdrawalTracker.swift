@@ -1,8 +1,8 @@
 import ClusterModel
 
-// A withdrawal is a log entry that takes access away (`AccessBaseline`), and is identified by its index. Nodes tell each
-// other about withdrawals and confirmations outside the log, so this also works for a node that cannot store entries,
-// and does not depend on the leader.
+// A withdrawal is a log entry that takes access away (`AccessBaseline`), and is identified by its index. Nodes tell
+// each other about withdrawals and confirmations outside the log, so this also works for a node that cannot store
+// entries, and does not depend on the leader.
 
 /// The part of a `RouteReport` that concerns withdrawals.
 struct WithdrawalReport: Hashable, Sendable, Codable {

@@ -6,7 +6,7 @@ import NodeCore
 // which changes nothing, also learns which nodes have still not confirmed.
 
 extension ClusterNodes: AccessEnforcement {
-    /// Slightly more than `WithdrawalTracker.patience`, after which a connected node that is behind has stopped serving.
+    /// By then, a connected node that is behind has stopped serving, and providers avoid one that is cut off.
     private static let confirmationLimit = WithdrawalTracker.patience + .seconds(1)
     private static let pollInterval = Duration.milliseconds(10)
 

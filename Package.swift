@@ -264,7 +264,7 @@ let package = Package(
                 "CProcess", "Failover",
                 "ManagementModel", "ModuleDiscovery",
                 "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RecoveryKit", "RingLink",
-                "TokenHostLink",
+                "TokenHostLink", "TokenOperations",
                 "TransportSecurity",
                 arguments,
             ], path: "Sources/Programs/hsmcluster"),

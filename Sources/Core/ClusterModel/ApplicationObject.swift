@@ -193,6 +193,8 @@ package struct ObjectSpecification: Hashable, Sendable, Codable {
     package var key: ApplicationKey
     /// CKA_EXTRACTABLE on the token: true where copies are to be made from this one.
     package var isExtractable: Bool
+    /// True if the object must have the attributes of sealed replication.
+    package var isSealed: Bool?
 
     package init(identity: [UInt8], label: String, key: ApplicationKey, isExtractable: Bool) {
         self.identity = identity

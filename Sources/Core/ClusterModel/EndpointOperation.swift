@@ -121,6 +121,8 @@ package struct KeySpecification: Hashable, Sendable, Codable {
     package var usage: KeyUsage
     /// CKA_EXTRACTABLE: true where later replicas are to be made from this object (always wrapped).
     package var isExtractable: Bool
+    /// True if the object must have the attributes of sealed replication.
+    package var isSealed: Bool?
 
     package init(
         identity: [UInt8], label: String, algorithm: KeyAlgorithm, usage: KeyUsage, isExtractable: Bool
@@ -143,6 +145,8 @@ package struct TransportPublicKey: Hashable, Sendable, Codable {
     package var wraps: [KeyWrap]?
     /// The hashes with which its owner unwraps RSA-OAEP; nil for SHA-1 only.
     package var hashes: [OAEPHash]?
+    /// True if an HSM must wrap with its own copy of this key, which a security officer has marked as trusted.
+    package var requiresTrust: Bool?
     package init(modulus: [UInt8], publicExponent: [UInt8], wraps: [KeyWrap]? = nil) {
         self.modulus = modulus
         self.publicExponent = publicExponent

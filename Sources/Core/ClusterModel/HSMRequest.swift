@@ -14,11 +14,13 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case adoptObject(ObjectSpecification, from: ForeignKey)
     /// Compute published test vectors with a temporary key.
     case testVectors
+    case sealing(SealingRequest)
 
     package var mayHaveEffect: Bool {
         switch self {
         case .qualify(let usesTokenObjects): usesTokenObjects
         case .adoptObject: true
+        case .sealing(let request): request == .prepare
         case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors: false
         }
     }
@@ -31,6 +33,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .describeForeign: "examine"
         case .adoptObject: "adopt"
         case .testVectors: "known-answer test"
+        case .sealing: "sealed replication"
         }
     }
 
@@ -39,7 +42,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case (.qualify, .hsm(.qualified)), (.inventory, .hsm(.inventory)), (.packageRandomKey, .packaged),
             (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
             (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made),
-            (.testVectors, .hsm(.wrongFunctions)):
+            (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)):
             true
         default: false
         }
@@ -55,6 +58,7 @@ package enum HSMReply: Hashable, Sendable, Codable {
     case publicObject([ObjectAttribute])
     /// The functions whose results differ from the test vectors.
     case wrongFunctions([String])
+    case sealing(SealingReply)
 }
 
 /// A token object of another application.

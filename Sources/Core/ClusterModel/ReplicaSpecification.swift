@@ -8,6 +8,20 @@ package enum ReplicaSpecification: Hashable, Sendable, Codable {
     /// The CKA_ID on the token.
     package var identity: [UInt8] { reference.identity }
 
+    package var isExtractable: Bool {
+        switch self {
+        case .master(let key): key.isExtractable
+        case .application(let object): object.isExtractable
+        }
+    }
+
+    package var isSealed: Bool {
+        switch self {
+        case .master(let key): key.isSealed == true
+        case .application(let object): object.isSealed == true
+        }
+    }
+
     package var reference: ReplicaReference {
         switch self {
         case .master(let key): .master(identity: key.identity, algorithm: key.algorithm)

@@ -5,10 +5,12 @@ import ClusterModel
 extension Catalog {
     /// The transport keys of the endpoints that have not been removed, and the recovery keys.
     package var pinnedDestinations: [TransportPublicKey] {
-        endpoints.values.compactMap(\.pinnedDestination) + recovery.recoveryKeys.map(\.publicKey)
+        endpoints.values.flatMap(\.pinnedDestinations) + recovery.recoveryKeys.map(\.publicKey)
     }
 }
 
 extension EndpointRecord {
-    package var pinnedDestination: TransportPublicKey? { takesPart ? transportKey : nil }
+    package var pinnedDestinations: [TransportPublicKey] {
+        takesPart ? [transportKey, sealing?.transportKey].compactMap(\.self) : []
+    }
 }

@@ -86,6 +86,7 @@ extension Catalog {
             .approval(.endpointRemoval, "Declare site \(name) down, so that new keys need no replica there")
         case .hsm(.recordTrials), .hsm(.recordVerification): .exempt("records what an enrolled HSM can do")
         case .hsm(.recordFault), .hsm(.recordChecks): .exempt("records what the checks of an HSM have found")
+        case .hsm(.sealing(let command, _)): command.dualControl
         case .hsm(.share):
             .approval(.endpointAddition, "Declare a shared key store: \(description(of: command).subject)")
         case .hsm(.restoreUses):

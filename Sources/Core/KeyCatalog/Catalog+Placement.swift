@@ -9,8 +9,11 @@ package struct KeyShape: Hashable, Sendable {
     package var isMasterKey: Bool
     /// The key arrives wrapped for every endpoint.
     package var isImported: Bool
+    /// HSMs wrap the key only for those that they trust.
+    package var isSealed: Bool
 
-    package init(_ kind: ApplicationKey.Kind, isMasterKey: Bool, isImported: Bool) {
+    package init(_ kind: ApplicationKey.Kind, isMasterKey: Bool, isImported: Bool, isSealed: Bool = false) {
+        self.isSealed = isSealed
         self.kind = kind
         self.isMasterKey = isMasterKey
         self.isImported = isImported
@@ -21,7 +24,7 @@ extension ManagedKey {
     package var shape: KeyShape {
         KeyShape(
             master?.algorithm.kind ?? application?.kind ?? .aes, isMasterKey: application == nil,
-            isImported: importedCheckValue != nil && adopted == nil)
+            isImported: importedCheckValue != nil && adopted == nil, isSealed: sealing != nil)
     }
 }
 
@@ -55,7 +58,9 @@ extension Catalog {
                 !reached.contains(target)
                     && (paths.contains(target)
                         || imports(shape, target)
-                            && (shape.isImported || exports && shareHash(source, target)))
+                            && (shape.isImported
+                                || exports && shareHash(source, target)
+                                    && (!shape.isSealed || trusts(source, target))))
             }
             next += 1
         }
@@ -70,12 +75,13 @@ extension Catalog {
                 [.noTokenKeys, .noExport, .noExtractableTokenKeys, .noOAEPWithSHA1]
                 + (shape.kind.isPair ? [.noPrivateExport] : [])
         }
-        let causes = relevant.compactMap { restriction -> String? in
+        var causes = relevant.compactMap { restriction -> String? in
             let affected = names.filter { profile(of: $0).has(restriction) }.map(\.rawValue)
             guard !affected.isEmpty else { return nil }
             return "\(affected.joined(separator: ", ")) (\(restriction.rawValue)): \(restriction.effect). "
                 + (restriction.remedy.map { "\($0) " } ?? "")
         }
+        if shape.isSealed { causes += names.compactMap(sealingProblem).map { "\($0). " } }
         guard !causes.isEmpty else { return nil }
         let best = names.map { reach(of: shape, from: $0, among: names).count }.max() ?? 0
         guard best < minimum else { return nil }
@@ -103,7 +109,7 @@ extension Catalog {
     }
 
     private func supports(_ shape: KeyShape, _ name: EndpointName) -> Bool {
-        undeclaredTwin(of: name) == nil
+        undeclaredTwin(of: name) == nil && (!shape.isSealed || sealedDestination(on: name) != nil)
             && (!shape.isMasterKey || [.derives, .encrypts].contains(profile(of: name).level))
     }
 

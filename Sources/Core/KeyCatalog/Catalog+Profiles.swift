@@ -14,6 +14,7 @@ extension Catalog {
     /// Whether a copy of the key can come to the endpoint.
     package func canHold(_ key: ManagedKey, on name: EndpointName) -> Bool {
         if key.isSingleReplica { return key.generated?.endpoint == name }
+        if key.sealing != nil, endpoints[name]?.sealing?.problem != nil { return false }
         guard let profile = endpoints[name]?.profile else {
             return key.application?.kind?.needsQualification != true
         }

@@ -84,6 +84,7 @@ extension Catalog {
         case .activateKey(let operation, _, _), .failKey(let operation, _), .dropReplica(let operation, _, _):
             keys[operation].map { $0.application == nil } ?? false
         case .recovery(let command, _): command.isNotable
+        case .hsm(.sealing(let command, _)): command.isNotable
         case .reportLogin(_, _, let outcome): outcome == .rejected || outcome == .revoked
         default: false
         }

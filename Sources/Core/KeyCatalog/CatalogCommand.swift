@@ -159,6 +159,7 @@ extension CatalogCommand {
         case .migrate: 11
         case .recovery(let command, _): command.version
         case .hsm(.recordFault), .hsm(.recordChecks): HSMCommand.resultsVersion
+        case .hsm(.sealing): Self.revocationVersion
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,

@@ -14,6 +14,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     /// Take an HSM out of service because it has computed a wrong result.
     case recordFault(EndpointName, EndpointFault)
     case recordChecks(EndpointName, ResultCheckRecord)
+    case sealing(SealingCommand, at: Int64)
 
     package static let version: UInt64 = 11
     /// The version that has added result checks.
@@ -67,6 +68,7 @@ extension Catalog {
                 let keepsOwn = endpoint.isInService && (endpoints[other]?.isInService != true || name < other)
                 suspend(keepsOwn ? other : name, asPathTo: keepsOwn ? name : other, &changes)
             }
+        case .sealing(let command, let time): return try apply(command, at: time, &changes)
         case .share(let names, let store): try share(names, as: store, &changes)
         case .recordVerification(let name, let verification):
             var endpoint = try presentEndpoint(name)
@@ -120,6 +122,7 @@ extension Catalog {
                     + (store.map { "shared store \($0)" } ?? "independent")
             )
         case .recordVerification(let name, _), .recordChecks(let name, _): ("endpoint.verify", "\(name)")
+        case .sealing(let command, _): description(of: command)
         case .recordFault(let name, let fault): ("endpoint.fault", "\(name): \(fault.summary)")
         case .restoreUses(let operation, let uses):
             ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")

@@ -6,7 +6,7 @@ import ClusterModel
 extension ManagedKey: Codable {
     package enum CodingKeys: String, CodingKey {
         case keyStore, algorithm, usage, application, owner
-        case lifecycle
+        case lifecycle, sealing
         case operation, requestID, number, comment, createdAt, minimumReplicas, repairSources, state,
             attempts, generated, importedCheckValue, replicas, sealed, adopted, labelText, template, sequence,
             isFactoryKey
@@ -46,6 +46,7 @@ extension ManagedKey: Codable {
         sequence = try optional(.sequence)
         isFactoryKey = try optional(.isFactoryKey)
         lifecycle = try optional(.lifecycle)
+        sealing = try optional(.sealing)
     }
 
     package func encode(to encoder: any Encoder) throws {
@@ -75,5 +76,6 @@ extension ManagedKey: Codable {
         try row.encodeIfPresent(sequence, forKey: .sequence)
         try row.encodeIfPresent(isFactoryKey, forKey: .isFactoryKey)
         try row.encodeIfPresent(lifecycle, forKey: .lifecycle)
+        try row.encodeIfPresent(sealing, forKey: .sealing)
     }
 }

@@ -49,6 +49,8 @@ package struct ManagedKey: Hashable, Sendable {
     package var owner: ObjectOwner?
     /// Its state and deletion; nil for an active key with default settings.
     package var lifecycle: KeyLifecycle?
+    /// Set if its replicas must have the attributes of sealed replication.
+    package var sealing: KeySealing?
 
     /// How far a key has come.
     package enum State: Hashable, Sendable, Codable {
@@ -102,6 +104,8 @@ package struct ManagedKey: Hashable, Sendable {
         package var verifiedAt: Int64
         /// Why it is not verified any more, if so.
         package var problem: String?
+        /// Whether the object has the attributes of sealed replication; nil until that has been checked.
+        package var isSealed: Bool?
     }
 
     /// The label on every token.

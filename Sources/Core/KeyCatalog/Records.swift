@@ -83,6 +83,10 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     /// Set while it is drained because it has computed wrong results.
     package var fault: EndpointFault?
     package var resultChecks: ResultCheckRecord?
+    /// Nil unless sealed replication is enabled and the HSM has been tested for it.
+    package var sealing: EndpointSealing?
+    /// Set from an operator's request until the leader has updated `sealing`.
+    package var isSealingCheckDue: Bool?
 
     /// How an operator took an endpoint out.
     package enum Withdrawal: String, Hashable, Sendable, Codable {

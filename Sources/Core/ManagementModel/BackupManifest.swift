@@ -41,6 +41,8 @@ package struct BackupKey: Hashable, Sendable, Codable {
     /// The check value of a master key.
     package var kcv: String?
     package var modulus: String?
+    /// True for a master key of a partition that sealed replication would seal.
+    package var sealable: Bool?
     /// By the fingerprint of the recovery key.
     package var copies: [String: WrappedCopy]
     /// The key's catalog record in CBOR.

@@ -31,6 +31,7 @@ extension TokenOwnerInfo: DocumentedType {
         .member("reachable", "If false, the condition is the last one known."),
         .member("condition", "`owned`, `read-only`, `zeroized`, `swapped` or `unknown`."),
         .member("transportKey", "Present while keys can be restored to this HSM."),
+        .member("sealedTransportKey", "The same for sealed keys."),
     ]
 }
 

@@ -67,6 +67,8 @@ package struct TokenOwnerInfo: Hashable, Sendable, Codable {
     package var reachable: Bool?
     /// Present while keys can be restored to this HSM.
     package var transportKey: TransportPublicKey?
+    /// The same for sealed keys.
+    package var sealedTransportKey: TransportPublicKey?
 
     package init(endpoint: EndpointName, condition: String) {
         self.endpoint = endpoint

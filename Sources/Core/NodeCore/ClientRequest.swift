@@ -277,7 +277,7 @@ package struct CatalogView: Hashable, Sendable, Codable {
 
     /// `Catalog.pinnedDestinations` as of this view.
     package var pinnedDestinations: [TransportPublicKey] {
-        endpoints.compactMap(\.pinnedDestination) + (recoveryKeys ?? [])
+        endpoints.flatMap(\.pinnedDestinations) + (recoveryKeys ?? [])
     }
 
     init(_ catalog: Catalog, appliedIndex: LogIndex) {

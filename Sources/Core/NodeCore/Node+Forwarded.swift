@@ -37,6 +37,7 @@ extension ClientRequest {
         case .change(.enrolEndpoint), .change(.audited), .change(.controlled), .change(.named),
             .change(.access):
             true
+        case .change(.hsm(.sealing(let command, _))): command.isReservedForLeader
         default: false
         }
     }

@@ -128,7 +128,7 @@ package struct NodeSettings: Sendable {
     func deadline(of request: EndpointRequest) -> Duration {
         switch request {
         case .generate(.application(let object)): callDeadline + primeSearch(for: object.key)
-        case .transportKey, .hsm(.qualify): callDeadline * 6
+        case .transportKey, .hsm(.qualify), .hsm(.sealing(.prepare)): callDeadline * 6
         default: callDeadline
         }
     }

@@ -155,6 +155,7 @@ package final class Coordinator: Sendable {
             nodes, ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys, cards.keyUse,
             cards,
             access, ClusterPartitions(handle: handle), ClusterRecovery(handle: handle),
+            ClusterSealing(handle: handle),
         ]
         var base = ClusterService(node: nodes, access: access)
         base.enforcement = nodes

@@ -145,7 +145,7 @@ extension Routes {
             detail: "The cluster did not finish within \(deadline).",
             requestID: id)
         // The leader checks every card operation, so changes to cards need no confirmation by other nodes.
-        let writes = isGuarded ? RequestWrites() : nil
+        let writes = path.hasPrefix("/v1/credential") ? nil : RequestWrites()
         let end = ContinuousClock.now + deadline
         let value = try await CallContext.$origin.withValue(origin) {
             try await RequestWrites.$current.withValue(writes) {

@@ -47,7 +47,7 @@ struct HSMCluster: AsyncParsableCommand {
             CommandGroup(name: "HSM", subcommands: [Endpoints.self, Connections.self, Failures.self]),
             CommandGroup(
                 name: "Key management",
-                subcommands: [KeyStore.self, MasterKey.self, Keys.self, CeremonyCommand.self]),
+                subcommands: [KeyStore.self, MasterKey.self, Keys.self, CeremonyCommand.self, Sealing.self]),
             CommandGroup(name: "Smart card", subcommands: [Credentials.self, Cards.self, Diversify.self]),
             CommandGroup(
                 name: "Application",

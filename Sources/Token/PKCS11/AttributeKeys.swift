@@ -49,6 +49,32 @@ extension AttributeKey where Value == UInt {
     package static var valueLength: Self { Self(UInt(CKA.VALUE_LEN)) }
 }
 
+extension AttributeKey where Value == MechanismSet {
+    /// CKA_ALLOWED_MECHANISMS.
+    package static var allowedMechanisms: Self { Self(UInt(CKA.ALLOWED_MECHANISMS)) }
+}
+
+/// An array of CK_MECHANISM_TYPE, whose order has no meaning.
+package struct MechanismSet: AttributeValue, Hashable {
+    package var numbers: Set<UInt64>
+
+    package init(_ numbers: Set<UInt64>) { self.numbers = numbers }
+
+    /// Sorted, because tokens compare the bytes with those of an unwrap template.
+    package var attributeBytes: [UInt8] { numbers.sorted().flatMap { UInt($0).attributeBytes } }
+
+    package init?(attributeBytes: [UInt8]) {
+        let size = MemoryLayout<UInt>.size
+        guard attributeBytes.count.isMultiple(of: size) else { return nil }
+        numbers = attributeBytes.withUnsafeBytes { raw in
+            Set(
+                stride(from: 0, to: raw.count, by: size).map {
+                    UInt64(raw.loadUnaligned(fromByteOffset: $0, as: UInt.self))
+                })
+        }
+    }
+}
+
 extension AttributeKey where Value == ObjectClass {
     /// CKA_CLASS.
     package static var objectClass: Self { Self(UInt(CKA.CLASS)) }

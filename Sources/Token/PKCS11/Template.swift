@@ -3,6 +3,7 @@
 // of pointers exists only inside `withCKAttributes`.
 
 internal import CP11Kit
+internal import ClusterModel
 
 /// A value that an attribute may hold, and its form in memory.
 package protocol AttributeValue: Sendable {
@@ -29,6 +30,13 @@ package struct Template: Hashable, Sendable {
     }
 
     var attributes: [Attribute] = []
+    private var unwrapAttributes: [Attribute] = []
+
+    /// CKA_UNWRAP_TEMPLATE. It can be written, but is not read back.
+    package var unwrapTemplate: Template {
+        get { Template { $0.attributes = unwrapAttributes } }
+        set { unwrapAttributes = newValue.attributes }
+    }
 
     /// A template without attributes; as a search, it matches every object.
     package init() {}
@@ -72,7 +80,15 @@ package struct Template: Hashable, Sendable {
                 UnsafeMutableRawBufferPointer(start: value, count: attribute.bytes.count)
                     .copyBytes(from: attribute.bytes)
             }
-            return body(pointer, count)
+            guard !unwrapAttributes.isEmpty else { return body(pointer, count) }
+            return unwrapTemplate.withCKAttributes { inner, innerCount in
+                var all = Array(UnsafeBufferPointer(start: pointer, count: Int(count)))
+                all.append(
+                    CK_ATTRIBUTE(
+                        type: CK_ATTRIBUTE_TYPE(CKA.UNWRAP_TEMPLATE), pValue: inner,
+                        ulValueLen: innerCount * CK_ULONG(MemoryLayout<CK_ATTRIBUTE>.stride)))
+                return all.withUnsafeMutableBufferPointer { body($0.baseAddress, count + 1) }
+            }
         }
     }
 }

@@ -165,6 +165,7 @@ extension TokenOperator {
                 detail: "the token created a key that does not match the template (CKA_ID, type, "
                     + "CKA_SENSITIVE or CKA_EXTRACTABLE); it was destroyed")
         }
+        if specification.isSealed == true { try confirmSeal(of: key) }
     }
 }
 
@@ -200,6 +201,7 @@ extension ObjectSpecification {
         for use in kind.uses { template[Self.flag(use)] = key.template.flag(use) }
         let signRecover = CKA.SIGN_RECOVER
         if key.template.flag(signRecover) { template[Self.flag(signRecover)] = true }
+        if isSealed == true { template.seal() }
         // Last: SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
         template[.modifiable] = isExtractable
         return template

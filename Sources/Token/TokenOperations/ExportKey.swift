@@ -71,6 +71,9 @@ extension TokenOperator {
     func wrap(
         _ key: ObjectHandle, under destination: TransportPublicKey, using mechanism: Mechanism
     ) throws -> [UInt8] {
+        if destination.requiresTrust == true {
+            return try session.wrapKey(key, under: trustedKey(for: destination), using: mechanism)
+        }
         let publicKey = try session.createObject(WrappingKeyTemplate.publicKey(destination))
         return try withTemporary(publicKey) { try session.wrapKey(key, under: $0, using: mechanism) }
     }

@@ -48,5 +48,6 @@ extension TokenOperator {
                 detail: "the token created a key that does not match the template (CKA_ID, algorithm, "
                     + "CKA_SENSITIVE or CKA_EXTRACTABLE); it was destroyed")
         }
+        if specification.isSealed == true { try confirmSeal(of: key) }
     }
 }

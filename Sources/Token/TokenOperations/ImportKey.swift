@@ -161,8 +161,10 @@ extension TokenOperator {
         _ blob: [UInt8], _ what: String, using mechanism: Mechanism, _ forms: UnwrapForms
     ) throws -> ObjectHandle {
         var refused: PKCS11Error?
+        // A sealed key that is imported from outside arrives under the ordinary transport key.
+        let sealed = forms.isSealed ? try privateTransportKeys(labelled: SealedTemplates.transportLabel) : []
         // OAEP detects a wrong key, so at most one of them succeeds.
-        for transportKey in try privateTransportKeys() {
+        for transportKey in try sealed + privateTransportKeys() {
             do throws(PKCS11Error) {
                 return try forms.unwrap { template throws(PKCS11Error) in
                     try session.unwrapKey(blob, with: transportKey, using: mechanism, template: template)

@@ -57,6 +57,7 @@ extension KeySpecification {
             $0[.sensitive] = true
             $0[.extractable] = isExtractable
             for (permission, isGiven) in usage.permissions { $0[permission] = isGiven }
+            if isSealed == true { $0.seal() }
             // CKA_EXTRACTABLE can be taken back later only on an object that may be modified at all. This comes last:
             // SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
             $0[.modifiable] = isExtractable || !isTokenObject

@@ -75,7 +75,8 @@ extension EndpointRequest {
 
     private func validate(_ request: HSMRequest) throws(EndpointFailure) {
         switch request {
-        case .qualify, .listForeign, .testVectors: break
+        case .sealing(.inspectReplica(let identity)): try validate(identity)
+        case .qualify, .listForeign, .testVectors, .sealing: break
         case .inventory(let query):
             try demand(
                 query.labels.count + query.identities.count <= InventoryQuery.searches, "too many searches")

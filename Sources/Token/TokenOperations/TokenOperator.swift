@@ -89,7 +89,7 @@ package final class TokenOperator {
     }
 
     /// Whatever goes wrong in `body`, as a failure of what has this name.
-    private func named<Value>(_ name: String, _ body: () throws -> Value) throws(EndpointFailure) -> Value {
+    func named<Value>(_ name: String, _ body: () throws -> Value) throws(EndpointFailure) -> Value {
         do {
             return try body()
         } catch let failure as EndpointFailure {
@@ -193,6 +193,7 @@ package final class TokenOperator {
         case .inventory(let query): return .hsm(.inventory(try inventory(query)))
         case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
         case .testVectors: return .hsm(.wrongFunctions(try wrongFunctions()))
+        case .sealing(let request): return .hsm(.sealing(try carryOut(request)))
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge):
             return .hsm(try describe(object, challenge: challenge))

@@ -24,18 +24,19 @@ extension TokenOperator {
     }
 
     /// The private halves on the token.
-    func privateTransportKeys() throws -> [ObjectHandle] {
+    func privateTransportKeys(labelled label: String = TokenOperator.transportLabel) throws -> [ObjectHandle]
+    {
         let template = Template {
             $0[.objectClass] = .privateKey
             $0[.keyType] = .rsa
             $0[.token] = true
-            $0[.label] = Self.transportLabel
+            $0[.label] = label
         }
         // A key of that label which can be taken out or decrypts is none of ours, whoever planted it there.
         return try session.findTokenObjects(matching: template, limit: TransportKeyLimits.keysPerToken).filter
         {
             key in
-            guard key.identity[.label].map(DecoratedLabel.plain) == Self.transportLabel else { return false }
+            guard key.identity[.label].map(DecoratedLabel.plain) == label else { return false }
             let attributes = try session.attributes(
                 of: key,
                 [
@@ -72,6 +73,14 @@ extension TokenOperator {
     }
 
     private func generateTransportKey() throws {
+        let (publicHalf, privateHalf) = try transportTemplates(
+            TransportTemplate.privateHalf(isTokenObject: true), label: Self.transportLabel)
+        _ = try generateKeyPair(
+            .rsaKeyPairGeneration, publicTemplate: publicHalf, privateTemplate: privateHalf)
+    }
+
+    /// The public and the private template of a new pair.
+    func transportTemplates(_ privateKey: Template, label: String) throws -> (Template, Template) {
         let identity = try session.randomBytes(Self.transportIdentityBytes)
         let largest = try token.info(of: .rsaKeyPairGeneration).maximumKeySize
         guard largest >= TransportKeyLimits.minimumBits else {
@@ -80,15 +89,13 @@ extension TokenOperator {
         }
         let bits = min(largest, transportKeyBits)
         var (publicHalf, privateHalf) = (
-            TransportTemplate.publicHalf(bits: bits, isTokenObject: true),
-            TransportTemplate.privateHalf(isTokenObject: true)
+            TransportTemplate.publicHalf(bits: bits, isTokenObject: true), privateKey
         )
-        publicHalf[.label] = Self.transportLabel
+        publicHalf[.label] = label
         publicHalf[.id] = identity
-        privateHalf[.label] = Self.transportLabel
+        privateHalf[.label] = label
         privateHalf[.id] = identity
-        _ = try generateKeyPair(
-            .rsaKeyPairGeneration, publicTemplate: publicHalf, privateTemplate: privateHalf)
+        return (publicHalf, privateHalf)
     }
 
     private static var transportIdentityBytes: Int { 16 }

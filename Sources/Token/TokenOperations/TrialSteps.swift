@@ -122,7 +122,7 @@ extension TokenOperator {
         try session.destroyObject(derived)
     }
 
-    private static func trialValue() -> [UInt8] {
+    static func trialValue() -> [UInt8] {
         (0..<KeyAlgorithm.aes256.keyBytes).map { _ in .random(in: 0 ... .max) }
     }
 }

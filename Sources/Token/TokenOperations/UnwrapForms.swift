@@ -19,6 +19,8 @@ struct UnwrapForms {
         self.publicHalf = publicHalf
     }
 
+    var isSealed: Bool { template.isSealed }
+
     /// Calls `body` with one form after the other until the token takes one.
     func unwrap(
         _ body: (Template) throws(PKCS11Error) -> ObjectHandle

@@ -69,7 +69,7 @@ extension Simulation {
             return .success(.hsm(.qualified(result)))
         case .testVectors:
             return .success(.hsm(.wrongFunctions(miscalculates(endpoint) ? ["C_Encrypt"] : [])))
-        case .packageRandomKey, .listForeign, .describeForeign, .adoptObject:
+        case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         }
     }

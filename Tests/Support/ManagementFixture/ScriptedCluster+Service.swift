@@ -175,6 +175,9 @@ extension ScriptedCluster {
         service.handle(API.cancelCeremony) { [self] in
             try await cancelCeremony($0.parameters, requestID: $0.id)
         }
+        service.handle(API.getSealing) { _ in SealingStatus(state: "off") }
+        service.handle(API.setSealing) { SealingStatus(state: $0.body.enabled ? "waiting" : "off") }
+        service.handle(API.checkSealing) { _ in SealingStatus(state: "waiting") }
         service.handle(API.getRecovery) { [self] _ in await recoveryStatus() }
         service.handle(API.recoverKeys) { [self] in try await recoverKeys($0.body, requestID: $0.id) }
         service.handle(API.restoreKey) { [self] in try await restoreKey($0.body, requestID: $0.id) }

@@ -11,6 +11,8 @@ package struct KeyEvent: Hashable, Sendable, Codable {
         case uses
         /// See `KeyActivity`.
         case exported, duplicated, denied
+        /// See `KeySealing`.
+        case sealed, unsealed
         /// The events before this one were reconstructed from the key's record.
         case reconstructed
     }
@@ -154,6 +156,12 @@ extension Catalog {
             where !uses.isEmpty {
                 events.append(KeyEvent(.uses, "\(verb) \(Self.names(ofUses: Array(uses)))", cause))
             }
+        }
+        if let since = key.sealedSince, old?.sealedSince == nil {
+            let subject = old?.state == .pending ? "since its creation" : "converted"
+            events.append(KeyEvent(.sealed, subject, KeyEvent.Cause(at: since)))
+        } else if key.state == .usable, key.sealedSince == nil, old?.sealedSince != nil {
+            events.append(KeyEvent(.unsealed, "", cause))
         }
         if case .failed(let reason) = key.state, old?.state != key.state {
             events.append(key.isDestroyed ? KeyEvent(.purged, "", cause) : KeyEvent(.failed, reason, cause))

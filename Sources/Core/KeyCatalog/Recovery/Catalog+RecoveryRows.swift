@@ -62,6 +62,7 @@ extension Catalog {
             recovery.deleted.remove(key.operation)
         }
         if let old { noteStandbySources(of: &key, was: old) }
+        updateSealing(of: &key, was: old)
         recordHistory(of: key, was: old, &changes)
         let isGone = key.state != .usable && key.state != .pending && !key.isQuarantined
         if recovery.escrow[key.operation] != nil, isGone || key.generated?.proof != old?.generated?.proof {

@@ -39,6 +39,7 @@ package struct RecoverySettings: Hashable, Sendable, Codable {
     package var labelConflicts: [String: [String]]?
     /// See `Catalog.hasKeySafeguards`.
     var hasKeySafeguards: Bool?
+    package var sealing: SealingSettings?
 }
 
 /// A restore from a backup, or a recovery from quorum loss.

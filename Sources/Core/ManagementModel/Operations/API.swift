@@ -2,7 +2,7 @@
 
 package enum API {
     package static let groups = [
-        status, nodes, endpoints, masterKeys, cryptography, partitions, recovery, cards, cardUpdates,
+        status, nodes, endpoints, masterKeys, cryptography, partitions, recovery, sealing, cards, cardUpdates,
         accounts,
         controls, ceremonies,
     ]

@@ -31,12 +31,15 @@ struct EndpointCare: Sendable {
     var fillMark: UInt64?
     /// When enrolment may be tried again.
     var enrolRetryAt: Instant?
+    /// When it was last asked about sealed replication.
+    var surveyedAt: Instant?
 
     /// It became usable, or ceased to be: what was found before says nothing about now.
     mutating func forgetFailures() {
         scan = nil
         scanRetryAt = nil
         enrolRetryAt = nil
+        surveyedAt = nil
         reconciledAt = nil
         extractability = [:]
         qualification.retryAt = nil

@@ -44,7 +44,8 @@ extension KeyCustody {
     func origins(of key: ManagedKey) -> [EndpointName] {
         catalog.endpointsInService.filter { name in
             guard known.isUsable(name), !isHeldBack(name), canMake(key, on: name) else { return false }
-            return key.adopted != nil || catalog.profile(of: name).restrictions?.isEmpty != false
+            return key.adopted != nil
+                || key.sealing == nil && catalog.profile(of: name).restrictions?.isEmpty != false
                 || catalog.reach(of: key.shape, from: name, among: catalog.presentEndpoints).count
                     >= max(1, key.minimumReplicas)
         }

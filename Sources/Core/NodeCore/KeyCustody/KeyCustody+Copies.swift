@@ -33,6 +33,8 @@ extension KeyCustody {
 
     mutating func startCopy(_ key: ManagedKey, to target: EndpointName) {
         guard let generated = key.generated else { return }
+        // Until the HSM has been tested, it may not protect a sealed key.
+        guard key.sealing == nil || catalog.sealedDestination(on: target) != nil else { return }
         let copyKey = CopyKey(operation: key.operation, endpoint: target)
         var copy = copies[copyKey] ?? Copy()
         guard !copy.isUnderWay else { return }
@@ -77,7 +79,7 @@ extension KeyCustody {
         // After a failure another source may do better.
         let others = copy.failure == nil ? [] : sources.filter { $0 != copy.source }
         guard let source = others.first ?? sources.first,
-            let destination = catalog.endpoints[target]?.transportKey,
+            let destination = catalog.destination(of: key, on: target),
             let isWrappable = canBeSource ? staysWrappable(key, on: target) : false
         else { return }
         copy.source = source

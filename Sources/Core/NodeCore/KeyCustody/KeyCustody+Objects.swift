@@ -89,7 +89,9 @@ extension KeyCustody {
         }
         if application.isSingleReplica != true, let kind = application.kind,
             let refusal = policyRefusal(
-                KeyShape(kind, isMasterKey: false, isImported: application.isImported == true),
+                KeyShape(
+                    kind, isMasterKey: false, isImported: application.isImported == true,
+                    isSealed: catalog.sealsKeys && application.masterAlgorithm != nil),
                 minimum: order.minimumReplicas)
         {
             // The audit key can be replaced, so one replica is better than an unsigned log.

@@ -34,6 +34,7 @@ enum RecoveryErrand: Sendable {
     case claim(EndpointName, serialNumber: String, TokenClaim)
     case key(KeyIdentity, KeyMaintenance)
     case examine(EndpointName, ForeignKey)
+    case survey(EndpointName)
 }
 
 enum KeyMaintenance: Sendable {
@@ -43,6 +44,9 @@ enum KeyMaintenance: Sendable {
     /// The sources that remain must show that they can export before another is restricted.
     case confirmSources([EndpointName], demoting: EndpointName)
     case restrict(EndpointName)
+    case inspectSeal(EndpointName)
+    case exportForSealing(EndpointName)
+    case seal(EndpointName)
 }
 
 extension KeyCustody {
@@ -159,16 +163,20 @@ extension KeyCustody {
         }
         if key.isDestroyed { resumeDestruction(key, identity) }
         let round = recovery.retries[operation]?.count ?? 0
-        let steps = [escrowStep(key, identity, round: round), sourceStep(key, identity, round: round)]
-            .compactMap(\.self)
-        // Alternating keeps a step that always fails from blocking the other.
+        let steps = [
+            escrowStep(key, identity, round: round), sourceStep(key, identity, round: round),
+            sealingStep(key, identity, round: round),
+        ].compactMap(\.self)
+        let isConverting = steps.isEmpty && !finishSealing(of: key)
+        // Alternating keeps a step that always fails from blocking the others.
         guard let step = steps.rotated(round / max(1, key.sources.count)) else {
             // The copy that is to become a missing source may fail without changing the key's record.
             let awaitsCopy =
                 key.state == .usable && !key.sources.isEmpty
                 && catalog.lastingSources(of: key).count < key.repairSources
                 && catalog.presentEndpoints.contains { catalog.lacks(key, on: $0) }
-            recovery.retries[operation] = awaitsCopy ? (0, moment.now + settings.longestRetryPause) : nil
+            recovery.retries[operation] =
+                awaitsCopy || isConverting ? (0, moment.now + settings.longestRetryPause) : nil
             return
         }
         start(step, identity)
@@ -200,6 +208,7 @@ extension KeyCustody {
         switch errand {
         case .claim(let name, let serialNumber, let claim): claimAnswered(name, serialNumber, claim, result)
         case .examine(let name, let object): examinationAnswered(name, object, result)
+        case .survey(let name): surveyAnswered(name, result)
         case .key(let identity, let purpose):
             let operation = identity.operation
             recovery.calling.remove(operation)
@@ -211,10 +220,12 @@ extension KeyCustody {
             guard let key = catalog.keys[operation], let generated = key.generated,
                 generated.identity == identity
             else { return }
-            if case .escrow(let fingerprint) = purpose {
-                escrowAnswered(key, identity, fingerprint, failures: count, result)
-            } else {
+            switch purpose {
+            case .escrow(let fingerprint): escrowAnswered(key, identity, fingerprint, failures: count, result)
+            case .exportForPromotion, .promote, .confirmSources, .restrict:
                 sourceAnswered(key, generated, purpose, failures: count, result)
+            case .inspectSeal, .exportForSealing, .seal:
+                sealingAnswered(key, generated, purpose, failures: count, result)
             }
         }
     }
@@ -229,7 +240,7 @@ extension KeyCustody {
         guard let source = sources.rotated(round),
             let recoveryKey = catalog.missingEscrow(of: key).rotated(round / sources.count)
         else { return nil }
-        let destination = recoveryKey.publicKey
+        let destination = key.sealing == nil ? recoveryKey.publicKey : recoveryKey.publicKey.forSealedKeys
         let request =
             source == .vault ? packaging(key, for: destination) : key.export(identity, to: destination)
         return request.map { (source, $0, .escrow(fingerprint: recoveryKey.fingerprint)) }

@@ -60,7 +60,8 @@ extension KeyCustody {
             return true
         }
         let shape = KeyShape(
-            request.algorithm.kind, isMasterKey: true, isImported: item.importedCheckValue != nil)
+            request.algorithm.kind, isMasterKey: true, isImported: item.importedCheckValue != nil,
+            isSealed: catalog.sealsKeys)
         if let refusal = policyRefusal(shape, minimum: keyStore.minimumReplicas) {
             answer(ticket, .refused(refusal))
             return true

@@ -41,7 +41,7 @@ extension KeyCustody {
         }
         var targets = restricted.filter { addsSite($0, to: lasting) }
         if targets.isEmpty, lasting.count < key.repairSources { targets = restricted }
-        guard let target = targets.rotated(round), let destination = catalog.endpoints[target]?.transportKey
+        guard let target = targets.rotated(round), let destination = catalog.destination(of: key, on: target)
         else {
             return nil
         }
@@ -61,7 +61,7 @@ extension KeyCustody {
     private func confirmation(
         _ key: ManagedKey, _ identity: KeyIdentity, of sources: [EndpointName], demoting name: EndpointName
     ) -> MaintenanceStep? {
-        guard let source = sources.first, let destination = catalog.endpoints[source]?.transportKey else {
+        guard let source = sources.first, let destination = catalog.destination(of: key, on: source) else {
             return nil
         }
         return (

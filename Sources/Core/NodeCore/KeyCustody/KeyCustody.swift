@@ -94,6 +94,7 @@ struct KeyCustody: Sendable {
         guard !catalog.hasUnnotedRecovery else { return noteRecovery() }
         advanceEnrolment()
         advanceQualification()
+        advanceSealing()
         advanceScans()
         advanceWaitingGenerations()
         advanceKeys()
@@ -130,6 +131,7 @@ struct KeyCustody: Sendable {
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
             unappliedIntents[intent.operation] = nil
         case (.hsm(.recordTrials(let name, _)), _): retryCopies(involving: name)
+        case (.hsm(.sealing(let command, _)), _): noteForSealing(command)
         case (.switchKeyStore, .keyStore(let keyStore)): endFilling(keyStore.name)
         default: break
         }
@@ -170,7 +172,7 @@ struct KeyCustody: Sendable {
         for operation in works.keys { works[operation]?.failures[name]?.retryAt = moment.now }
     }
 
-    private mutating func retryCopies(involving name: EndpointName) {
+    mutating func retryCopies(involving name: EndpointName) {
         for (key, copy) in copies where key.endpoint == name || copy.source == name {
             copies[key]?.failure?.retryAt = moment.now
             endpoints[key.endpoint]?.backlog.pausedUntil = nil

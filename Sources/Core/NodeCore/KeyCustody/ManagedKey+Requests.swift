@@ -5,17 +5,19 @@ import KeyCatalog
 
 extension ManagedKey {
     package func specification(_ identity: KeyIdentity, isExtractable: Bool = true) -> ReplicaSpecification {
+        let isSealed = sealing.map { _ in true }
         switch kind {
         case .master(_, let algorithm, let usage):
-            .master(
-                KeySpecification(
-                    identity: identity.bytes, label: label, algorithm: algorithm, usage: usage,
-                    isExtractable: isExtractable))
+            var replica = KeySpecification(
+                identity: identity.bytes, label: label, algorithm: algorithm, usage: usage,
+                isExtractable: isExtractable)
+            replica.isSealed = isSealed
+            return .master(replica)
         case .application(let key):
-            .application(
-                ObjectSpecification(
-                    identity: identity.bytes, label: label, key: key.forReplicas, isExtractable: isExtractable
-                ))
+            var replica = ObjectSpecification(
+                identity: identity.bytes, label: label, key: key.forReplicas, isExtractable: isExtractable)
+            replica.isSealed = isSealed
+            return .application(replica)
         }
     }
 
@@ -35,9 +37,11 @@ extension ManagedKey {
         return .signObject(object, message: message)
     }
 
-    /// Copies another program's object.
+    /// Copies another program's object. A copy has the attributes of its original, and is sealed afterwards.
     package func adopting(_ identity: KeyIdentity, _ foreign: ForeignKey) -> EndpointRequest {
-        switch specification(identity) {
+        var unsealed = self
+        unsealed.sealing = nil
+        return switch unsealed.specification(identity) {
         case .master(let key): .adoptKey(key, from: foreign)
         case .application(let key): .hsm(.adoptObject(key, from: foreign))
         }

@@ -69,7 +69,13 @@ extension ClusterEndpoints {
         if isMember, recorded.restrictions != nil, isDetailed || catalog.endpoints[name] != before {
             _ = try? await ask(.change(command), requestID: nil)
         }
-        if isDetailed { steps = Self.details(of: found, token) + steps }
+        if isDetailed {
+            steps = Self.details(of: found, token) + steps
+            // Older members do not know the request.
+            if node.members(olderThan: CatalogCommand.revocationVersion).isEmpty {
+                steps.append(await sealingStep(name, isMember: isMember))
+            }
+        }
         steps.append(policyStep(name, results.profile, catalog, isMember: isMember))
         if let error = found.fullError {
             steps.append(.init("store a key", .failed, detail: error, whatToDo: EndpointFailure.fullRemedy))
@@ -108,6 +114,20 @@ extension ClusterEndpoints {
                 detail: "\(path.name) does not see the keys of \(first.name), so they are not one key store.",
                 whatToDo: "Independent HSMs need no declaration. Otherwise, check the vendor's replication.",
                 requestID: requestID)
+        }
+    }
+
+    private func sealingStep(_ name: EndpointName, isMember: Bool) async -> EndpointCheck.Step {
+        let title = "sealed replication"
+        switch await send(.hsm(.sealing(.test)), to: name, isMember: isMember) {
+        case .success(.hsm(.sealing(.endpoint(let found)))):
+            guard let problem = found.problem else {
+                return .init(title, .passed, detail: "the HSM enforces the attributes")
+            }
+            return .init(title, .restricted, detail: "\(problem); the HSM cannot hold sealed keys")
+        case .success: return .init(title, .skipped, detail: "unexpected response")
+        case .failure(let failure):
+            return .init(title, .skipped, detail: "the trials did not finish: \(failure.detail)")
         }
     }
 

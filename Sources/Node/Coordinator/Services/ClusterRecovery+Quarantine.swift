@@ -210,13 +210,19 @@ extension ClusterRecovery {
         var failure = EndpointFailure(.keyMismatch, detail: "no HSM can describe the key")
         for (name, isExtractable) in found.replicas {
             // Some HSMs reveal the length of a key only by wrapping it.
-            let destinations = [node.catalog.endpoints[name]?.transportKey].compactMap {
-                isExtractable ? $0 : nil
+            func package(for destination: TransportPublicKey?) async -> Result<EndpointReply, EndpointFailure>
+            {
+                let request = EndpointRequest.packageForgotten(
+                    found.object, challenge: found.identity.operation.challenge,
+                    destinations: [destination].compactMap(\.self))
+                return await call(name, request, within: Self.callDeadline)
             }
-            let request = EndpointRequest.packageForgotten(
-                found.object,
-                challenge: found.identity.operation.challenge, destinations: destinations)
-            switch await call(name, request, within: Self.callDeadline) {
+            var result = await package(for: isExtractable ? node.catalog.endpoints[name]?.transportKey : nil)
+            // A sealed key is extractable, but not for this transport key.
+            if isExtractable, case .failure(let error) = result, error.isPolicyRefusal {
+                result = await package(for: nil)
+            }
+            switch result {
             case .success(.packaged(let packaged)):
                 guard var key = packaged.key else { continue }
                 if key.kind?.isPair == true { key.publicAttributes = packaged.attributes }

@@ -19,8 +19,12 @@ extension ClusterRecovery {
             throw .invalid("the record or a wrapped copy is malformed", "Use 'hsmcluster backup restore'.")
         }
         var node = try await currentNode()
+        // The cluster's present setting decides whether the key is sealed, not the backup.
+        var unsealed = saved
+        unsealed.sealing = nil
         let targets = node.catalog.presentEndpoints.filter {
-            node.acceptsRestoredKeys($0) && node.catalog.canHold(saved, on: $0) && copies[$0.rawValue] != nil
+            node.acceptsRestoredKeys($0) && node.catalog.canHold(unsealed, on: $0)
+                && copies[$0.rawValue] != nil
         }
         guard !targets.isEmpty else {
             throw ManagementError(
@@ -44,6 +48,10 @@ extension ClusterRecovery {
             let becomesSource =
                 !isSource && sources < key.repairSources && node.catalog.canBeSource(key, on: name)
             guard let copy = copies[name.rawValue] else { continue }
+            if key.sealing != nil, node.catalog.sealedDestination(on: name) == nil {
+                problems.append(node.catalog.sealingProblem(of: name) ?? "\(name) cannot hold sealed keys")
+                continue
+            }
             if let problem = await place(key, generated, copy, on: name, becomesSource: becomesSource) {
                 problems.append("\(name): \(problem)")
             } else if becomesSource || key.replicas[name]?.isVerified != true {

@@ -65,7 +65,10 @@ struct RecoveryReport {
             var token = TokenOwnerInfo(endpoint: name, condition: condition ?? "unknown")
             token.owner = ownership?.marker?.owner.description
             token.reachable = node.isReachable(name)
-            if node.acceptsRestoredKeys(name) { token.transportKey = catalog.endpoints[name]?.transportKey }
+            if node.acceptsRestoredKeys(name) {
+                token.transportKey = catalog.endpoints[name]?.transportKey
+                token.sealedTransportKey = catalog.sealedDestination(on: name)
+            }
             return token
         }
         if let rollback = catalog.recovery.settings?.rollback {
@@ -121,6 +124,7 @@ struct RecoveryReport {
             entry.partition = catalog.partitions.name(of: key.partition)
             entry.bytes = key.master?.algorithm.keyBytes ?? key.application?.secretBytes
             entry.kcv = key.master?.generated?.proof.keyCheckValue
+            if key.application != nil, key.isSealable { entry.sealable = true }
             entry.modulus = key.application?.publicAttributes.value(CKA.MODULUS).map {
                 Hex.encode(Array($0.drop { $0 == 0 }))
             }
@@ -186,7 +190,7 @@ struct RecoveryReport {
                 "the cluster was rolled back, and newer keys on the HSMs are quarantined: "
                     + "review 'hsmcluster backup status', then run 'hsmcluster masterkey recover'")
         }
-        return warnings.compactMap(\.self)
+        return warnings.compactMap(\.self) + SealingReport(catalog: catalog).warnings
     }
 }
 

@@ -54,6 +54,11 @@ struct Doctor: AsyncParsableCommand {
                         "note: keys on only one HSM and in no backup: \(single.count) (\(names))".printable)
                 }
             }
+            if let sealing = try? await client.call(API.getSealing), !sealing.endpoints.isEmpty {
+                notes += sealing.keys.map {
+                    "note: \($0.label) in partition \($0.partition): \($0.text)".printable
+                }
+            }
             for object in view.publicDataObjects ?? [] {
                 let subject = "data object '\(object.label)'"
                 let text = "it is readable without login and stored unencrypted on nodes and in backups"

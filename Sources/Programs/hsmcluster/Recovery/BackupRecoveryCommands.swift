@@ -175,9 +175,12 @@ struct BackupCommands: AsyncParsableCommand {
                     ))
             }
             var result = Result()
-            var isUnknown = false
+            var (isUnknown, isDeclined) = (false, false)
             try await options.perform { client throws(ManagementClientError) in
-                let status = try await Self.statusOnceEnrolled(client)
+                // Absent if the node is older.
+                let sealing = try? await client.call(API.getSealing)
+                let status = try await Self.statusOnceEnrolled(client, seals: sealing?.state == "active")
+                guard confirms(status.tokens) else { return isDeclined = true }
                 let states = try await client.call(API.listKeyStates)
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
                 isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
@@ -185,7 +188,8 @@ struct BackupCommands: AsyncParsableCommand {
                 let present = Set(states.filter { !$0.replicas.isEmpty || $0.state == "active" }.map(\.id))
                 for key in keys {
                     if only != nil || needed.contains(key.id) {
-                        result.keys.append(try await restore(key, decryptor, status, client))
+                        let isSealed = sealing?.seals(key) == true
+                        result.keys.append(try await restore(key, isSealed, decryptor, status, client))
                     } else if key.kcv != nil, !states.contains(where: { $0.id == key.id }) {
                         // A master key stays in the catalog when it is purged.
                         let advice = "newer than the catalog; use --only before its label is allocated again"
@@ -209,6 +213,7 @@ struct BackupCommands: AsyncParsableCommand {
                 result.missing = states.filter { needed.contains($0.id) && !saved.contains($0.id) }.map(
                     \.label)
             }
+            guard !isDeclined else { return try options.fail(.declined) }
             guard !isUnknown else {
                 return try options.fail(
                     .recovery(
@@ -229,7 +234,8 @@ struct BackupCommands: AsyncParsableCommand {
         }
 
         /// An HSM that has just been added or refilled may take minutes to generate its transport key.
-        private static func statusOnceEnrolled(_ client: ManagementClient) async throws(ManagementClientError)
+        private static func statusOnceEnrolled(_ client: ManagementClient, seals: Bool)
+            async throws(ManagementClientError)
             -> RecoveryStatus
         {
             for round in 0..<120 {
@@ -237,10 +243,14 @@ struct BackupCommands: AsyncParsableCommand {
                     .map(
                         \.name)
                 let status = try await client.call(API.getRecovery)
-                guard
-                    status.tokens.contains(where: { $0.transportKey == nil && starting.contains($0.endpoint) }
-                    )
-                else { return status }
+                let untested =
+                    seals ? try await client.call(API.getSealing).endpoints.filter { $0.enforces == nil } : []
+                let isStarting = status.tokens.contains { token in
+                    token.transportKey == nil
+                        ? starting.contains(token.endpoint)
+                        : untested.contains { $0.endpoint == token.endpoint }
+                }
+                guard isStarting else { return status }
                 if round == 0 { Terminal.note("Waiting up to two minutes for HSMs that are starting.") }
                 try? await Task.sleep(for: .seconds(1))
             }
@@ -267,15 +277,30 @@ struct BackupCommands: AsyncParsableCommand {
             }
         }
 
+        /// A node could name a key of its own as an HSM's, so the custodians see what sealed keys are wrapped for.
+        private func confirms(_ tokens: [TokenOwnerInfo]) -> Bool {
+            let lines = tokens.compactMap { token in
+                token.sealedTransportKey.map { "  \(token.endpoint): \($0.fingerprint)".printable }
+            }
+            guard !lines.isEmpty else { return true }
+            Terminal.note(
+                "Master keys will be wrapped for these sealed transport keys:\n"
+                    + lines.joined(separator: "\n"))
+            return !Terminal.isInteractive
+                || Terminal.confirms("Have the HSMs' officers verified these fingerprints?")
+        }
+
         private func restore(
-            _ key: BackupKey, _ decryptor: any RecoveryDecryptor, _ status: RecoveryStatus,
+            _ key: BackupKey, _ isSealed: Bool, _ decryptor: any RecoveryDecryptor, _ status: RecoveryStatus,
             _ client: ManagementClient
         ) async throws(ManagementClientError) -> Outcome {
             var body = RestoreKey(record: key.record, copies: [:])
             do throws(RecoveryError) {
                 let opened = try key.open(with: decryptor)
                 for token in status.tokens {
-                    guard let destination = token.transportKey else { continue }
+                    guard let destination = isSealed ? token.sealedTransportKey : token.transportKey else {
+                        continue
+                    }
                     body.copies[token.endpoint.rawValue] = try opened.wrapped(for: destination).map(
                         WrappedCopy.init)
                 }
@@ -326,5 +351,15 @@ struct BackupCommands: AsyncParsableCommand {
                 for finding in rollback.findings { print("- \(finding.printable)") }
             }
         }
+    }
+}
+
+extension SealingStatus {
+    /// Whether the replicas of a restored key will be sealed.
+    fileprivate func seals(_ key: BackupKey) -> Bool {
+        if let known = keys.first(where: { $0.id == key.id }) {
+            return known.sealedSince != nil || known.problem != nil
+        }
+        return state == "active" && (key.kcv != nil || key.sealable == true)
     }
 }

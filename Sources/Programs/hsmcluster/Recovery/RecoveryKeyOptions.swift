@@ -71,7 +71,7 @@ struct RecoveryKeyOptions: ParsableArguments {
                 "The backup contains no keys, because no recovery key was enrolled when it was taken.")
         }
         guard let module, let token else { return try combine(for: manifest) }
-        let pin = try pin()
+        let pin = try Secret.obtained(from: pinFile, orAsk: "PIN of the recovery token: ")
         do {
             return try OfflineToken(
                 module: module, token: token, pin: pin, fingerprints: manifest.recoveryKeys.map(\.fingerprint)
@@ -79,14 +79,6 @@ struct RecoveryKeyOptions: ParsableArguments {
         } catch {
             throw .recovery("The recovery token cannot be used: \(error).")
         }
-    }
-
-    private func pin() throws(CommandFailure) -> SecretBytes {
-        guard let pinFile else { return try Secret.asked("PIN of the recovery token: ") }
-        guard let file = FileHandle(forReadingAtPath: pinFile) else {
-            throw .usage("\(pinFile) cannot be read.")
-        }
-        return try Secret.firstLine(of: file)
     }
 
     private func combine(for manifest: BackupManifest) throws(CommandFailure) -> RSAKey {

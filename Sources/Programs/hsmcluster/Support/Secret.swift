@@ -43,6 +43,13 @@ enum Secret {
         return secret
     }
 
+    /// The first line of a file, or what is typed if there is none.
+    static func obtained(from path: String?, orAsk question: String) throws(CommandFailure) -> SecretBytes {
+        guard let path else { return try asked(question) }
+        guard let file = FileHandle(forReadingAtPath: path) else { throw .usage("\(path) cannot be read.") }
+        return try firstLine(of: file)
+    }
+
     /// Asks on the terminal, which does not show what is typed.
     static func asked(_ question: String) throws(CommandFailure) -> SecretBytes {
         StandardStream.error.write(question)

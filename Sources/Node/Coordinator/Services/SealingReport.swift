@@ -1,0 +1,73 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+
+// The state of sealed replication as the API and the status warnings show it.
+
+struct SealingReport {
+    let catalog: Catalog
+
+    var status: SealingStatus {
+        let settings = catalog.sealing
+        var status = SealingStatus(
+            state: catalog.sealsKeys ? "active" : settings?.isEnabled == true ? "waiting" : "off")
+        status.activeSince = settings?.activeSince.map { Timestamp.text(secondsSince1970: $0) }
+        status.keys = catalog.sealableKeys.filter { $0.state == .usable }.map { key in
+            var info = KeySealingInfo(
+                id: key.operation, label: key.displayName,
+                partition: catalog.partitions.name(of: key.partition))
+            info.sealedSince = key.sealedSince.map { Timestamp.text(secondsSince1970: $0) }
+            info.sealedAtCreation = key.sealedSince == key.createdAt
+            info.problem = problem(of: key)
+            return info
+        }
+        guard settings != nil else { return status }
+        status.destinations = catalog.trustedDestinations.map {
+            SealingDestination(
+                name: $0.name, recoveryKey: $0.isRecoveryKey, modulus: Hex.encode($0.key.modulus))
+        }
+        status.endpoints = catalog.sealingEndpoints.map { name in
+            let record = catalog.endpoints[name]
+            var info = EndpointSealingInfo(endpoint: name)
+            (info.tokenLabel, info.serialNumber) = (record?.tokenLabel, record?.serialNumber)
+            info.enforces = record?.sealing.map { $0.problem == nil }
+            info.fingerprint = record?.sealing?.transportKey?.fingerprint
+            info.missingTrust = catalog.missingTrust(on: name).map(\.name)
+            info.unexpectedTrust = catalog.unexpectedTrust(on: name)
+            info.problem = catalog.sealingProblem(of: name)
+            return info
+        }
+        return status
+    }
+
+    private func problem(of key: ManagedKey) -> String? {
+        guard key.sealing != nil, key.sealedSince == nil else { return nil }
+        return catalog.sealingObstacle(of: key)
+            ?? key.adopted.map {
+                "an HSM may still have the object from which it was adopted; "
+                    + "destroy every original on \($0.endpoint) and the other HSMs with the vendor's tools"
+            } ?? "its conversion is being recorded"
+    }
+
+    var warnings: [String] {
+        guard catalog.sealing != nil else { return [] }
+        var warnings: [String] = []
+        for name in catalog.sealingEndpoints {
+            warnings += [catalog.sealingProblem(of: name)].compactMap(\.self)
+            let unexpected = catalog.unexpectedTrust(on: name)
+            guard !unexpected.isEmpty else { continue }
+            warnings.append(
+                "\(name) would wrap sealed keys for \(Catalog.summary(unexpected)), which the cluster does not "
+                    + "use: its security officer must run 'hsmcluster sealing trust \(name)', and remove the "
+                    + "trusted keys of other applications with the vendor's tools")
+        }
+        // Every role reads the status, so it must not reveal labels in other partitions.
+        let unsealed = catalog.sealableKeys.filter { $0.state == .usable && problem(of: $0) != nil }.map {
+            $0.partition == Partition.defaultSlot ? $0.displayName : "key \($0.number)"
+        }
+        if !unsealed.isEmpty {
+            warnings.append("not sealed yet: \(Catalog.summary(unsealed)); see 'hsmcluster sealing status'")
+        }
+        return warnings
+    }
+}

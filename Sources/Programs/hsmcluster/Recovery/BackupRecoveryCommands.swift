@@ -242,9 +242,10 @@ struct BackupCommands: AsyncParsableCommand {
                 let starting = try await client.call(API.getStatus).endpoints.filter { $0.state == .starting }
                     .map(
                         \.name)
-                let status = try await client.call(API.getRecovery)
                 let untested =
                     seals ? try await client.call(API.getSealing).endpoints.filter { $0.enforces == nil } : []
+                // Last, so that it has the keys of the HSMs that the other responses show as ready.
+                let status = try await client.call(API.getRecovery)
                 let isStarting = status.tokens.contains { token in
                     token.transportKey == nil
                         ? starting.contains(token.endpoint)

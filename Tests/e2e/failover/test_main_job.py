@@ -99,6 +99,15 @@ def test_one_site_fails_just_after_the_other_has_returned(new_cluster, pytestcon
 
 
 @pytest.mark.long
+@pytest.mark.limit(1200)
+def test_a_node_stops_serving_because_it_cannot_apply_a_withdrawal(new_cluster, pytestconfig):
+    cluster = new_cluster(faults=True, topology="attached")
+    with checked_job(cluster, pytestconfig.option.seed) as job:
+        job.endure("disk-full", "move")
+        job.endure("disk-stalled", "delete-and-undelete")
+
+
+@pytest.mark.long
 @pytest.mark.limit(2400)
 def test_two_partial_failures_at_a_time(new_cluster, pytestconfig):
     """Each HSM is attached to one node, so that a problem of a node is also one of an HSM."""

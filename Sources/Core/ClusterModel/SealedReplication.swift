@@ -11,12 +11,15 @@ package enum SealingRequest: Hashable, Sendable, Codable {
     case survey(fingerprint: String)
     /// Whether every object with this CKA_ID is sealed.
     case inspectReplica(identity: [UInt8])
+    /// Fail if another program's secret key has this label or this CKA_ID.
+    case excludeOriginal(ForeignKey)
 }
 
 package enum SealingReply: Hashable, Sendable, Codable {
     /// To `test`, `prepare` and `survey`.
     case endpoint(EndpointSealing)
     case replica(isSealed: Bool)
+    case noOriginal
 }
 
 /// What an HSM has been found to offer for sealed replication.

@@ -110,6 +110,8 @@ package struct AuditNote: Hashable, Sendable, Codable {
         package var digest: [UInt8]
         /// What approvers see. Only in `controlled` entries; otherwise they see the note's subject.
         var summary: String?
+        /// See `Approval.grants`.
+        var grants: String?
         package init(action: ApprovalAction, digest: [UInt8]) {
             self.action = action
             self.digest = digest

@@ -149,6 +149,8 @@ package struct Approval: Hashable, Sendable, Codable {
     package var notBefore: Int64?
     /// The result of an executed change of cards, for a repeated request.
     var tally: RegistrationTally?
+    /// The key, account or user that the request returns to use. Its suspension rejects the request.
+    var grants: String?
 
     /// Who has approved, in order.
     package internal(set) var approvers: [String] {

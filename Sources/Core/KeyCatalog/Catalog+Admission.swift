@@ -51,6 +51,7 @@ extension Catalog {
         let formerMethods = command.plain.selectedMethod.flatMap { credentials.type(named: $0.type) }
             .map { methods(of: $0) }
         let outcome = apply(command, term: term, index: index, changes: &changes)
+        if case .refused = outcome {} else { voidApprovals(after: command, note, &changes) }
         if case .access = command.plain {
             for name in access.accounts.keys.filter({ accounts[$0] == nil }).sorted() {
                 guard var account = access.accounts[name], account.binding == nil else { continue }

@@ -120,7 +120,10 @@ extension Catalog {
             requestedBy: origin.actor, requestedAt: note.at,
             expiresAt: note.at &+ CatalogLimits.approvalSeconds,
             required: access.rules.requiredApprovals, asked: origin.asked)
-        if note.checksAdmission == true { allowRecovery(&approval) }
+        if note.checksAdmission == true {
+            approval.grants = demand.grants
+            allowRecovery(&approval)
+        }
         store(approval, &changes)
         throw .access(.approvalNeeded(id, demand.action))
     }
@@ -147,11 +150,11 @@ extension Catalog {
         store(approval, &changes)
     }
 
-    private func openApprovals(at now: Int64) -> [Approval] {
+    func openApprovals(at now: Int64) -> [Approval] {
         access.approvals.values.filter { $0.isOpen(at: now) }.sorted { $0.id < $1.id }
     }
 
-    private mutating func store(_ approval: Approval, _ changes: inout [RowChange]) {
+    mutating func store(_ approval: Approval, _ changes: inout [RowChange]) {
         access.approvals[approval.id] = approval
         changes.append(row(Table.approvals, "\(approval.id)", approval))
     }

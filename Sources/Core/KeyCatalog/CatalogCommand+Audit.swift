@@ -73,6 +73,7 @@ extension Catalog {
         if rule == .destruction, origin.isApplication, !access.rules.approvals.contains(rule) { return nil }
         var demand = AuditNote.Demand(action: rule, digest: SHA256.hash(Array(request.utf8)))
         demand.summary = context.isEmpty ? request : "\(request) (\(context))"
+        demand.grants = command.reversibleAccess.flatMap { $0.isGranted ? $0.subject : nil }
         return demand
     }
 

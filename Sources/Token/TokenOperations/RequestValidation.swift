@@ -76,6 +76,7 @@ extension EndpointRequest {
     private func validate(_ request: HSMRequest) throws(EndpointFailure) {
         switch request {
         case .sealing(.inspectReplica(let identity)): try validate(identity)
+        case .sealing(.excludeOriginal(let original)): try validate(original)
         case .qualify, .listForeign, .testVectors, .sealing: break
         case .inventory(let query):
             try demand(

@@ -27,6 +27,11 @@ extension Catalog {
             let original = try knownKey(operation)
             let state = original.lifecycle?.state ?? .active
             guard state == .active else { throw Self.refusal(toCopy: original, state) }
+            // A session copy from before the conversion could still be wrapped.
+            guard original.sealing == nil else {
+                throw .rule(
+                    .keyState, "Key \(original.number) is sealed and cannot be copied.", "Use another key.")
+            }
             return original.copyGroup
         case .sessionKey(let digest)?:
             let value = digest + (publicKey.value(CKA.MODULUS) ?? publicKey.value(CKA.EC_POINT) ?? [])

@@ -102,7 +102,9 @@ extension Catalog {
             key.sealing = KeySealing(since: isNew && key.state == .pending ? key.createdAt : nil)
         }
         guard key.sealing?.since != nil else { return }
-        if key.sealed != nil || key.state == .pending && key.adopted != nil
+        // The value of such a key exists elsewhere, so it is sealed only once that has been ruled out.
+        let hasOriginal = key.state == .pending && (key.adopted != nil || key.lifecycle?.copyGroup != nil)
+        if key.sealed != nil || hasOriginal
             || key.replicas.values.contains(where: { $0.isSealed == false })
         {
             key.sealing?.since = nil
@@ -113,8 +115,10 @@ extension Catalog {
     package func sealingObstacle(of key: ManagedKey) -> String? {
         guard key.state == .usable, !key.verifiedEndpoints.isEmpty else { return "no HSM has a replica" }
         guard key.sealed == nil else { return "the software key store has a copy; remove that store" }
-        if let copy = copies(of: key).first(where: { $0.state == .usable && $0.sealing == nil }) {
-            return "key \(copy.number) is an unsealed copy of it; purge that key"
+        if let copy = copies(of: key).first(where: {
+            [.usable, .pending].contains($0.state) && $0.sealing == nil
+        }) {
+            return "key \(copy.number) has the same value and is not sealed; destroy and purge that key"
         }
         let open = presentEndpoints.filter { name in
             key.replicas[name].map { $0.isSealed != true } ?? lacks(key, on: name)

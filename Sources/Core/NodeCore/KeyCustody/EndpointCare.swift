@@ -33,6 +33,7 @@ struct EndpointCare: Sendable {
     var enrolRetryAt: Instant?
     /// When it was last asked about sealed replication.
     var surveyedAt: Instant?
+    var needsSurvey = false
 
     /// It became usable, or ceased to be: what was found before says nothing about now.
     mutating func forgetFailures() {

@@ -208,6 +208,7 @@ extension KeyCustody {
         noteRefusal(
             failure, by: copy.failedStage == .exporting ? copy.source ?? copyKey.endpoint : copyKey.endpoint)
         guard let key = catalog.keys[copyKey.operation] else { return }
+        if copy.failure?.count == 1 { noteTransferFailure(of: key) }
         if failure.kind == .keyNotFound, let path = verifiedPath(of: key, besides: copyKey.endpoint) {
             // The vendor's replication takes time.
             if key.state != .pending {

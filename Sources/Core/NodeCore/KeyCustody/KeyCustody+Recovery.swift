@@ -47,6 +47,8 @@ enum KeyMaintenance: Sendable {
     case inspectSeal(EndpointName)
     case exportForSealing(EndpointName)
     case seal(EndpointName)
+    /// These endpoints remain to be searched for the original of an adopted key.
+    case excludeOriginals([EndpointName])
 }
 
 extension KeyCustody {
@@ -220,11 +222,12 @@ extension KeyCustody {
             guard let key = catalog.keys[operation], let generated = key.generated,
                 generated.identity == identity
             else { return }
+            if case .failure = result, count == 1 { noteTransferFailure(of: key) }
             switch purpose {
             case .escrow(let fingerprint): escrowAnswered(key, identity, fingerprint, failures: count, result)
             case .exportForPromotion, .promote, .confirmSources, .restrict:
                 sourceAnswered(key, generated, purpose, failures: count, result)
-            case .inspectSeal, .exportForSealing, .seal:
+            case .inspectSeal, .exportForSealing, .seal, .excludeOriginals:
                 sealingAnswered(key, generated, purpose, failures: count, result)
             }
         }

@@ -13,15 +13,16 @@ extension KeyCustody {
         for name in catalog.sealingEndpoints where servesHSMRequests(name) && !isHeldBack(name) {
             guard let endpoint = catalog.endpoints[name], endpoint.isEnrolled else { continue }
             let isMissing = endpoint.sealing?.transportKey == nil && endpoint.sealing?.problem == nil
-            let pause =
-                isMissing || endpoint.isSealingCheckDue == true
-                ? settings.longestRetryPause : Self.surveyPeriod
+            let isUrgent =
+                isMissing || endpoint.isSealingCheckDue == true || endpoints[name]?.needsSurvey == true
+            let pause = isUrgent ? settings.longestRetryPause : Self.surveyPeriod
             guard endpoints[name]?.surveyedAt.map({ moment.now - $0 >= pause }) ?? true,
                 // Two paths to one store must not each create a transport key.
                 !catalog.otherPaths(of: name).contains(where: { upkeep.contains("sealing \($0)") }),
                 upkeep.insert("sealing \(name)").inserted
             else { continue }
             endpoints[name, default: EndpointCare()].surveyedAt = moment.now
+            endpoints[name]?.needsSurvey = false
             call(name, catalog.sealingRequest(for: name), for: .recovery(.survey(name)))
         }
     }
@@ -41,6 +42,12 @@ extension KeyCustody {
                 .warning, "endpoint \(name) cannot be prepared for sealed replication: \(failure.detail)",
                 ["endpoint": "\(name)"])
         }
+    }
+
+    /// Someone may have destroyed a trusted key or a transport key.
+    mutating func noteTransferFailure(of key: ManagedKey) {
+        guard key.sealing != nil else { return }
+        for name in endpoints.keys { endpoints[name]?.needsSurvey = true }
     }
 
     mutating func noteForSealing(_ command: SealingCommand) {
@@ -73,28 +80,23 @@ extension KeyCustody {
             else { return nil }
             return (source, key.export(identity, to: destination), .exportForSealing(name))
         }
-        return steps.rotated(round)
+        let isLast = key.sealedSince == nil && key.adopted != nil && catalog.sealingObstacle(of: key) == nil
+        return steps.rotated(round) ?? (isLast ? originalSearch(key, on: catalog.sealingEndpoints) : nil)
     }
 
     /// Records that a converted key is sealed. Returns false while that has to wait.
     mutating func finishSealing(of key: ManagedKey) -> Bool {
         guard key.state == .usable, key.sealing != nil, key.sealedSince == nil else { return true }
-        if catalog.sealingObstacle(of: key) == nil, !mayHaveOriginal(key) {
+        if catalog.sealingObstacle(of: key) == nil, key.adopted == nil {
             proposeSealing(maintenanceName(key), .finishKey(key.operation))
         }
         return false
     }
 
     /// The cluster never changes the object from which it has adopted a key, so that one stays unsealed.
-    private func mayHaveOriginal(_ key: ManagedKey) -> Bool {
-        guard let label = key.adopted.map({ DecoratedLabel.plain($0.object.label) }) else { return false }
-        return catalog.sealingEndpoints.contains { name in
-            guard let scan = endpoints[name]?.scan, scan.isComplete else { return true }
-            return scan.labelled.contains { object in
-                DecoratedLabel.plain(object.label) == label
-                    && KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
-            }
-        }
+    private func originalSearch(_ key: ManagedKey, on names: [EndpointName]) -> MaintenanceStep? {
+        guard let name = names.first, let original = key.adopted?.object else { return nil }
+        return (name, .hsm(.sealing(.excludeOriginal(original))), .excludeOriginals(Array(names.dropFirst())))
     }
 
     mutating func sealingAnswered(
@@ -115,6 +117,11 @@ extension KeyCustody {
             start(
                 (name, .hsm(.sealing(.inspectReplica(identity: identity.bytes))), .inspectSeal(name)),
                 identity)
+        case (.excludeOriginals(let rest), .success):
+            guard let next = originalSearch(key, on: rest) else {
+                return proposeSealing(maintenanceName(key), .finishKey(key.operation))
+            }
+            start(next, identity)
         case (_, .failure(let failure)) where failures == 1:
             notice(.warning, "cannot seal \(key.label): \(failure.detail)")
         default: break

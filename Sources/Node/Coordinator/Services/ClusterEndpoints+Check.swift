@@ -25,6 +25,10 @@ enum EndpointCheckLimits {
 extension ClusterEndpoints {
     /// Checks the endpoint from this node.
     package func checkEndpoint(_ name: EndpointName) async throws(ManagementError) -> EndpointCheck {
+        guard !loop.isWitness.load(ordering: .relaxed) else {
+            let step = EndpointCheck.Step("route", .skipped, detail: "a witness uses no HSM")
+            return EndpointCheck(endpoint: name, node: configuration.node, steps: [step])
+        }
         let node = try await settledNode(name)
         let own = node.settings.id
         var steps = EndpointCheckReport(name: name, node: node).opening

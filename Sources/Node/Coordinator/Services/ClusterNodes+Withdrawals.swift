@@ -12,10 +12,14 @@ extension ClusterNodes: AccessEnforcement {
 
     func admit(_ operation: OperationInfo) throws(ManagementError) {
         guard !operation.options.contains(.local), operation.permission != .everybody,
-            let outage = loop.serviceGuard.outage,
-            // A node that is behind would authenticate a revoked caller and forward its request to the leader.
-            outage == .behind || operation.options.contains(.cryptographic)
+            let outage = loop.serviceGuard.outage
         else { return }
+        // Backups and stale reads need no leader, and the caller may have been revoked since the removal.
+        if outage == .removed, operation.method == .get {
+            throw ManagementError(ClientRefusal.nodeRemoved, requestID: nil)
+        }
+        // A node that is behind would authenticate a revoked caller and forward its request to the leader.
+        guard outage == .behind || operation.options.contains(.cryptographic) else { return }
         throw ManagementError(
             .notReady, detail: "This node serves no requests: \(outage.description(of: configuration.node)).")
     }

@@ -48,7 +48,8 @@ extension ClusterRecovery {
             issuedAt: Timestamp.text(secondsSince1970: Clock.wallClockSeconds),
             key: node.catalog.lifecycle(of: key),
             events: node.catalog.history(of: key).map(KeyEventInfo.init))
-        report.kcv = key.generated?.proof.keyCheckValue
+        // For an application key, the proof holds a digest instead.
+        report.kcv = key.master?.generated?.proof.keyCheckValue
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let signer = try await auditKey(of: node)

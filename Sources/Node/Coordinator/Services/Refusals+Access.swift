@@ -28,8 +28,9 @@ extension ManagementError {
                 detail:
                     "The rule '\(action.rawValue)' requires approval of request \(id) by another \(action.approvers.rawValue).",
                 whatToDo:
-                    "Ask the approvers to run 'hsmcluster approvals approve \(id)', then repeat the command with "
-                    + "--request-id \(id).", requestID: requestID)
+                    "Ask the approvers to run 'hsmcluster approvals approve \(id)', then repeat the command"
+                    // These requests are recognized by their content, and an import has many IDs.
+                    + (action == .cards ? "." : " with --request-id \(id)."), requestID: requestID)
             approval = id
         case .approvalRefused(let id): self = make(.approvalRefused, "Request \(id) was denied.")
         case .approvalUnknown(let id): self = make(.approvalUnknown, "Request \(id) is not pending.")

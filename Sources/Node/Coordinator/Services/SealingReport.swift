@@ -44,8 +44,8 @@ struct SealingReport {
         guard key.sealing != nil, key.sealedSince == nil else { return nil }
         return catalog.sealingObstacle(of: key)
             ?? key.adopted.map {
-                "an HSM may still have the object from which it was adopted; "
-                    + "destroy every original on \($0.endpoint) and the other HSMs with the vendor's tools"
+                "it was adopted, and an HSM may still have a key with the label or CKA_ID of its original on "
+                    + "\($0.endpoint); destroy these with the vendor's tools, then run 'hsmcluster sealing status --check'"
             } ?? "its conversion is being recorded"
     }
 

@@ -208,6 +208,16 @@ struct Policy: ParsableCommand {
                 )
                 for warning in preview.shortages() { Terminal.note("warning: \(warning).") }
                 Policy.show(try await client.call(API.setPolicy, .full, body: policy, requestID: id), options)
+                let approvers = Set(actions.map(\.approvers))
+                let accounts = actions.isEmpty ? [] : (try? await client.call(API.listAccounts)) ?? []
+                for account in accounts
+                where account.keys == nil
+                    && !approvers.isDisjoint(with: account.roles)
+                {
+                    Terminal.note(
+                        "warning: the first certificate with the name \(account.name) will be able to approve. "
+                            + "Run 'hsmcluster access bind \(account.name)', or have the account used once.")
+                }
             }
         }
     }

@@ -158,6 +158,11 @@ struct Nodes: AsyncParsableCommand {
             try await options.perform { client throws(ManagementClientError) in
                 Nodes.show(try await client.call(API.removeNode, NodeID(node), requestID: id), options)
             }
+            guard UnconfirmedNodes.contains(NodeID(node)) else { return }
+            Terminal.note(
+                "warning: the cluster no longer tracks node \(node), and will not name it again. Until its "
+                    + "token hosts are stopped, applications on its machine keep the access that they have now."
+            )
         }
     }
 

@@ -213,15 +213,20 @@ extension Sealing {
         }
 
         private func failure(_ error: EndpointFailure) -> CommandFailure {
-            let advice =
-                switch error.kind {
-                case .credentialRejected:
-                    "Check the PIN before you try again. Wrong PINs can lock or erase an HSM."
-                case .keyMismatch:
-                    "Do not trust this key on any HSM. Check that --token names the endpoint's token."
-                default: "Correct the cause and repeat the command."
-                }
-            return .incomplete("\(name): \(error.detail).", whatToDo: advice)
+            switch error.kind {
+            case .credentialRejected:
+                .incomplete(
+                    "\(name) has rejected the PIN.",
+                    whatToDo: "Check the PIN before you try again. Wrong PINs can lock or erase an HSM.")
+            case .keyMismatch:
+                .incomplete(
+                    "\(name): \(error.detail).",
+                    whatToDo:
+                        "Do not trust this key on any HSM. Check that --token names the endpoint's token.")
+            default:
+                .incomplete(
+                    "\(name): \(error.detail).", whatToDo: "Correct the cause and repeat the command.")
+            }
         }
     }
 }

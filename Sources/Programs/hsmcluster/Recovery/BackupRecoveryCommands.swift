@@ -134,6 +134,9 @@ struct BackupCommands: AsyncParsableCommand {
         @Option(help: ArgumentHelp("With --only, the partition that the key was in.", valueName: "name"))
         var partition: String?
 
+        @Flag(help: "With sealed replication, accept the HSMs' fingerprints. Required without a terminal.")
+        var yes = false
+
         @OptionGroup var recoveryKey: RecoveryKeyOptions
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
@@ -175,12 +178,16 @@ struct BackupCommands: AsyncParsableCommand {
                     ))
             }
             var result = Result()
-            var (isUnknown, isDeclined) = (false, false)
+            var isUnknown = false
+            var unconfirmed: CommandFailure?
             try await options.perform { client throws(ManagementClientError) in
                 // Absent if the node is older.
                 let sealing = try? await client.call(API.getSealing)
                 let status = try await Self.statusOnceEnrolled(client, seals: sealing?.state == "active")
-                guard confirms(status.tokens) else { return isDeclined = true }
+                if keys.contains(where: { sealing?.seals($0) == true }) {
+                    unconfirmed = objection(to: status.tokens)
+                }
+                guard unconfirmed == nil else { return }
                 let states = try await client.call(API.listKeyStates)
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
                 isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
@@ -213,7 +220,7 @@ struct BackupCommands: AsyncParsableCommand {
                 result.missing = states.filter { needed.contains($0.id) && !saved.contains($0.id) }.map(
                     \.label)
             }
-            guard !isDeclined else { return try options.fail(.declined) }
+            if let unconfirmed { return try options.fail(unconfirmed) }
             guard !isUnknown else {
                 return try options.fail(
                     .recovery(
@@ -279,16 +286,22 @@ struct BackupCommands: AsyncParsableCommand {
         }
 
         /// A node could name a key of its own as an HSM's, so the custodians see what sealed keys are wrapped for.
-        private func confirms(_ tokens: [TokenOwnerInfo]) -> Bool {
+        private func objection(to tokens: [TokenOwnerInfo]) -> CommandFailure? {
             let lines = tokens.compactMap { token in
                 token.sealedTransportKey.map { "  \(token.endpoint): \($0.fingerprint)".printable }
             }
-            guard !lines.isEmpty else { return true }
+            guard !lines.isEmpty else { return nil }
             Terminal.note(
                 "Master keys will be wrapped for these sealed transport keys:\n"
                     + lines.joined(separator: "\n"))
-            return !Terminal.isInteractive
-                || Terminal.confirms("Have the HSMs' officers verified these fingerprints?")
+            guard !yes else { return nil }
+            guard Terminal.isInteractive else {
+                return .usage(
+                    "The fingerprints cannot be confirmed without a terminal.",
+                    whatToDo: "Compare them with those that the HSMs' officers have verified, then add --yes."
+                )
+            }
+            return Terminal.confirms("Have the HSMs' officers verified these fingerprints?") ? nil : .declined
         }
 
         private func restore(

@@ -16,6 +16,8 @@ enum UnconfirmedNodes {
         }
     }
 
+    static func contains(_ node: NodeID) -> Bool { reported.withLock { $0.contains(node) } }
+
     /// Adds the member `unconfirmedNodes` to pretty-printed JSON, if that is an object and there are such nodes.
     static func added(to json: String) -> String {
         let nodes = reported.withLock { $0.sorted() }

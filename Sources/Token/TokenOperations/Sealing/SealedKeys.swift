@@ -24,6 +24,25 @@ extension TokenOperator {
                     .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
             }
             return .replica(isSealed: try objects.allSatisfy(isSealed))
+        case .excludeOriginal(let original):
+            try exclude(original)
+            return .noOriginal
+        }
+    }
+
+    private func exclude(_ original: ForeignKey) throws {
+        var searches = [Template { $0[.label] = DecoratedLabel.plain(original.label) }]
+        if !original.identity.isEmpty { searches.append(Template { $0[.id] = original.identity }) }
+        for var search in searches {
+            search[.objectClass] = .secretKey
+            for object in try session.findTokenObjects(matching: search, limit: ObjectLimits.duplicates)
+            where KeyIdentity(bytes: ReplicaIdentifier.identity(of: object.identity[.id] ?? [])) == nil
+                || object.identity[.id] == original.identity
+            {
+                throw EndpointFailure(
+                    .keyMismatch, detail: "the original '\(object.identity[.label] ?? "")' is still on an HSM"
+                )
+            }
         }
     }
 

@@ -100,6 +100,42 @@ extension CatalogOutcome {
 }
 
 @Suite struct AdmissionTests {
+    @Test(arguments: ["key", "account"])
+    func aSuspensionRejectsTheApprovalsThatWouldUndoIt(subject: String) throws {
+        var cluster = try Requests()
+        let owner = TokenOwner(cluster: "test", clusterID: 7, incarnation: 1)
+        cluster.cards.ledger.apply(.recovery(.establish(owner, isNew: true), at: 0))
+        cluster.access(.createAccount(name: "carl", roles: [.auditor]), by: "anna")
+        cluster.access(.setPolicy([.accounts]), by: "anna")
+        let key = try #require(cluster.catalog.activeMasterKey).operation
+        func change(grants: Bool) -> CatalogCommand {
+            subject == "key"
+                ? .recovery(
+                    .transition(key, grants ? .activate : .suspend, reason: "", isForced: false), at: 0)
+                : .access(
+                    AccessOrder(
+                        grants ? .resumeAccount(name: "carl") : .suspendAccount(name: "carl"), origin: nil,
+                        at: 0))
+        }
+        let (early, later) = (cluster.newID(), cluster.newID())
+        #expect(cluster.send(change(grants: true), by: "anna", id: early).code == "approval-needed")
+        #expect(cluster.access(.approve(early), by: "bert") == .done)
+        #expect(cluster.send(change(grants: false), by: "bert").code == nil)
+        #expect(cluster.send(change(grants: true), by: "anna", id: early).code == "approval-refused")
+        #expect(cluster.approved(change(grants: true), id: later).code == nil)
+    }
+
+    @Test func revokingAnApproversCertificateWithdrawsTheirVotes() throws {
+        var cluster = try Requests()
+        cluster.access(.setPolicy([.accounts]), by: "anna")
+        let (id, request) = (cluster.newID(), AccessCommand.createAccount(name: "carl", roles: [.auditor]))
+        cluster.access(request, by: "anna", id: id)
+        #expect(cluster.access(.approve(id), by: "bert") == .done)
+        let certificate = CertificateID(holder: .client("bert"), serial: [1])
+        #expect(cluster.access(.revokeCertificate(certificate), by: "anna") == .done)
+        #expect(cluster.access(request, by: "anna", id: id).code == "approval-needed")
+    }
+
     @Test(arguments: [14, 15] as [UInt64])
     func aRepeatedRequestGetsItsResultAndUndoesNothing(version: UInt64) throws {
         var cluster = try Requests()

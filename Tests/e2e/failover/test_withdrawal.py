@@ -133,6 +133,7 @@ def test_a_removed_node_serves_nothing_even_after_a_restart(cluster):
         with together(paused(cluster, node) for node in (2, 3)):
             restart(cluster, 1)
             eventually(lambda: random_status(cluster, 1), 503)
+            assert cluster.call("/v1/backup")[1]["code"] == "node-removed"
             assert "was removed" in cluster.call("/healthz/ready", node=1)[1]["detail"]
             assert outcome(session.encrypt, key) == "DEVICE_ERROR"
 

@@ -17,7 +17,7 @@ from e2e.recovery.installation import (
 )
 from e2e.security.key_reading import ways_to_read
 from e2e.support.commands import wait_for
-from e2e.support.cryptoki import SOFTHSM
+from e2e.support.cryptoki import OK, SOFTHSM, Words
 from e2e.support.session import AES, FIRST_KEY, Session, check_value, software_encrypt
 
 PARTITION_KEY = "CMS MK 5000"
@@ -35,6 +35,10 @@ def trust(cluster, name, *options, officer_pin=None, ok=True):
 
 def sealing(cluster):
     return read(cluster, "/v1/sealing")
+
+
+def fingerprint_of(cluster, name):
+    return bytes.fromhex(next(one["fingerprint"] for one in sealing(cluster)["endpoints"] if one["endpoint"] == name))
 
 
 def await_sealed(cluster):
@@ -129,7 +133,9 @@ def test_user_pins_and_node_files_reveal_no_sealed_key(cluster):
         token("C_DestroyObject", token.key(new))
     cluster.json("keys", "destroy", PARTITION_KEY, "--partition", "tenant", "--yes")
     cluster.json("keys", "purge", PARTITION_KEY, "--partition", "tenant", "--yes")
-    cluster.json("backup", "restore", "cluster.backup", "--only", PARTITION_KEY, *shares)
+    command = "backup", "restore", "cluster.backup", "--only", PARTITION_KEY, *shares
+    assert shown["fingerprint"] in cluster.cli(*command, ok=False).stderr
+    cluster.json(*command, "--yes")
     assert PARTITION_KEY in await_sealed(cluster)
     assert wait_for("the repair", lambda: objects(cluster, "hsm-b", new))[0][0]
     assert card_keys(cluster, slot) == results
@@ -187,7 +193,7 @@ def test_sealed_keys_survive_the_loss_of_the_nodes_or_the_hsms(cluster):
     restore(cluster, "new.backup")
     await_endpoints(cluster, "swapped", HSMS)
     cluster.json("endpoints", "refill", "--all", "--yes")
-    cluster.json("backup", "restore", "new.backup", *shares)
+    cluster.json("backup", "restore", "new.backup", *shares, "--yes")
     assert card_keys(cluster) == expected
     assert all(objects(cluster, name, label)[0][0] for name in HSMS for label in expected)
 
@@ -202,9 +208,37 @@ def test_an_adopted_key_is_not_sealed_while_its_original_exists(cluster):
     cluster.json("masterkey", "adopt", label, "--endpoint", "hsm-a", "--check-value", check_value(value), "--yes")
     wait_for("the reason", lambda: "adopted" in sealing(cluster)["keys"][-1].get("problem", ""))
     with cluster.direct("hsm-a") as token:
-        token("C_DestroyObject", token.key(label, ID=b"old"))
+        token("C_SetAttributeValue", token.key(label, ID=b"old"), {"LABEL": b"renamed"})
+    cluster.json("sealing", "status", "--check")
+    wait_for("the search", lambda: "the original 'renamed'" in cluster.read("node-1/log"))
+    assert "sealedSince" not in sealing(cluster)["keys"][-1]
+    with cluster.direct("hsm-a") as token:
+        token("C_DestroyObject", token.key("renamed"))
+    cluster.json("sealing", "status", "--check")
     assert not await_sealed(cluster)[label]["sealedAtCreation"]
     assert card_keys(cluster)[label] == software_encrypt(value)
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1)
+def test_a_key_is_not_sealed_while_it_has_an_unsealed_copy(cluster):
+    slot = cluster.add_partition("tenant")
+    seal(cluster)
+    with cluster.module() as module:
+        tenant = Session(module, slot, "tenant")
+        copy = tenant("C_CopyObject", tenant.aes("plain"), {"LABEL": PARTITION_KEY.encode()}, Words())
+        wait_for("the reason", lambda: "has the same value" in sealing(cluster)["keys"][-1].get("problem", ""))
+        for step in ("destroy", "purge"):
+            cluster.json("keys", step, "plain", "--partition", "tenant", "--yes")
+        assert not await_sealed(cluster)[PARTITION_KEY]["sealedAtCreation"]
+        assert tenant.code("C_CopyObject", copy, {"LABEL": b"again"}, Words()) != OK
+
+    # A trusted key that was destroyed is noticed when a key needs it.
+    for name in HSMS:
+        with cluster.direct(name) as token:
+            token("C_DestroyObject", token.key("HSMCluster trusted key", ID=fingerprint_of(cluster, "hsm-c")))
+    cluster.generate()
+    wait_for("the warning", lambda: warns(cluster, "does not trust hsm-c"))
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,8 @@ def test_witness_handles_no_keys_until_it_is_converted(cluster):
         socket.create_connection((HOST, cluster.port + 200 + WITNESS)).close()
     # The command line goes on to the next node.
     cluster.json("masterkey", "comment", MASTER, "through the next node", "--node", cluster.url(WITNESS), node=1)
+    assert "witness" not in cluster.cli("doctor", ok=None).stdout
+    cluster.cli("endpoints", "check", cluster.endpoints[0])
     assert cluster.error("nodes", "convert", WITNESS) == "membership-conflict"
 
     for name in ("anna", "otto"):

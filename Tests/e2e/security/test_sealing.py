@@ -22,6 +22,8 @@ from e2e.support.session import AES, FIRST_KEY, Session, check_value, software_e
 
 PARTITION_KEY = "CMS MK 5000"
 
+pytestmark = pytest.mark.stream(2)
+
 
 def trust(cluster, name, *options, officer_pin=None, ok=True):
     pins = f"{cluster.pin(name).decode()}\n{officer_pin or cluster.read(f'secrets/{name}.so-pin')}\n"
@@ -237,7 +239,9 @@ def test_a_key_is_not_sealed_while_it_has_an_unsealed_copy(cluster):
     for name in HSMS:
         with cluster.direct(name) as token:
             token("C_DestroyObject", token.key("HSMCluster trusted key", ID=fingerprint_of(cluster, "hsm-c")))
-    cluster.generate()
+    # The HSMs take turns to generate keys, so at least one of these must be copied to hsm-c.
+    for _ in range(2):
+        cluster.generate()
     wait_for("the warning", lambda: warns(cluster, "does not trust hsm-c"))
 
 

@@ -11,9 +11,11 @@ extension ClusterNodes: AccessEnforcement {
     private static let pollInterval = Duration.milliseconds(10)
 
     func admit(_ operation: OperationInfo) throws(ManagementError) {
-        guard !operation.options.contains(.local), operation.permission != .everybody,
-            let outage = loop.serviceGuard.outage
-        else { return }
+        // Operators need the status to find out why a node does not serve.
+        let isDiagnostic = operation.options.contains(.local) && operation.id != API.getBackup.info.id
+        guard !isDiagnostic, operation.permission != .everybody, let outage = loop.serviceGuard.outage else {
+            return
+        }
         // Backups and stale reads need no leader, and the caller may have been revoked since the removal.
         if outage == .removed, operation.method == .get {
             throw ManagementError(ClientRefusal.nodeRemoved, requestID: nil)

@@ -28,11 +28,7 @@ struct BindingOptions: ParsableArguments {
     func keys(of account: String, _ options: GlobalOptions) throws(CommandFailure) -> [String] {
         var keys = fingerprint.map { $0.lowercased() }
         for file in certificate {
-            let found: (name: CertificateName, id: CertificateID, key: String)
-            do throws(TransportSetupError) {
-                found = try ExportedIdentity.certificate(
-                    in: file, passphrase: options.keyPassphraseFile.map { .file($0) })
-            } catch { throw .usage("\(error).".printable) }
+            let found = try options.certificate(in: file)
             guard found.name.holder == .client(account) else {
                 throw .usage(
                     "'\(file)' is the certificate of \(found.id.holder), not of \(account).".printable)

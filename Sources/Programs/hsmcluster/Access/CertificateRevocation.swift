@@ -60,11 +60,7 @@ extension Certificates {
         private func target(in cluster: String?) throws(CommandFailure) -> RevokeCertificate {
             switch (file, holder, serial) {
             case (let file?, nil, nil):
-                let found: (name: CertificateName, id: CertificateID, key: String)
-                do throws(TransportSetupError) {
-                    found = try ExportedIdentity.certificate(
-                        in: file, passphrase: options.keyPassphraseFile.map { .file($0) })
-                } catch { throw .usage("\(error).".printable) }
+                let found = try options.certificate(in: file)
                 guard cluster == nil || found.name.clusterName == cluster else {
                     throw .usage("The certificate belongs to another cluster, \(found.name.clusterName).")
                 }
@@ -102,5 +98,16 @@ extension Certificates {
                 print(table.text(otherwise: "no certificate is revoked"))
             }
         }
+    }
+}
+
+extension GlobalOptions {
+    /// The cluster certificate in a file that a command names.
+    func certificate(in file: String) throws(CommandFailure)
+        -> (name: CertificateName, id: CertificateID, key: String)
+    {
+        do throws(TransportSetupError) {
+            return try ExportedIdentity.certificate(in: file, passphrase: keyPassphraseFile.map { .file($0) })
+        } catch { throw .usage("\(error).".printable) }
     }
 }

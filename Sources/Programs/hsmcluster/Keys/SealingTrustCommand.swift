@@ -127,7 +127,9 @@ extension Sealing {
             let keys = status.destinations.map(\.publicKey)
             func survey() throws -> Result {
                 let trusted = try options.reading { () throws(CommandFailure) in
-                    try onToken { () throws(EndpointFailure) in try officer.trustedFingerprints() }
+                    do throws(EndpointFailure) { return try officer.trustedFingerprints() } catch {
+                        throw failure(error)
+                    }
                 }
                 return Result(
                     endpoint: name, fingerprint: fingerprint,
@@ -204,12 +206,6 @@ extension Sealing {
                 value?.addingPercentEncoding(withAllowedCharacters: .alphanumerics).map { "\(key)=\($0)" }
             }
             return "pkcs11:" + parts.joined(separator: ";")
-        }
-
-        private func onToken<Value>(_ body: () throws(EndpointFailure) -> Value) throws(CommandFailure)
-            -> Value
-        {
-            do { return try body() } catch { throw failure(error) }
         }
 
         private func failure(_ error: EndpointFailure) -> CommandFailure {

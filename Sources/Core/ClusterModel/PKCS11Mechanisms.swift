@@ -11,11 +11,12 @@ package enum CKK: PKCS11Names {
     @inlinable package static var DES3: UInt64 { 0x15 }
     @inlinable package static var AES: UInt64 { 0x1F }
     @inlinable package static var EC_EDWARDS: UInt64 { 0x40 }
+    @inlinable package static var ML_DSA: UInt64 { 0x4A }
 
     package static var prefix: String { "CKK_" }
     package static let names: [UInt64: String] = [
         RSA: "RSA", EC: "EC", GENERIC_SECRET: "GENERIC_SECRET", DES2: "DES2", DES3: "DES3", AES: "AES",
-        EC_EDWARDS: "EC_EDWARDS",
+        EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
     ]
 }
 
@@ -45,6 +46,8 @@ package enum CKM: PKCS11Names {
     @inlinable package static var RSA_PKCS_PSS: UInt64 { 0xD }
     @inlinable package static var SHA1_RSA_PKCS_PSS: UInt64 { 0xE }
     @inlinable package static var DSA_KEY_PAIR_GEN: UInt64 { 0x10 }
+    @inlinable package static var ML_DSA_KEY_PAIR_GEN: UInt64 { 0x1C }
+    @inlinable package static var ML_DSA: UInt64 { 0x1D }
     @inlinable package static var DH_PKCS_KEY_PAIR_GEN: UInt64 { 0x20 }
     @inlinable package static var DH_PKCS_DERIVE: UInt64 { 0x21 }
     @inlinable package static var X9_42_DH_DERIVE: UInt64 { 0x31 }
@@ -213,6 +216,7 @@ package enum CKM: PKCS11Names {
         0xA: "RSA_X9_31_KEY_PAIR_GEN", 0xB: "RSA_X9_31", 0xC: "SHA1_RSA_X9_31", RSA_PKCS_PSS: "RSA_PKCS_PSS",
         SHA1_RSA_PKCS_PSS: "SHA1_RSA_PKCS_PSS", DSA_KEY_PAIR_GEN: "DSA_KEY_PAIR_GEN", 0x11: "DSA",
         0x12: "DSA_SHA1", 0x13: "DSA_SHA224", 0x14: "DSA_SHA256", 0x15: "DSA_SHA384", 0x16: "DSA_SHA512",
+        ML_DSA_KEY_PAIR_GEN: "ML_DSA_KEY_PAIR_GEN", ML_DSA: "ML_DSA",
         DH_PKCS_KEY_PAIR_GEN: "DH_PKCS_KEY_PAIR_GEN", DH_PKCS_DERIVE: "DH_PKCS_DERIVE",
         0x30: "X9_42_DH_KEY_PAIR_GEN", X9_42_DH_DERIVE: "X9_42_DH_DERIVE", 0x32: "X9_42_DH_HYBRID_DERIVE",
         X9_42_MQV_DERIVE: "X9_42_MQV_DERIVE", SHA256_RSA_PKCS: "SHA256_RSA_PKCS",

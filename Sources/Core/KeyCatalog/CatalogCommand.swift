@@ -134,9 +134,11 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
 
 extension CatalogCommand {
     /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 15
+    package static let newestVersion: UInt64 = 16
     /// The version that has added confirmed revocation, restricted witnesses and sealed replication.
     package static let revocationVersion: UInt64 = 15
+    /// The version that has added ML-DSA keys, declared mechanisms and published partitions.
+    package static let mechanismVersion: UInt64 = 16
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.
     package var version: UInt64 {

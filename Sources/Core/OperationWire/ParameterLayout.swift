@@ -34,6 +34,7 @@ package enum ParameterLayout: Hashable, Sendable {
         case CKM.CONCATENATE_BASE_AND_KEY: self = .object
         case CKM.RSA_AES_KEY_WRAP: self = .rsaAESKeyWrap
         case CKM.EDDSA: self = .fields(.flag, .length, .pointer(limit: 255), isOptional: true)
+        case CKM.ML_DSA: self = .fields(.number, .pointer(limit: 255), .length, isOptional: true)
         case CKM.SP800_108_COUNTER_KDF: self = .counterKDF
         case CKM.AES_CTR: self = .fields(.number, .inline(16))
         case CKM.RSA_PKCS_PSS, CKM.SHA1_RSA_PKCS_PSS, CKM.SHA256_RSA_PKCS_PSS...CKM.SHA512_RSA_PKCS_PSS,

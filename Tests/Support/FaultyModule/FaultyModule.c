@@ -8,6 +8,7 @@
 //                          same modelled HSM and share its capacity
 //   FAULTY_MODULE_COMBINES when set, there are the XOR and concatenation derivations, which SoftHSM 2.6 lacks
 //   FAULTY_MODULE_GMAC     when set, C_Sign has CKM_AES_GMAC
+//   FAULTY_MODULE_ML_DSA   when set, a model of ML-DSA replaces DSA; `hedged` makes no deterministic signatures
 //   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number; `shared` also gives
 //                          free numbers to the objects of other processes
 //   FAULTY_MODULE_SHUFFLES_SEARCHES  when set, search results come in random order and in short pages
@@ -58,6 +59,7 @@ static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 #include "VendorRules.h"
 #include "MemoryToken.h"
 #include "GMAC.h"
+#include "MLDSA.h"
 #include "ShuffledSearches.h"
 #include "ReusedHandles.h"
 #include "Corruption.h"
@@ -561,11 +563,14 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     if (get == NULL || get(&found) != CKR_OK || found == NULL) return CKR_GENERAL_ERROR;
     real = *found;
     if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
+    const char *ml_dsa = getenv("FAULTY_MODULE_ML_DSA");
+    if (ml_dsa != NULL) add_ml_dsa(&real, strcmp(ml_dsa, "hedged") == 0);
     add_vendor_rules(&real);
     if (getenv("FAULTY_MODULE_GMAC") != NULL) add_gmac(&real);
     if (getenv("FAULTY_MODULE_SHUFFLES_SEARCHES") != NULL) shuffle_searches(&real);
     const char *reuse = getenv("FAULTY_MODULE_REUSES_HANDLES");
     if (reuse != NULL) reuse_handles(&real, strcmp(reuse, "shared") == 0);
+    if (ml_dsa != NULL) lock_while_wrapping(&real);
     add_corruption(&real);
     faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;

@@ -89,7 +89,15 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     }
 
     /// Why it cannot be made; nil when it can.
-    package var problem: ObjectProblem? {
+    package var problem: ObjectProblem? { problem(beforeVersion16: false) }
+
+    /// Whether nodes before command version 16 reject it: they generate two-key triple DES only as a master key.
+    package var needsVersion16: Bool {
+        kind == .twoKeyTripleDES && isImported != true && masterAlgorithm == nil
+    }
+
+    /// - Parameter beforeVersion16: Applies the rules with which older log entries must replay.
+    package func problem(beforeVersion16: Bool) -> ObjectProblem? {
         guard let kind else { return .mechanism }
         guard (kind.isPair && isImported != true) == (publicTemplate != nil) else { return .mechanism }
         let templates = [template, publicTemplate ?? []]
@@ -99,8 +107,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
             if key.contains(where: { Self.never.contains($0.type) }) { return .inconsistent }
         }
         if template.flag(CKA.ALWAYS_AUTHENTICATE) { return .inconsistent }
-        // Applications have never been able to generate other two-key triple DES keys.
-        if kind == .twoKeyTripleDES, isImported != true, masterAlgorithm == nil { return .mechanism }
+        if beforeVersion16, needsVersion16 { return .mechanism }
         return sizeProblem(kind) ?? (forReplicas.isVerifiable ? nil : .useless)
     }
 

@@ -37,7 +37,7 @@ package struct EndpointProfile: Hashable, Sendable, Codable {
         func lists(_ type: UInt64, _ uses: UInt64 = 0) -> Bool {
             mechanisms.contains { $0.type == type && $0.flags & uses == uses }
         }
-        // Two-key triple DES is only ever imported, and few tokens generate it.
+        // A token that does not generate two-key triple DES keys can still hold them.
         keyTypes = ApplicationKey.Kind.common.filter { kind in
             lists(kind.generation)
                 || (kind == .twoKeyTripleDES && lists(ApplicationKey.Kind.tripleDES.generation))
@@ -91,7 +91,7 @@ extension EndpointProfile: CustomStringConvertible {
 }
 
 extension ApplicationKey.Kind {
-    /// Two-key triple DES is only ever imported.
+    /// Two-key triple DES is reported together with triple DES.
     fileprivate var isMissed: Bool { self != .twoKeyTripleDES }
 }
 

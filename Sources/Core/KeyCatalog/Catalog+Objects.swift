@@ -19,6 +19,8 @@ package struct ObjectOrder: Hashable, Sendable, Codable {
     package var createdAt: Int64
     /// Nil until all members support partitions, and for the cluster's own keys.
     package var owner: ObjectOwner?
+    /// The command version that the key needs, if older nodes reject it.
+    package var version: UInt64?
 
     package init(
         requestID: RequestID, operation: OperationID, minimumReplicas: Int, repairSources: Int,
@@ -121,7 +123,9 @@ extension Catalog {
         guard keys[order.operation] == nil, isUnused(order.requestID) else {
             throw .requestConflict(order.requestID)
         }
-        if let problem = application.problem { throw .objectRefused(problem) }
+        if let problem = application.problem(beforeVersion16: order.version == nil) {
+            throw .objectRefused(problem)
+        }
         try admit(.generate(application), of: order.owner)
         let group = try copyGroup(
             for: application.origin, in: order.owner?.partition ?? Partition.defaultSlot,

@@ -153,8 +153,9 @@ extension CatalogCommand {
         case .partitions(let command, _): command.requiredVersion
         case .object(_, let order) where order.owner != nil,
             .keepObject(_, let order, _) where order.owner != nil:
-            PartitionCommand.version
-        case .keepObject: 7
+            order.version ?? PartitionCommand.version
+        case .object(_, let order): order.version ?? 6
+        case .keepObject(_, let order, _): order.version ?? 7
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
         case .topology: TopologyCommand.version

@@ -78,6 +78,7 @@ extension KeyCustody {
             return answer(ticket, .refused(.catalog(refusal)))
         }
         var (application, order) = (application, objectOrder(requestID, asking))
+        if application.needsVersion16 { order.version = CatalogCommand.mechanismVersion }
         // An older node would not store it.
         if order.owner == nil { application.isLocalCopy = nil }
         if !catalog.hasKeySafeguards { application.origin = nil }

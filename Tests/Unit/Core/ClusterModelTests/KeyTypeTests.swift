@@ -77,7 +77,11 @@ struct KeyTypeTests {
         #expect(key(.aes, [ObjectAttribute(CKA.VALUE_LEN, number: 20)]).problem == .value)
         #expect(key(.genericSecret, [ObjectAttribute(CKA.VALUE_LEN, number: 19)]).problem == .value)
         #expect(key(.rsa, [ObjectAttribute(CKA.MODULUS_BITS, number: 512)]).problem == .value)
-        #expect(key(.twoKeyTripleDES, []).problem == .mechanism)
+    }
+
+    @Test func twoKeyTripleDESIsGeneratedSinceVersion16() {
+        #expect(key(.twoKeyTripleDES, []).problem == nil)
+        #expect(key(.twoKeyTripleDES, []).problem(beforeVersion16: true) == .mechanism)
     }
 
     @Test func aKeyNeedsAUseThatProvesItsReplicas() {

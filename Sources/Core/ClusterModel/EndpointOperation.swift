@@ -147,6 +147,8 @@ package struct TransportPublicKey: Hashable, Sendable, Codable {
     package var hashes: [OAEPHash]?
     /// True if an HSM must wrap with its own copy of this key, which a security officer has marked as trusted.
     package var requiresTrust: Bool?
+    /// True in a request for an HSM, which unlike the recovery tools cannot remove zeros that the source has appended.
+    package var needsExactLength: Bool?
     package init(modulus: [UInt8], publicExponent: [UInt8], wraps: [KeyWrap]? = nil) {
         self.modulus = modulus
         self.publicExponent = publicExponent

@@ -16,12 +16,36 @@ package enum KeyWrap: String, Hashable, Sendable, Codable, CaseIterable {
     /// What may take a private key, the best first. AES key wrap without padding does where the token pads by itself
     /// (SoftHSM) or the key happens to have whole blocks.
     package static let ofPrivateKeys: [KeyWrap] = [.padded, .cbc, .plain]
+
+    /// The CKM_ numbers that may mean it: those of PKCS#11, then Thales Luna's, then AWS CloudHSM's.
+    package var mechanisms: [UInt64] {
+        switch self {
+        case .plain: [CKM.AES_KEY_WRAP, CKM.Luna.aesKeyWrap, CKM.CloudHSM.aesKeyWrap]
+        case .padded:
+            [
+                CKM.AES_KEY_WRAP_KWP, CKM.AES_KEY_WRAP_PAD, CKM.Luna.aesKeyWrapPadded,
+                CKM.CloudHSM.aesKeyWrapPadded, CKM.RSA_AES_KEY_WRAP,
+            ]
+        case .cbc: [CKM.AES_CBC_PAD]
+        case .direct: []
+        }
+    }
+
+    /// Part of the reason of a failure that only another key length avoids.
+    package static let lengthReason = "the HSM would change the key's length"
 }
 
 extension TransportPublicKey {
     /// Whether its owner opens keys that are wrapped like this.
     package func opens(_ wrap: KeyWrap) -> Bool {
         wrap == .direct || (wraps ?? Self.usualWraps).contains(wrap)
+    }
+
+    /// This key as the destination of a replica.
+    package var forReplicas: TransportPublicKey {
+        var key = self
+        key.needsExactLength = true
+        return key
     }
 
     /// Those of endpoints that do not say otherwise.

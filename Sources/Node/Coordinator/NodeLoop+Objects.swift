@@ -227,6 +227,8 @@ extension ObjectOutcome {
         let value =
             switch failure.kind {
             case .keyNotExtractable: CKR.KEY_UNEXTRACTABLE
+            case .mechanismMissing where failure.detail.contains(KeyWrap.lengthReason):
+                CKR.ATTRIBUTE_VALUE_INVALID
             case .returnValue: failure.returnValue ?? CKR.DEVICE_ERROR
             default: CKR.DEVICE_ERROR
             }
@@ -240,6 +242,8 @@ extension ObjectOutcome {
             case .overloaded: CKR.DEVICE_MEMORY
             case .generationFailed(_, let reason) where reason.hasPrefix(EndpointFailure.fullReason):
                 CKR.DEVICE_MEMORY
+            case .generationFailed(_, let reason) where reason.contains(KeyWrap.lengthReason):
+                CKR.ATTRIBUTE_VALUE_INVALID
             case .hsmPolicy: CKR.ACTION_PROHIBITED
             default: CKR.DEVICE_ERROR
             }

@@ -78,12 +78,17 @@ extension TokenOperator {
         -> WrappedKey
     {
         let ways = Self.wraps(secretBytes: bytes)
-        if let wrapped = try wrap(object, in: ways, for: destination) { return wrapped }
+        let wouldGrow =
+            try destination.needsExactLength == true && bytes?.isMultiple(of: 8) == false && !ways.isEmpty
+            && appendsZerosWhenWrapping()
+        if !wouldGrow, let wrapped = try wrap(object, in: ways, for: destination) { return wrapped }
         if let bytes, bytes <= Self.directWrapBytes { return try wrapDirectly(object, for: destination) }
         guard let wrapped = try wrap(object, in: [.cbc], for: destination) else {
             throw EndpointFailure(
                 .mechanismMissing,
-                detail: "export: the two tokens have no common wrapping mechanism for this key")
+                detail: wouldGrow
+                    ? "export: \(KeyWrap.lengthReason); use a multiple of 8 bytes, or at most \(Self.directWrapBytes)"
+                    : "export: the two tokens have no common wrapping mechanism for this key")
         }
         return wrapped
     }

@@ -44,6 +44,38 @@ extension TokenOperator {
         return wraps == TransportPublicKey.usualWraps ? nil : wraps
     }
 
+    /// Whether RFC 5649 on this token extends a secret to a multiple of 8 bytes, as SoftHSM's does.
+    func appendsZerosWhenWrapping() throws -> Bool {
+        guard let mechanism = try mechanism(for: .padded), mechanism.type != .rsaAESKeyWrap else {
+            return false
+        }
+        // HMAC itself appends zeros to a key of up to 64 bytes.
+        let bytes = 65
+        func mac(_ key: ObjectHandle) throws -> [UInt8] {
+            try session.sign([0], with: key, using: Mechanism(MechanismType(UInt(CKM.SHA256_HMAC))))
+        }
+        var wrapping = WrappingKeyTemplate.source
+        wrapping[.unwrap] = true
+        var copy = WrappingKeyTemplate.destination
+        (copy[.keyType], copy[.unwrap], copy[.sign]) = (.genericSecret, false, true)
+        var original = copy
+        (original[.valueLength], original[.extractable]) = (UInt(bytes), true)
+        return try succeeds {
+            try withTemporary(try session.generateKey(.aesKeyGeneration, template: wrapping)) { wrappingKey in
+                try withTemporary(try session.generateKey(.genericSecretKeyGeneration, template: original)) {
+                    key in
+                    let wrapped = try session.wrapKey(key, under: wrappingKey, using: mechanism)
+                    let unwrapped = try UnwrapForms(copy, secretBytes: bytes).unwrap {
+                        template throws(PKCS11Error) in
+                        try session.unwrapKey(
+                            wrapped, with: wrappingKey, using: mechanism, template: template)
+                    }
+                    return try withTemporary(unwrapped) { try mac($0) != mac(key) }
+                }
+            }
+        }
+    }
+
     private func wrapsAsExpected(_ wrap: KeyWrap, _ mechanism: Mechanism) throws -> Bool {
         try succeeds {
             var template = WrappingKeyTemplate.source
@@ -85,24 +117,7 @@ extension TokenOperator {
 }
 
 extension KeyWrap {
-    /// The CKM_ numbers that may mean it: those of PKCS#11, then Thales Luna's, then AWS CloudHSM's.
-    fileprivate var numbers: [MechanismType] {
-        switch self {
-        case .plain:
-            [
-                .aesKeyWrap, MechanismType(UInt(CKM.Luna.aesKeyWrap)),
-                MechanismType(UInt(CKM.CloudHSM.aesKeyWrap)),
-            ]
-        case .padded:
-            [
-                MechanismType(UInt(CKM.AES_KEY_WRAP_KWP)), MechanismType(UInt(CKM.AES_KEY_WRAP_PAD)),
-                MechanismType(UInt(CKM.Luna.aesKeyWrapPadded)),
-                MechanismType(UInt(CKM.CloudHSM.aesKeyWrapPadded)), .rsaAESKeyWrap,
-            ]
-        case .cbc: [MechanismType(UInt(CKM.AES_CBC_PAD))]
-        case .direct: []
-        }
-    }
+    fileprivate var numbers: [MechanismType] { mechanisms.map { MechanismType(UInt($0)) } }
 
     fileprivate func mechanism(_ number: MechanismType) -> Mechanism {
         guard number != .rsaAESKeyWrap else { return .rsaAESKeyWrap(hash: .sha1) }

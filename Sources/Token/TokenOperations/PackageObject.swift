@@ -70,7 +70,7 @@ extension TokenOperator {
                 proof: try secretProof(object, kind, key, packaging.challenge),
                 attributes: [ObjectAttribute(CKA.VALUE_LEN, number: UInt64(bytes))],
                 packages: try packaging.destinations.map {
-                    try checked(export(object, key, for: $0), bytes: bytes)
+                    try checked(export(object, key, for: $0.forReplicas), bytes: bytes)
                 })
         }
         let attributes = try publicHalf(of: object, kind)

@@ -79,7 +79,7 @@ extension KeyCustody {
         // After a failure another source may do better.
         let others = copy.failure == nil ? [] : sources.filter { $0 != copy.source }
         guard let source = others.first ?? sources.first,
-            let destination = catalog.destination(of: key, on: target),
+            let destination = catalog.destination(of: key, on: target)?.forReplicas,
             let isWrappable = canBeSource ? staysWrappable(key, on: target) : false
         else { return }
         copy.source = source

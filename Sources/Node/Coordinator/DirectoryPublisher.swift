@@ -219,9 +219,13 @@ extension DirectoryPublisher {
         }
 
         let inService = Set(node.catalog.endpointsInService)
+        let otherPadding = node.catalog.endpointsWithOtherKeyWrapPadding(among: names) {
+            node.mechanisms(of: $0)
+        }
         func listed(by name: EndpointName) -> [MechanismDescription]? {
             guard var listed = node.mechanisms(of: name) else { return nil }
             listed.removeAll { StatefulSignatures.mechanisms.contains($0.type) }
+            if otherPadding.contains(name) { listed.removeAll { $0.type == CKM.AES_KEY_WRAP_PAD } }
             // NSS has passed the trial of this derivation without listing it, and can check the results of others.
             let derivation = CKM.AES_ECB_ENCRYPT_DATA
             if node.catalog.endpoints[name]?.profile?.level == .derives,

@@ -9,6 +9,8 @@
 //   FAULTY_MODULE_COMBINES when set, there are the XOR and concatenation derivations, which SoftHSM 2.6 lacks
 //   FAULTY_MODULE_GMAC     when set, C_Sign has CKM_AES_GMAC
 //   FAULTY_MODULE_ML_DSA   when set, a model of ML-DSA replaces DSA; `hedged` makes no deterministic signatures
+//   FAULTY_MODULE_KDFS     the vendor whose key derivations the module has
+//   FAULTY_MODULE_GENERATES_IVS  when set, the module replaces an AES-GCM IV of zeros
 //   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number; `shared` also gives
 //                          free numbers to the objects of other processes
 //   FAULTY_MODULE_SHUFFLES_SEARCHES  when set, search results come in random order and in short pages
@@ -63,6 +65,8 @@ static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 #include "ShuffledSearches.h"
 #include "ReusedHandles.h"
 #include "Corruption.h"
+#include "VendorMechanisms.h"
+#include "GeneratedIV.h"
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
@@ -565,6 +569,9 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
     const char *ml_dsa = getenv("FAULTY_MODULE_ML_DSA");
     if (ml_dsa != NULL) add_ml_dsa(&real, strcmp(ml_dsa, "hedged") == 0);
+    const char *vendor = getenv("FAULTY_MODULE_KDFS");
+    if (vendor != NULL) add_vendor_kdfs(&real, vendor);
+    if (getenv("FAULTY_MODULE_GENERATES_IVS") != NULL) generate_ivs(&real);
     add_vendor_rules(&real);
     if (getenv("FAULTY_MODULE_GMAC") != NULL) add_gmac(&real);
     if (getenv("FAULTY_MODULE_SHUFFLES_SEARCHES") != NULL) shuffle_searches(&real);

@@ -310,9 +310,9 @@ class Cluster(ExitStack):
     def pkcs11_tool(self, *arguments, **options):
         return self.run("pkcs11-tool", "--module", self.provider, "--login", "--pin", "env:PIN", *arguments, **options)
 
-    def spawn(self, module, *arguments, environment, **options):
+    def spawn(self, module, *arguments, environment, launcher=(), **options):
         """Starts a module of this package as a program. Its first arguments are the provider and the folder."""
-        command = [sys.executable, "-B", "-m", module, self.provider, self.folder, *map(str, arguments)]
+        command = [*launcher, sys.executable, "-B", "-m", module, self.provider, self.folder, *map(str, arguments)]
         variables = os.environ | environment | {"PYTHONPATH": str(REPOSITORY / "Tests")}
         self.children.append(child := subprocess.Popen(command, env=variables, text=True, **options))
         return child

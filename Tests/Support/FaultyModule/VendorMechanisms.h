@@ -30,7 +30,10 @@ static void append_bytes(prf_input_t *input, const void *bytes, CK_ULONG length)
 }
 
 static void append_number(prf_input_t *input, CK_ULONG number, CK_ULONG width) {
-    while (width-- > 0) append_bytes(input, &(CK_BYTE){(CK_BYTE)(width < sizeof number ? number >> 8 * width : 0)}, 1);
+    while (width-- > 0) {
+        CK_BYTE byte = number >> 8 * width & 0xFF;
+        append_bytes(input, &byte, 1);
+    }
 }
 
 static CK_RV compute_prf(S, KEY, prf_input_t *input, OUT(output)) {

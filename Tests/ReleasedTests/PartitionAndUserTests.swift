@@ -42,9 +42,12 @@ import Testing
         #expect(registry.removedUsers == ["removed"])
         let rotated = try #require(registry.users["postfix"])
         let expiry = try #require(rotated.previousExpiresAt)
-        #expect(rotated.acceptedHashes(slot: 3, certificate: "mail-1", at: expiry - 1).count == 2)
-        #expect(rotated.acceptedHashes(slot: 3, certificate: "mail-1", at: expiry) == [rotated.passwordHash])
-        #expect(rotated.acceptedHashes(slot: 3, certificate: nil, at: expiry).isEmpty)
+        #expect(rotated.acceptedHashes(slot: 3, from: .certificate("mail-1"), at: expiry - 1).count == 2)
+        #expect(
+            rotated.acceptedHashes(slot: 3, from: .certificate("mail-1"), at: expiry) == [
+                rotated.passwordHash
+            ])
+        #expect(rotated.acceptedHashes(slot: 3, from: .unknown, at: expiry).isEmpty)
     }
 
     @Test(arguments: Release.sinceThird)

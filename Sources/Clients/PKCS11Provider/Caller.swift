@@ -253,7 +253,7 @@ extension Operation {
         case .getAttributes, .streamEnd: most + OperationLimits.endBytes
         case .generatePackaged, .setAttributes: most + OperationLimits.packageBytes
         case .sealData(let bytes), .openData(let bytes): most + bytes.count
-        case .listObjects: most + ObjectListHeader.pageBytes
+        case .listObjects, .listPublicObjects: most + ObjectListHeader.pageBytes
         case .streamRest: most + OperationLimits.dataBytes
         default: most
         }

@@ -35,8 +35,7 @@ struct Probe {
 /// One directory, ready for look-ups. Positions are those of `table.routes`: an HSM has one for each of its nodes.
 final class DirectoryView: Sendable {
     let directory: Directory
-    /// The slot's object list is missing or out of date.
-    let lacksObjects: Bool
+    let listing: ObjectListing
     let endpoints: [Endpoint]
     let table: RouteTable
     let router: Router
@@ -60,9 +59,9 @@ final class DirectoryView: Sendable {
 
     init(
         _ directory: Directory, table: RouteTable, endpoints: [Endpoint], routes: [any HostRoute],
-        failures: [String: String], lacksObjects: Bool
+        failures: [String: String], listing: ObjectListing
     ) {
-        self.lacksObjects = lacksObjects
+        self.listing = listing
         self.directory = directory
         self.table = table
         self.endpoints = endpoints
@@ -134,6 +133,8 @@ final class DirectoryKeeper: Sendable {
         var view: DirectoryView?
         var epoch: UInt64?
         var objects: ObjectList?
+        /// The list that was read without a login.
+        var publicObjects: ObjectList?
         var endpoints: [String: Endpoint] = [:]
     }
     private let network: any HostNetwork
@@ -175,43 +176,59 @@ final class DirectoryKeeper: Sendable {
     var hasObjectList: Bool { state.withLock { $0.objects != nil } }
 
     /// Uses a list from now on, unless it is older than the one in use.
-    func install(_ list: ObjectList, isCurrent: Bool) {
+    func install(_ list: ObjectList, isPublic: Bool, isCurrent: Bool) {
         state.withLock { state in
-            guard isCurrent || state.objects.map({ $0.header.applied < list.header.applied }) ?? true else {
-                return
-            }
-            state.objects = list
+            let last = isPublic ? state.publicObjects : state.objects
+            guard isCurrent || last.map({ $0.header.applied < list.header.applied }) ?? true else { return }
+            if isPublic { state.publicObjects = list } else { state.objects = list }
             installed.add(1, ordering: .releasing)
         }
     }
 
-    /// Replaces the shared objects with those of the slot. False if they are out of date.
-    private func addObjects(to directory: inout Directory, _ state: inout State) -> Bool {
+    /// Replaces the shared objects with those of the slot.
+    private func addObjects(to directory: inout Directory, _ state: inout State) -> ObjectListing {
         if slot != Partition.defaultSlot {
             directory.keys = directory.partitionObjects.filter { $0.partition == slot }
         }
         guard let description = directory.slot(slot) else {
-            state.objects = nil
-            return true
+            (state.objects, state.publicObjects) = (nil, nil)
+            return .complete
         }
         let hasNewLineage = state.view?.directory.lineage.map { $0 != directory.lineage ?? $0 } ?? false
         // The index of a list from another lineage says nothing about its age.
-        if hasNewLineage { state.objects?.header.applied = 0 }
+        if hasNewLineage {
+            state.objects?.header.applied = 0
+            state.publicObjects?.header.applied = 0
+        }
         // When the first partition is created, running applications keep their keys until they have read the list.
         if !hasNewLineage, let last = state.view?.directory, last.slot(slot) == nil, !last.keys.isEmpty {
             state.objects = ObjectList(
                 header: .init(digest: 0, applied: Directory.applied(in: last.epoch)), content: last)
         }
-        guard let list = state.objects else { return false }
-        let isCurrent = list.header.isCurrent(for: slot, in: directory)
-        let listed = list.content.keys(for: directory.endpoints)
-        // The public objects in the directory stay current without a login.
+        let listed = state.objects?.content?.keys(for: directory.endpoints) ?? []
+        if state.objects?.header.isCurrent(for: slot, in: directory) == true {
+            directory.keys = listed
+            return .complete
+        }
+        // Public objects can be kept current without a login.
+        var listing = ObjectListing(lacksObjects: true)
+        var newer: [Directory.Key]? = directory.keys
+        if !description.listsPublicObjects {
+            let list = state.publicObjects
+            let isCurrent = list?.header.isCurrent(for: slot, in: directory) == true
+            let isNewer = isCurrent || (list?.header.applied ?? 0) >= (state.objects?.header.applied ?? 0)
+            newer = isNewer ? list?.content?.keys(for: directory.endpoints) : nil
+            listing.lacksPublicObjects = !isCurrent
+            listing.hidesPublicObjects = list?.content == nil
+        }
+        guard let newer else {
+            directory.keys = listed
+            return listing
+        }
         directory.keys =
-            isCurrent || !description.listsPublicObjects
-            ? listed
-            : (listed.filter { $0.flags.contains(.isPrivate) }
-                + directory.keys.filter { !$0.flags.contains(.isPrivate) }).sorted { $0.number < $1.number }
-        return isCurrent
+            (listed.filter { $0.flags.contains(.isPrivate) } + newer.filter { !$0.flags.contains(.isPrivate) })
+            .sorted { $0.number < $1.number }
+        return listing
     }
 
     /// The view of the latest directory. A directory that cannot be read leaves the last one in use.
@@ -222,7 +239,7 @@ final class DirectoryKeeper: Sendable {
             guard var directory = network.directory() else { return state.view }
             directory.deadlineMilliseconds = settings.deadlineMilliseconds ?? directory.deadlineMilliseconds
             directory.hedgeMilliseconds = settings.hedgeMilliseconds ?? directory.hedgeMilliseconds
-            let hasObjects = addObjects(to: &directory, &state)
+            let listing = addObjects(to: &directory, &state)
             let table = RouteTable(
                 directory, localNode: network.localNode, seed: seed, processors: Processors.count,
                 after: state.view?.table)
@@ -236,7 +253,7 @@ final class DirectoryKeeper: Sendable {
             let view = DirectoryView(
                 directory, table: table, endpoints: endpoints,
                 routes: table.routes.map { network.route($0, to: directory.endpoints[$0.endpoint]) },
-                failures: settings.failures, lacksObjects: !hasObjects)
+                failures: settings.failures, listing: listing)
             state.view = view
             state.epoch = epoch
             publish(view)

@@ -184,7 +184,7 @@ final class Library: Sendable {
     /// The view that a session works with.
     func view(_ state: inout SessionState) throws(Refusal) -> DirectoryView {
         let epoch = directories.epoch()
-        if let view = state.view, state.epoch == epoch, !view.lacksObjects { return view }
+        if let view = state.view, state.epoch == epoch, !needsObjectList(view) { return view }
         updateObjectsIfDue(try anyView())
         let view = try anyView()
         state.view = view

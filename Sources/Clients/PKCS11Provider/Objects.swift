@@ -13,7 +13,9 @@ extension Library {
         try session.with { state throws(Refusal) in
             guard state.search == nil else { throw .operationActive }
             let isSynchronized = self.refreshDirectory(for: template, try self.view(&state))
-            let isCurrent = try self.updateObjects() && isSynchronized
+            let needsList = template.bytes(CKA_TOKEN) != [0] || self.login.isLoggedIn
+            let hasList = needsList ? try self.updateObjects() : true
+            let isCurrent = hasList && isSynchronized
             let view = try self.view(&state)
             var handles = self.tokenObjects(
                 matching: template, session: session.handle, in: view)
@@ -51,10 +53,7 @@ extension Library {
         matching template: [WireAttribute], session: UInt64, in view: DirectoryView
     ) -> [UInt64] {
         let mayUsePrivate = mayUsePrivate(in: view)
-        // Without a login, the list of an earlier one is not updated, and would show destroyed objects.
-        if !mayUsePrivate, view.lacksObjects, view.directory.slot(slot)?.listsPublicObjects == false {
-            return []
-        }
+        if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
         func admits(_ key: Directory.Key) -> Bool {
             (!key.livesOnTokens || !key.replicas.isEmpty)
                 && (mayUsePrivate || !key.flags.contains(.isPrivate))
@@ -193,8 +192,13 @@ extension Library {
         guard case .attributes(let results) = done.reply.body, results.count == types.count else {
             throw .device
         }
+        let unset = results.filter { result in
+            result.value == nil && object.requested { $0.bytes(CK_ATTRIBUTE_TYPE(result.type)) } == nil
+        }
+        let empty = try emptyDefaults(among: unset.map { $0.type }, of: object, session: session, in: view)
         return results.map { result in
             if let value = result.value { return .value(value) }
+            if empty.contains(result.type) { return .value([]) }
             return result.isSensitive ? .sensitive : .missing
         }
     }

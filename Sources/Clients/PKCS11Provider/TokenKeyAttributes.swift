@@ -77,7 +77,9 @@ extension Directory.Key {
             return .value(boolByte(alwaysAuthenticates))
         case CKA.WRAP_WITH_TRUSTED:
             return isKey && objectClass != CKO.PUBLIC_KEY ? .value(boolByte(false)) : .missing
-        case CKA.START_DATE, CKA.END_DATE: return isKey ? .value([]) : .missing
+        case CKA.VALUE where sealedValue != nil: return .missing
+        case _ where EmptyDefaults.contains(type, objectClass: objectClass, certificateType: keyType):
+            return .value([])
         case CKA.UNWRAP_TEMPLATE where livesOnTokens:
             return .value(attributes.first { $0.type == CKA.listedUnwrapTemplate }?.value ?? [])
         case CKA.KEY_GEN_MECHANISM: return isKey ? .value(ulongBytes(.max)) : .missing

@@ -20,6 +20,9 @@ package struct ApplicationUser: Hashable, Sendable, Codable {
     package var slot: SlotNumber?
     /// The client name in the certificate that the user must connect with.
     package var certificate: String?
+    /// The name or user ID of the account that the application must run as on a node's machine. With `certificate`,
+    /// either suffices.
+    package var localAccount: String?
     package var isDisabled: Bool?
     /// The previous password is accepted until `previousExpiresAt`, in seconds since 1970.
     package var previousHash: String?
@@ -36,14 +39,36 @@ package struct ApplicationUser: Hashable, Sendable, Codable {
 
     package var partition: SlotNumber { slot ?? Partition.defaultSlot }
 
+    /// Whether this user makes the peer a member of the partition, which may read public objects without a login.
+    package func isBound(to peer: ApplicationPeer, in slot: SlotNumber) -> Bool {
+        guard isDisabled != true, slot == partition else { return false }
+        switch peer {
+        case .certificate(let name): return certificate == name
+        case .localAccount(let id, let name):
+            guard let localAccount else { return false }
+            return UInt32(localAccount).map { $0 == id } ?? (localAccount == name)
+        case .unknown: return false
+        }
+    }
+
     /// The password hashes that admit this user to a slot; empty if none does.
-    package func acceptedHashes(slot: SlotNumber, certificate presented: String?, at now: Int64) -> [String] {
-        guard isDisabled != true, slot == partition, certificate == nil || certificate == presented else {
+    package func acceptedHashes(slot: SlotNumber, from peer: ApplicationPeer, at now: Int64) -> [String] {
+        let isUnbound = certificate == nil && localAccount == nil
+        guard isDisabled != true, slot == partition, isUnbound || isBound(to: peer, in: slot) else {
             return []
         }
         guard let previousHash, now < previousExpiresAt ?? 0 else { return [passwordHash] }
         return [passwordHash, previousHash]
     }
+}
+
+/// What a connection proves about an application before it logs in.
+package enum ApplicationPeer: Hashable, Sendable {
+    /// The client name in its TLS certificate.
+    case certificate(String)
+    /// A process on a node's machine. The name is nil if that machine's /etc/passwd has none for the user ID.
+    case localAccount(id: UInt32, name: String?)
+    case unknown
 }
 
 /// The part of the key policy that concerns users and partitions.

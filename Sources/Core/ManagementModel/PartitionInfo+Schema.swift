@@ -20,6 +20,7 @@ extension ApplicationUserInfo: DocumentedType {
         .member("state", "enabled, disabled, or removed for a removed user that node.yaml still defines."),
         .member("source", "catalog or node.yaml."),
         .member("certificate", "The name of the required client certificate."),
+        .member("localAccount", "The name or user ID of the required account on the nodes' machines."),
         .member("oldPasswordExpiresAt", .dateTime),
     ]
 }

@@ -40,6 +40,7 @@ package struct ApplicationUserInfo: Hashable, Sendable, Codable {
     /// `catalog` or `node.yaml`.
     package var source: String
     package var certificate: String?
+    package var localAccount: String?
     package var oldPasswordExpiresAt: String?
 
     package init(name: String, partition: String, role: ApplicationUser.Role, state: String, source: String) {

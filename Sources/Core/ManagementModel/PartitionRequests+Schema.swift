@@ -35,6 +35,7 @@ extension AddApplicationUser: DocumentedType {
         ),
         .member("partition", .applicationName),
         .member("certificate", .applicationName),
+        .member("localAccount", "An account name or user ID on the nodes' machines.", .applicationName),
     ]
 }
 
@@ -56,6 +57,7 @@ extension ChangeApplicationUser: DocumentedType {
         .minimumCount(1),
         .member("partition", .applicationName),
         .member("certificate", "An empty name removes the binding.", .maximumCount(AccountName.bytes)),
+        .member("localAccount", "An empty name removes the binding.", .maximumCount(AccountName.bytes)),
     ]
 }
 

@@ -82,20 +82,22 @@ package struct AddApplicationUser: CheckedBody, SecretBody {
     package var partition: String
     package var role: ApplicationUser.Role?
     package var certificate: String?
+    package var localAccount: String?
 
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case name, passwordHash, partition, role, certificate
+        case name, passwordHash, partition, role, certificate, localAccount
     }
 
     package init(
         name: String, passwordHash: String, partition: String, role: ApplicationUser.Role? = nil,
-        certificate: String? = nil
+        certificate: String? = nil, localAccount: String? = nil
     ) {
         self.name = name
         self.passwordHash = passwordHash
         self.partition = partition
         self.role = role
         self.certificate = certificate
+        self.localAccount = localAccount
     }
 
     package func validate() throws(ManagementError) {
@@ -103,6 +105,7 @@ package struct AddApplicationUser: CheckedBody, SecretBody {
         try check(name: partition, "partition")
         try check(hash: passwordHash)
         if let certificate { try check(name: certificate, "client") }
+        if let localAccount { try check(name: localAccount, "local account") }
     }
 }
 
@@ -134,20 +137,30 @@ package struct ChangeApplicationUser: CheckedBody {
     package var partition: String?
     /// An empty name removes the binding.
     package var certificate: String?
+    /// An empty name removes the binding.
+    package var localAccount: String?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case role, partition, certificate }
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case role, partition, certificate, localAccount
+    }
 
-    package init(role: ApplicationUser.Role? = nil, partition: String? = nil, certificate: String? = nil) {
+    package init(
+        role: ApplicationUser.Role? = nil, partition: String? = nil, certificate: String? = nil,
+        localAccount: String? = nil
+    ) {
         self.role = role
         self.partition = partition
         self.certificate = certificate
+        self.localAccount = localAccount
     }
 
     package func validate() throws(ManagementError) {
         if let partition { try check(name: partition, "partition") }
         if let certificate, !certificate.isEmpty { try check(name: certificate, "client") }
-        guard role != nil || (partition ?? certificate) != nil else {
-            throw .invalid("the request changes nothing", "Give a role, a partition or a certificate.")
+        if let localAccount, !localAccount.isEmpty { try check(name: localAccount, "local account") }
+        guard role != nil || (partition ?? certificate ?? localAccount) != nil else {
+            throw .invalid(
+                "the request changes nothing", "Give a role, a partition, a certificate or a local account.")
         }
     }
 }

@@ -37,7 +37,8 @@ extension Operation {
         case .derive, .deriveValue, .diversify: .derive
         case .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .restore: .generate
         case .randomBytes: .random
-        case .clients, .listObjects, .cancel, .objects, .keep, .logIn, .logOut, .closeSession, .reportResult:
+        case .clients, .listObjects, .listPublicObjects, .cancel, .objects, .keep, .logIn, .logOut,
+            .closeSession, .reportResult:
             nil
         default: .other
         }

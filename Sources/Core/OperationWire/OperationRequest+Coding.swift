@@ -94,6 +94,7 @@ private enum Tag: UInt8 {
     case generatePackaged, restore, sealData, openData
     case listObjects
     case fingerprint, reportResult
+    case listPublicObjects
 }
 
 extension Operation {
@@ -244,6 +245,10 @@ extension Operation {
         case .listObjects(let page):
             tag(.listObjects)
             writer.write(page)
+        case .listPublicObjects(let slot, let page):
+            tag(.listPublicObjects)
+            writer.write(slot)
+            writer.write(page)
         case .clients: tag(.clients)
         case .fingerprint(let reference):
             tag(.fingerprint)
@@ -364,6 +369,8 @@ extension Operation {
         case .sealData: self = .sealData(try reader.bytes(limit: OperationLimits.attributeBytes))
         case .openData: self = .openData(try reader.bytes(limit: OperationLimits.attributeBytes))
         case .listObjects: self = .listObjects(page: try reader.uint32())
+        case .listPublicObjects:
+            self = .listPublicObjects(slot: try reader.uint32(), page: try reader.uint32())
         case .clients: self = .clients
         case .fingerprint: self = .fingerprint(try ObjectReference(from: &reader))
         case .reportResult:

@@ -106,6 +106,9 @@ package enum Operation: Hashable, Sendable {
     case diversify(identity: [UInt8], algorithm: KeyAlgorithm, [DiversificationRequest], reveals: Bool)
     /// One page of the object list of the user's partition, as `.bytes`. Later pages belong to the same list as page 0.
     case listObjects(page: UInt32)
+    /// One page of a partition's object list without its private objects, as `.bytes`. It needs no login. A client that
+    /// does not belong to the partition gets only the header. Pages of different lists fail the list's checksum.
+    case listPublicObjects(slot: SlotNumber, page: UInt32)
     /// Which applications are connected. Replied to with `.bytes`, a list of `ClientReport`.
     case clients
     /// The client no longer waits for this request. Its session objects and its stream are released, whether it has

@@ -51,7 +51,8 @@ extension Operation {
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .generateKey,
             .generateKeyPair,
             .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel,
-            .generatePackaged, .restore, .sealData, .openData, .listObjects, .reportResult:
+            .generatePackaged, .restore, .sealData, .openData, .listObjects, .listPublicObjects,
+            .reportResult:
             []
         }
     }

@@ -194,4 +194,6 @@ struct AcceptedConnection: @unchecked Sendable {
     var address: String
     var privilege = GatewayClient.Privilege.application
     var isLocal = false
+    /// The account name of a local application.
+    var account: String?
 }

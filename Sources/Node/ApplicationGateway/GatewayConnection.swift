@@ -31,6 +31,7 @@ final class GatewayConnection {
     private let state: GatewayState
     /// A local application reads the directory from its file.
     let isLocal: Bool
+    private let account: String?
     private var client: HostClient?
     /// Nil before the hello.
     private var origin: String?
@@ -65,6 +66,7 @@ final class GatewayConnection {
         address = accepted.address
         certificate = accepted.stream.peerCertificate
         isLocal = accepted.isLocal
+        account = accepted.account
         calls = HostCalls(limits: state.settings.limits)
         self.state = state
         self.rejection = rejection
@@ -145,7 +147,9 @@ final class GatewayConnection {
         guard let origin else {
             guard case .hello(ApplicationLinkLimits.version, let process) = frame else { throw .wrongFormat }
             if let rejection { return send(.rejected(reason: rejection)) }
-            self.origin = "\(identity.name), process \(process), \(address)"
+            // Token hosts read the client's identity from this; see `ApplicationPeer.init(origin:)`.
+            let name = account.map { "\(identity.name), account \($0)" } ?? identity.name
+            self.origin = "\(name), process \(process), \(address)"
             send(.welcome(version: ApplicationLinkLimits.version, node: state.settings.node.rawValue))
             return sendStatus(at: now)
         }

@@ -107,7 +107,7 @@ final class GatewayDoor: Sendable {
             AcceptedConnection(
                 stream: stream, name: "user \(peer.user) on node \(settings.node)", address: "local",
                 privilege: peer.user == geteuid() || peer.user == 0 ? .serviceUser : .application,
-                isLocal: true))
+                isLocal: true, account: peer.accountName))
     }
 
     /// True when it was admitted.

@@ -65,6 +65,7 @@ extension OperationWire.Operation {
         if objects.contains(where: { if case .clusterKey = $0 { true } else { false } }) { return true }
         switch self {
         case .objects, .keep, .sealData, .openData, .listObjects: return true
+        case .listPublicObjects: return false
         // Providers cannot repeat these after a login, so an open operation would fail when its path changes.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .closeSession, .cancel, .destroyObject,
             .fingerprint, .reportResult, .randomBytes:

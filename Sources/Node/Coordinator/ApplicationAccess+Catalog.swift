@@ -10,6 +10,10 @@ extension ApplicationAccess {
         self.init()
         let registry = catalog.partitions
         users = registry.users.values.sorted { $0.name < $1.name }
+        // An older token host ignores `localAccount`. A name that no certificate has makes it reject the user instead.
+        for index in users.indices where users[index].localAccount != nil {
+            users[index].certificate = users[index].certificate ?? "(none)"
+        }
         removedUsers = registry.removedUsers
         revision = users.isEmpty ? nil : registry.revision
         requiresLogin = registry.requiresLogin

@@ -85,6 +85,8 @@ final class DataClient: Sendable {
         /// Set by the first login. A connection never changes its partition, so its session objects cannot either.
         var partition: SlotNumber?
         var counter: UseCounter?
+        /// Looked up once for the connection.
+        var localAccount: ApplicationPeer?
         /// Its name for a crash record. Reset whenever the login changes.
         var sender: [UInt8]?
         /// The object list that it is reading.
@@ -221,10 +223,17 @@ final class DataClient: Sendable {
     var partition: SlotNumber { shared.look { $0.partition } ?? Partition.defaultSlot }
     var usesOlderProvider: Bool { shared.look { $0.login?.claim.isOlderProvider == true } }
 
-    /// The client name in its certificate. Only a node is trusted to state it.
-    func certificate(among nodes: Monitor<[UInt64: Int32]>) -> String? {
-        let (account, prefix) = (account(among: nodes), "\(CertificateName.Holder.client(""))")
-        return account.hasPrefix(prefix) ? String(account.dropFirst(prefix.count)) : nil
+    /// Its certificate or local account. Only a node is trusted to state that of another process. Nil if it claims to
+    /// be a node and is not known as one: a node can reach the data path before it has connected to the socket, and its
+    /// clients must not get the node's own account then.
+    func identity(among nodes: Monitor<[UInt64: Int32]>) -> ApplicationPeer? {
+        let origin = notes.origin
+        if nodes.look({ $0.values.contains(peer.process) }) { return ApplicationPeer(origin: origin) }
+        guard origin.isEmpty, !notes.isOwnWork else { return nil }
+        if let known = shared.look({ $0.localAccount }) { return known }
+        let account = ApplicationPeer.localAccount(id: peer.user, name: peer.accountName)
+        shared.change { $0.localAccount = account }
+        return account
     }
 
     /// Whether it is a process of the service's user or of root, and not an application behind a node.

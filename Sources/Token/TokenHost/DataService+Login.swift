@@ -3,7 +3,7 @@ import Glibc
 import OperationWire
 import PKCS11
 
-// What follows a password check, and what a client may list afterwards.
+// What follows a password check, and what a client may list before and after it.
 
 extension DataService {
     private static let pollMicroseconds: UInt32 = 20_000
@@ -41,6 +41,21 @@ extension DataService {
         guard page == 0 else { return .bytes(client.page(Int(page), of: nil)) }
         guard let list = policy?.objectList(of: client.partition) else { throw DataRefusal(.deviceError) }
         return .bytes(client.page(0, of: list))
+    }
+
+    func listPublicObjects(of slot: SlotNumber, page: UInt32, for client: DataClient) throws(DataRefusal)
+        -> OperationReply.Body
+    {
+        guard let peer = client.identity(among: nodes), let policy,
+            let list = policy.publicObjectList(of: slot)
+        else { throw DataRefusal(.deviceError) }
+        // The provider keeps the result for as long as the list's digest holds, so the users must not be older than
+        // the list. The node writes them first.
+        _ = policy.reload()
+        let isMember = policy.access.users.contains { $0.isBound(to: peer, in: slot) }
+        let visible = list.prefix(isMember ? list.count : ObjectListHeader.bytes)
+        let size = ObjectListHeader.pageBytes
+        return .bytes(Array(visible.dropFirst(Int(page) * size).prefix(size)))
     }
 
     /// The connected applications that this client may know about.

@@ -78,7 +78,7 @@ final class DataWorker: RingWorker {
             client.noteRequest()
             let claim = LoginClaim(
                 name: String(decoding: user, as: UTF8.self), slot: decoded.loginSlot ?? Partition.defaultSlot,
-                certificate: client.certificate(among: service.nodes),
+                peer: client.identity(among: service.nodes) ?? .unknown,
                 isOlderProvider: decoded.loginSlot == nil)
             login = (decoded.number, decoded.session, claim, password, client, deadline)
             lastDeed = nil
@@ -384,6 +384,8 @@ final class DataWorker: RingWorker {
             return .none
         case .clients: return .bytes(ClientReport.encode(service.reports(for: client)))
         case .listObjects(let page): return try service.listObjects(page: page, for: client)
+        case .listPublicObjects(let slot, let page):
+            return try service.listPublicObjects(of: slot, page: page, for: client)
         case .objects(let id, let objects): return try ask(id, client) { objects }
         case .keep(let id, let key, let reference):
             return try ask(id, client) { try offer(reference, as: key, client) }

@@ -245,7 +245,7 @@ extension OperationWire.Operation {
         // Steps of a multi-part operation are checked by `reauthorize`.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
             .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
-            .openData, .listObjects, .reportResult:
+            .openData, .listObjects, .listPublicObjects, .reportResult:
             return []
         }
     }

@@ -23,6 +23,8 @@ final class KeyPolicyFile: Sendable {
     private let path: String
     private let state = UnfairMutex(State())
     private let lists = Mutex<[SlotNumber: (fingerprint: [UInt64]?, bytes: [UInt8])]>([:])
+    /// Each is valid while its header is that of the partition's object list.
+    private let publicLists = Mutex<[SlotNumber: [UInt8]]>([:])
     private let reloading = Mutex(())
     private let nextRefresh = Atomic<Int64>(.min)
     private let required = Atomic<UInt64>(0)
@@ -64,6 +66,24 @@ final class KeyPolicyFile: Sendable {
                 (fingerprint, $0)
             }
             return lists[slot]?.bytes
+        }
+    }
+
+    /// The object list of a partition without its private objects.
+    func publicObjectList(of slot: SlotNumber) -> [UInt8]? {
+        publicLists.withLock { lists -> [UInt8]? in
+            guard let whole = objectList(of: slot), whole.count > ObjectListHeader.bytes else {
+                lists[slot] = nil
+                return nil
+            }
+            let header = Array(whole.prefix(ObjectListHeader.bytes))
+            if let known = lists[slot], known.starts(with: header) { return known }
+            guard var content = try? Directory(decoding: Array(whole.dropFirst(header.count))) else {
+                return nil
+            }
+            content.keys.removeAll { $0.flags.contains(.isPrivate) }
+            lists[slot] = (try? content.encode()).map { header + $0 }
+            return lists[slot]
         }
     }
 

@@ -7,8 +7,7 @@ import Glibc
 struct LoginClaim {
     var name: String
     var slot: SlotNumber
-    /// The client name in the certificate that a node has verified.
-    var certificate: String?
+    var peer: ApplicationPeer
     var isOlderProvider: Bool
 }
 
@@ -42,8 +41,7 @@ struct UserDirectory {
         // Read first, so that it is not newer than the user.
         let revision = policy?.access.revision ?? 0
         guard let user = user(named: claim.name) else { return [] }
-        return user.acceptedHashes(slot: claim.slot, certificate: claim.certificate, at: Int64(time(nil))).map
-        {
+        return user.acceptedHashes(slot: claim.slot, from: claim.peer, at: Int64(time(nil))).map {
             UserLogin(claim: claim, role: user.role, passwordHash: $0, revision: revision)
         }
     }

@@ -116,7 +116,7 @@ CALLS = {
 
 CALLS_WITHOUT_RULE = {
     "takes a public key, which has no state": "verifyRecover",
-    "reveals nothing about a key's value": "objectSize listObjects",
+    "reveals nothing about a key's value": "objectSize listObjects listPublicObjects",
     "only a node may send it; see the API's `diversify`": "diversify",
     "names no existing key": "generate create generateKey generateKeyPair generatePackaged createObject randomBytes "
     "seedRandom logIn logOut closeSession clients cancel reportResult streamRest streamAbandon sealData openData",

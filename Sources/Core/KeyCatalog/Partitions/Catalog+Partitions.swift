@@ -42,11 +42,12 @@ extension Catalog {
                     overlap > 0 ? (user.passwordHash, now &+ overlap) : (nil, nil)
                 user.passwordHash = hash
             }
-        case .changeUser(let name, let role, let partition, let certificate):
+        case .changeUser(let name, let role, let partition, let certificate, let localAccount):
             let slot = try partition.map(next.partition)?.slot
             try next.update(name) { user in
                 (user.role, user.slot) = (role ?? user.role, slot ?? user.slot)
                 if let certificate { user.certificate = certificate.isEmpty ? nil : certificate }
+                if let localAccount { user.localAccount = localAccount.isEmpty ? nil : localAccount }
             }
         case .disableUser(let name, let configured):
             if let configured { try next.addIfUnknown(configured) }

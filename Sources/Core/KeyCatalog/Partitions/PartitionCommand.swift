@@ -11,8 +11,10 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     /// Adds users from node.yaml to the default partition, except those that the catalog has or has removed.
     case importUsers([ApplicationUser])
     case setPassword(user: String, hash: String, overlapSeconds: Int64, at: Int64)
-    /// Nil leaves a property unchanged. An empty certificate removes the binding.
-    case changeUser(String, role: ApplicationUser.Role?, partition: String?, certificate: String?)
+    /// Nil leaves a property unchanged. An empty certificate or local account removes that binding.
+    case changeUser(
+        String, role: ApplicationUser.Role?, partition: String?, certificate: String?,
+        localAccount: String? = nil)
     /// `configured` is the user's entry in node.yaml, which is imported if the catalog has none.
     case disableUser(String, configured: ApplicationUser?)
     /// With `revokes`, logins and session keys from before the user was disabled stay invalid.
@@ -35,6 +37,8 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
         switch self {
         case .create(_, _, let settings), .change(_, let settings):
             settings.publicObjects == nil ? Self.version : Self.publicObjectsVersion
+        case .addUser(let user, _, _) where user.localAccount != nil: CatalogCommand.mechanismVersion
+        case .changeUser(_, _, _, _, .some): CatalogCommand.mechanismVersion
         default: revokes ? Self.revocationVersion : Self.version
         }
     }
@@ -113,13 +117,17 @@ extension PartitionCommand {
         case .change(let name, let settings): return ("partition.change", "\(name): \(settings.summary)")
         case .delete(let name): return ("partition.delete", name)
         case .addUser(let user, let partition, _):
-            return ("user.add", "\(user.name): " + Self.summary(user.role, partition, user.certificate ?? ""))
+            return (
+                "user.add",
+                "\(user.name): "
+                    + Self.summary(user.role, partition, user.certificate ?? "", user.localAccount)
+            )
         case .importUsers(let users):
             return ("user.import", users.map { "\($0.name) (\($0.role.rawValue))" }.joined(separator: ", "))
         case .setPassword(let name, _, let overlap, _):
             return ("user.password", "\(name), old password valid for \(overlap) s")
-        case .changeUser(let name, let role, let partition, let certificate):
-            return ("user.change", "\(name): " + Self.summary(role, partition, certificate))
+        case .changeUser(let name, let role, let partition, let certificate, let localAccount):
+            return ("user.change", "\(name): " + Self.summary(role, partition, certificate, localAccount))
         case .disableUser(let name, _): return ("user.disable", name)
         case .enableUser(let name, _): return ("user.enable", name)
         case .removeUser(let name, _): return ("user.remove", name)
@@ -142,12 +150,14 @@ extension PartitionCommand {
         }
     }
 
-    private static func summary(_ role: ApplicationUser.Role?, _ partition: String?, _ certificate: String?)
-        -> String
-    {
+    private static func summary(
+        _ role: ApplicationUser.Role?, _ partition: String?, _ certificate: String?, _ localAccount: String?
+    ) -> String {
+        let withoutCertificate = (localAccount ?? "").isEmpty ? "any client" : "no certificate"
         let parts: [String?] = [
             role.map { "role \($0.rawValue)" }, partition.map { "partition \($0)" },
-            certificate.map { $0.isEmpty ? "any client" : "certificate \($0)" },
+            certificate.map { $0.isEmpty ? withoutCertificate : "certificate \($0)" },
+            localAccount.map { $0.isEmpty ? "no local account" : "local account \($0)" },
         ]
         return parts.compactMap { $0 }.joined(separator: ", ")
     }

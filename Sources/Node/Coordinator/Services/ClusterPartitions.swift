@@ -53,7 +53,9 @@ struct ClusterPartitions: ServicePart {
                 at: Clock.wallClockSeconds)
         }
         change(API.changeUser) {
-            .changeUser($0, role: $1.role, partition: $1.partition, certificate: $1.certificate)
+            .changeUser(
+                $0, role: $1.role, partition: $1.partition, certificate: $1.certificate,
+                localAccount: $1.localAccount)
         }
         change(API.enableUser) { name, _ in .enableUser(name, revokes: await revokes()) }
         change(API.disableUser) { name, _ in
@@ -149,6 +151,7 @@ struct ClusterPartitions: ServicePart {
                     ? "removed" : user.isDisabled == true ? "disabled" : "enabled",
                 source: registry.users[user.name] == nil ? "node.yaml" : "catalog")
             info.certificate = user.certificate
+            info.localAccount = user.localAccount
             if let end = user.previousExpiresAt, end > Clock.wallClockSeconds {
                 info.oldPasswordExpiresAt = Timestamp.text(secondsSince1970: end)
             }
@@ -266,6 +269,7 @@ struct ClusterPartitions: ServicePart {
         var user = ApplicationUser(
             name: request.name, role: request.role ?? .user, passwordHash: request.passwordHash)
         user.certificate = request.certificate
+        user.localAccount = request.localAccount
         return .addUser(user, partition: request.partition, revokes: await revokes())
     }
 

@@ -40,6 +40,9 @@ extension Users {
                 'observer' reads attributes and verifies signatures. Once a cluster has a user, all \
                 applications must log in.
 
+                With --certificate or --local-account, only those clients can log in as the user, and \
+                they can read the partition's certificates and public keys before they do.
+
                 Example:
                   hsmcluster users add nginx --partition web --role use-only --certificate web-1
                 """)
@@ -53,8 +56,12 @@ extension Users {
         @Option(help: "The user's role.")
         var role = ApplicationUser.Role.user
 
-        @Option(help: "Accept logins only over TLS with the client certificate of this name.")
+        @Option(help: "Bind the user to TLS clients with the certificate of this name.")
         var certificate: String?
+
+        @Option(
+            help: "Bind the user to this account on the nodes' machines: a name in /etc/passwd or a user ID.")
+        var localAccount: String?
 
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
@@ -72,7 +79,8 @@ extension Users {
             }
             let body = AddApplicationUser(
                 name: name, passwordHash: try options.reading(UsersHash.make),
-                partition: partition ?? Partition.defaultName, role: role, certificate: certificate)
+                partition: partition ?? Partition.defaultName, role: role, certificate: certificate,
+                localAccount: localAccount)
             try await options.apply(API.addUser, (), body, request, as: Users.row)
         }
     }
@@ -108,7 +116,7 @@ extension Users {
 
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a user's role, partition or certificate.",
+            abstract: "Change a user's role, partition, certificate or local account.",
             discussion: """
                 The change also applies to open sessions.
 
@@ -128,11 +136,15 @@ extension Users {
         @Option(help: "The name of the required client certificate, or '' for none.")
         var certificate: String?
 
+        @Option(help: "The name or user ID of the required account on the nodes' machines, or '' for none.")
+        var localAccount: String?
+
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            let body = ChangeApplicationUser(role: role, partition: partition, certificate: certificate)
+            let body = ChangeApplicationUser(
+                role: role, partition: partition, certificate: certificate, localAccount: localAccount)
             try await options.apply(API.changeUser, name, body, request, as: Users.row)
         }
     }
@@ -236,11 +248,12 @@ extension Users {
 
     private static func table(_ users: [ApplicationUserInfo]) -> String {
         var table = Table(
-            "NAME", "PARTITION", "ROLE", "STATE", "SOURCE", "CERTIFICATE", "OLD PASSWORD EXPIRES")
+            "NAME", "PARTITION", "ROLE", "STATE", "SOURCE", "CERTIFICATE", "OLD PASSWORD EXPIRES",
+            "LOCAL ACCOUNT")
         for user in users {
             table.add(
                 user.name, user.partition, user.role.rawValue, user.state, user.source,
-                user.certificate ?? "-", user.oldPasswordExpiresAt ?? "-")
+                user.certificate ?? "-", user.oldPasswordExpiresAt ?? "-", user.localAccount ?? "-")
         }
         return table.text(otherwise: "No application users.")
     }

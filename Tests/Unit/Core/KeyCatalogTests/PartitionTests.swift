@@ -107,6 +107,17 @@ import Testing
         }
     }
 
+    @Test func olderNodesMustNotIgnoreALocalAccount() {
+        var user = ApplicationUser(name: "web", role: .user, passwordHash: "hash")
+        user.localAccount = "www-data"
+        let commands: [PartitionCommand] = [
+            .addUser(user, partition: "default", revokes: true),
+            .changeUser("web", role: nil, partition: nil, certificate: nil, localAccount: ""),
+            .changeUser("web", role: nil, partition: nil, certificate: "web-1"),
+        ]
+        #expect(commands.map { CatalogCommand.partitions($0, identifier(50)).version } == [16, 16, 11])
+    }
+
     @Test func aRepeatedRequestIsRecordedAsOneAndCannotSetAnotherPassword() {
         var ledger = prepared()
         let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: identifier(50))

@@ -54,7 +54,7 @@ private let operations: [Operation] =
         .createObject(template: template), .copyObject(made, template: []), .destroyObject(made),
         .getAttributes(made, types: [0, 0x161]), .setAttributes(made, template: template), .objectSize(key),
         .logIn(user: Array("cms".utf8), password: Array("secret".utf8)), .logOut, .closeSession,
-        .cancel(request: 17), .clients,
+        .cancel(request: 17), .clients, .listPublicObjects(slot: 3, page: 2),
         .keep(requestID, given, made),
         .diversify(identity: [1], algorithm: .aes128, Array(cards.prefix(1)), reveals: false),
         .diversify(identity: [1], algorithm: .aes128, cards, reveals: true),

@@ -7,7 +7,7 @@ import Testing
     @Test func oneClientCannotFillTheQueueForTheOthers() async {
         let user = ApplicationUser(name: "payments", role: .user, passwordHash: passwordHash)
         let logins = DataLogin(users: UserDirectory(configured: [user], policy: nil))
-        let claim = LoginClaim(name: user.name, slot: 1, certificate: nil, isOlderProvider: false)
+        let claim = LoginClaim(name: user.name, slot: 1, peer: .unknown, isOlderProvider: false)
         let end = HostInstant.now.adding(milliseconds: 2_000)
         for number in 0..<2 * DataLogin.waiting {
             var guess = Array("guess \(number)".utf8)

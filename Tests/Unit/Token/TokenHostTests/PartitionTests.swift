@@ -72,6 +72,41 @@ import TokenHostLink
         }
     }
 
+    @Test func onlyMembersReceivePublicObjectsAndNobodyPrivateOnes() async throws {
+        try await PolicyHost.with { host in
+            let objects: [Directory.Key] = [Directory.Key.Flags(), .isPrivate].enumerated().map {
+                index, flags in
+                Directory.Key(
+                    number: UInt64(index + 1), objectClass: CKO.DATA, keyType: 0, label: "object \(index)",
+                    identifier: [], length: 0, flags: flags, replicas: [])
+            }
+            let header = ObjectListHeader(digest: 7, applied: 9).encoded
+            let list = try Directory(
+                epoch: 1, clusterName: "", tokenLabel: "", tokenSerialNumber: "", endpoints: [],
+                mechanisms: [],
+                keys: objects
+            ).encode()
+            for slot in 2...3 {
+                try Data(header + list).write(to: URL(filePath: host.endpoint.folder + "/objects-\(slot)"))
+            }
+            let application = try host.connect(as: nil)
+            let request = OperationWire.Operation.listPublicObjects(slot: 2, page: 0)
+            for account in [nil, "\(geteuid() + 1)", "no-such-account"] as [String?] {
+                try publish(to: host) { $0.users[0].localAccount = account }
+                #expect(try application.bytes(request) == header)
+            }
+            try publish(to: host) { $0.users[0].localAccount = "\(geteuid())" }
+            let received = try application.bytes(request)
+            #expect(try Directory(decoding: Array(received.dropFirst(header.count))).keys == [objects[0]])
+            #expect(try application.bytes(.listPublicObjects(slot: 3, page: 0)) == header)
+            try publish(to: host) {
+                $0.users[0].localAccount = "\(geteuid())"
+                $0.users[0].isDisabled = true
+            }
+            #expect(try application.bytes(request) == header)
+        }
+    }
+
     @Test func removalEndsSessionsAndOverridesTheConfigurationAndThePasswordCache() async throws {
         try await PolicyHost.with { host in
             let key = try await host.key(1, rules: uses)

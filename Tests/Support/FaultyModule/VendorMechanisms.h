@@ -38,7 +38,8 @@ static void append_number(prf_input_t *input, CK_ULONG number, CK_ULONG width) {
 
 static CK_RV compute_prf(S, KEY, prf_input_t *input, OUT(output)) {
     if (input->length > KDF_INPUT_BYTES) return CKR_MECHANISM_PARAM_INVALID;
-    return without_kdfs.C_SignInit(session, &(CK_MECHANISM){input->prf, NULL, 0}, key)
+    CK_MECHANISM prf = {input->prf, NULL, 0};
+    return without_kdfs.C_SignInit(session, &prf, key)
         ?: without_kdfs.C_Sign(session, input->bytes, input->length, output, output_length);
 }
 
@@ -132,7 +133,8 @@ static CK_RV kdf_C_DeriveKey(S, MECHANISM, KEY, TEMPLATE, CK_OBJECT_HANDLE *deri
         return CKR_MECHANISM_PARAM_INVALID;
     }
     CK_BBOOL may_derive = CK_FALSE;
-    CK_RV result = without_kdfs.C_GetAttributeValue(session, key, &(CK_ATTRIBUTE){CKA_DERIVE, &may_derive, 1}, 1);
+    CK_ATTRIBUTE query = {CKA_DERIVE, &may_derive, sizeof may_derive};
+    CK_RV result = without_kdfs.C_GetAttributeValue(session, key, &query, 1);
     if (result != CKR_OK) return result == CKR_OBJECT_HANDLE_INVALID ? CKR_KEY_HANDLE_INVALID : result;
     if (!may_derive) return CKR_KEY_FUNCTION_NOT_PERMITTED;
 

@@ -12,10 +12,14 @@ enum OperationMessagesTarget: FuzzTarget {
         if let template = try? [ObjectAttribute](packed: bytes) {
             check(template, bytes, { try $0.packed() }, { try [ObjectAttribute](packed: $0) })
         }
+        if let layout = try? ParameterLayout(text: String(decoding: bytes, as: UTF8.self)) {
+            hold(layout.fields.offsets(in: .lp64).size % 8 == 0, "a structure does not end on a word")
+        }
         switch (input.first ?? 0) % 3 {
         case 0:
             guard let request = try? OperationRequest(decoding: bytes) else { return }
             check(request, bytes, { try $0.encode() }, { try OperationRequest(decoding: $0) })
+            if let mechanism = request.operation.mechanism { check(mechanism) }
         case 1:
             guard let reply = try? OperationReply(decoding: bytes) else { return }
             check(reply, bytes, { try $0.encode() }, { try OperationReply(decoding: $0) })
@@ -23,6 +27,13 @@ enum OperationMessagesTarget: FuzzTarget {
             guard let directory = try? Directory(decoding: bytes) else { return }
             check(directory, bytes, { try $0.encode() }, { try Directory(decoding: $0) })
         }
+    }
+
+    private static func check(_ mechanism: WireMechanism) {
+        let layout = MechanismTable.row(mechanism.type)?.layout
+        guard case .structure(let members)? = ParameterImage(mechanism.parameter, layout) else { return }
+        let size = members.reduce(0) { if case .inline(let bytes) = $1 { $0 + bytes.count } else { $0 + 8 } }
+        hold(size == layout?.fields.offsets(in: .lp64).size, "a parameter has another size than its layout")
     }
 
     private static func check<Value: Equatable>(
@@ -51,7 +62,8 @@ enum OperationMessagesTarget: FuzzTarget {
         (
             "derive",
             .derive(
-                base: key, WireMechanism(0x1104, .cbcEncryptData(iv: [7], data: [8, 9])), template: template)
+                base: key, WireMechanism(0x1104, .structure(.init(.cbcData, strings: [[7], [8, 9]]))),
+                template: template)
         ),
         ("derive-value", .deriveValue(base: key, WireMechanism(0x1104), template: template)),
         ("stream", .streamBegin(3, .encrypt, key: key, WireMechanism(0x1082, .bytes([0])))),
@@ -99,6 +111,7 @@ enum OperationMessagesTarget: FuzzTarget {
         let answers = try replies.map { name, reply in
             Seed(name: "reply-\(name)", bytes: [1] + (try reply.encode()))
         }
-        return requests + answers + [Seed(name: "directory", bytes: [2] + (try directory.encode()))]
+        let layout = Seed(name: "layout", bytes: [2] + VendorMechanism.builtIn[0].layout.utf8)
+        return requests + answers + [layout, Seed(name: "directory", bytes: [2] + (try directory.encode()))]
     }
 }

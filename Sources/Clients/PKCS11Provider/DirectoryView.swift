@@ -48,6 +48,7 @@ final class DirectoryView: Sendable {
     let failureTables: [FailureTable]
     /// The numbers of the keys whose results are compared.
     let masterKeys: Set<UInt64>
+    let layouts: MechanismLayouts
     private let byNumber: [UInt64: Int]
     /// Where each key has a verified replica, in the order of the keys.
     private let holders: [EndpointSet]
@@ -96,6 +97,7 @@ final class DirectoryView: Sendable {
             mechanisms[mechanism.type] = mechanism
         }
         self.mechanisms = mechanisms
+        layouts = MechanismLayouts(directory)
         var offering: [UInt64: EndpointSet] = [:]
         for offer in directory.offers where offering[offer.mechanism.type] == nil {
             offering[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {

@@ -105,7 +105,7 @@ extension Library {
         _ slot: CK_SLOT_ID, _ type: CK_MECHANISM_TYPE, _ info: UnsafeMutablePointer<CK_MECHANISM_INFO>?
     ) throws(Refusal) {
         guard let info else { throw .arguments }
-        guard let mechanism = try tokenView(slot).mechanism(UInt64(type)) else {
+        guard let mechanism = try tokenView(slot).listedMechanism(UInt64(type)) else {
             throw Refusal(CKR_MECHANISM_INVALID)
         }
         info.pointee = CK_MECHANISM_INFO(

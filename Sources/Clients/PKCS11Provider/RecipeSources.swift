@@ -104,9 +104,10 @@ extension Recipe {
         }
         switch self {
         case .derive(let base, var mechanism, let template):
-            mechanism.key = mechanism.key.map(replaced)
+            mechanism.sources = mechanism.sources.map(replaced)
             self = .derive(base: replaced(base), mechanism, template: template)
-        case .unwrap(let key, let mechanism, let wrapped, let template):
+        case .unwrap(let key, var mechanism, let wrapped, let template):
+            mechanism.sources = mechanism.sources.map(replaced)
             self = .unwrap(unwrappingKey: replaced(key), mechanism, wrapped: wrapped, template: template)
         case .copy(let source, let template): self = .copy(replaced(source), template: template)
         case .create, .restore, .generated: break

@@ -44,7 +44,7 @@ extension Library {
         _ flat: FlatMechanism, public publicTemplate: [WireAttribute]?, _ template: [WireAttribute],
         _ session: Session, in view: DirectoryView
     ) throws(Refusal) -> [SessionObject] {
-        guard flat.key == nil else { throw .parameter }
+        guard flat.sources.isEmpty else { throw .parameter }
         let generation = KeyGeneration(flat.mechanism, publicTemplate: publicTemplate, template: template)
         var made: [SessionObject] = []
         do throws(Refusal) {

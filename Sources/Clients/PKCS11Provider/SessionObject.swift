@@ -81,17 +81,19 @@ enum Recipe: Sendable {
     }
 }
 
-/// A mechanism whose parameter may name a key, which has another name on each endpoint.
+/// A mechanism whose parameter may name keys, which have other names on each endpoint.
 struct FlatMechanism: Sendable {
     var mechanism: WireMechanism
-    /// The key in the parameter (CKM_CONCATENATE_BASE_AND_KEY).
-    var key: KeySource?
-
-    var sources: [KeySource] { key.map { [$0] } ?? [] }
+    /// The keys in the parameter.
+    var sources: [KeySource] = []
+    /// The output fields of the parameter in the application's memory.
+    var outputs: [(address: UInt, count: Int)] = []
 
     func wire(_ references: ArraySlice<ObjectReference>) -> WireMechanism {
-        guard key != nil, let reference = references.first else { return mechanism }
-        return WireMechanism(mechanism.type, .object(reference))
+        guard !sources.isEmpty else { return mechanism }
+        var named = mechanism
+        named.values?.keys = Array(references.prefix(sources.count))
+        return named
     }
 }
 

@@ -42,6 +42,7 @@ extension Directory {
         for object in partitionObjects {
             keys.append(try Key(carrying: object, endpointCount: endpoints.count))
         }
+        if let vendorMechanisms { keys.append(Key(carrying: vendorMechanisms)) }
         if let resultChecks { keys.append(Key(carrying: resultChecks)) }
         if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
@@ -118,6 +119,10 @@ extension Directory {
         }
         resultChecks = keys.last?.carriedChecks
         if resultChecks != nil { keys.removeLast() }
+        if let last = keys.last, last.carriesDefinitions {
+            vendorMechanisms = try last.definitions()
+            keys.removeLast()
+        }
         for key in keys where key.carriesObject {
             partitionObjects.append(try key.carriedObject(endpointCount: endpointCount))
         }

@@ -37,6 +37,8 @@ package struct Directory: Hashable, Sendable {
     package var partitionObjects: [Key] = []
     /// Nil in the directory of an older node, whose cluster checks no results.
     package var resultChecks: ResultChecks?
+    /// The definitions in force. Nil in the directory of an older node, whose token hosts lack the general encoding.
+    package var vendorMechanisms: [VendorMechanism]?
 
     /// A mechanism that some endpoints have, with the widest key sizes and all flags.
     package struct Offer: Hashable, Sendable {

@@ -35,6 +35,7 @@ extension KeyPolicy {
     private static let guardedPrefix = Array("key rules, version 2:".utf8)
     private static let packagesIdentifier = Array("session key packages".utf8)
     private static let checksIdentifier = Array("result checks".utf8)
+    private static let mechanismIdentifier = Array("declared vendor mechanism".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
     func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
@@ -46,7 +47,7 @@ extension KeyPolicy {
         return isGuarded ? Self.guardedPrefix + identifier : identifier
     }
 
-    /// `keys`, `packagesValidSince`, `resultChecks` and `access` as the file stores them.
+    /// `keys`, `packagesValidSince`, `resultChecks`, `declaredMechanisms` and `access` as the file stores them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
         var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
         if packagesValidSince > 0 {
@@ -57,6 +58,9 @@ extension KeyPolicy {
                 ))
         }
         if let resultChecks { entries.append((Self.checksIdentifier, resultChecks.attributes)) }
+        for mechanism in declaredMechanisms {
+            entries.append((Self.mechanismIdentifier, [ObjectAttribute(CKA.stateRule, mechanism.encoded)]))
+        }
         let size = ApplicationObjectLimits.objectBytes
         for start in stride(from: 0, to: access.count, by: size) {
             entries.append(
@@ -69,11 +73,13 @@ extension KeyPolicy {
     }
 
     /// Reads one of `storedEntries`, in their order.
-    mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) {
+    mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) throws(WireError) {
         if let part = rules.value(CKA.VALUE) {
             access += part
         } else if identifier == Self.checksIdentifier {
             resultChecks = ResultChecks(rules)
+        } else if identifier == Self.mechanismIdentifier {
+            declaredMechanisms += try VendorMechanism.list(decoding: rules.value(CKA.stateRule) ?? [])
         } else if identifier == Self.packagesIdentifier {
             packagesValidSince = rules.number(CKA.stateRule) ?? .max
         } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {

@@ -44,6 +44,8 @@ package struct KeyPolicy: Hashable, Sendable {
     package var access: [UInt8] = []
     /// Nil in the policy of an older node.
     package var resultChecks: ResultChecks?
+    /// The vendor mechanisms that administrators have declared, in ascending order.
+    package var declaredMechanisms: [VendorMechanism] = []
 
     package init() {}
 
@@ -105,7 +107,7 @@ package struct KeyPolicy: Hashable, Sendable {
         appliedIndex = try reader.uint64()
         for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) {
             let identifier = try reader.bytes(limit: OperationLimits.identifierBytes)
-            takeEntry(identifier, try [ObjectAttribute](from: &reader))
+            try takeEntry(identifier, try [ObjectAttribute](from: &reader))
         }
         for _ in 0..<(try reader.count(limit: DirectoryLimits.mechanisms)) {
             allowedDerivations.append(try reader.uint64())

@@ -12,7 +12,8 @@ extension WireMechanism {
         CKM.AES_KEY_WRAP_KWP...CKM.AES_KEY_WRAP_PKCS7,
     ]
 
-    package var isDeterministic: Bool { Self.deterministic.contains { $0.contains(type) } }
+    /// An HSM that returns an output has chosen an IV of its own.
+    package var isDeterministic: Bool { !returnsOutputs && Self.deterministic.contains { $0.contains(type) } }
 
     /// Whether it removes padding. Some tokens return arbitrary data for invalid padding.
     fileprivate var isPadded: Bool {
@@ -24,7 +25,7 @@ extension WireMechanism {
 
     /// Another party's public value is part of the input.
     fileprivate var hasPublicValue: Bool {
-        type == CKM.DH_PKCS_DERIVE || type == CKM.ECDH1_DERIVE || type == CKM.ECDH1_COFACTOR_DERIVE
+        [CKM.DH_PKCS_DERIVE, CKM.X9_42_DH_DERIVE, CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE].contains(type)
     }
 }
 
@@ -94,7 +95,9 @@ extension Operation {
         var writer = ByteWriter(capacity: 512)
         for key in keys { writer.write(key) }
         if var mechanism {
-            if case .object = mechanism.parameter { mechanism.parameter = .none }
+            // Keys have other names on each HSM.
+            if mechanism.values?.encoding == .object { mechanism.parameter = .none }
+            if !mechanism.objects.isEmpty { mechanism.values?.keys = [] }
             guard (try? mechanism.encode(into: &writer)) != nil else { return nil }
         }
         func write(_ name: String, _ template: [WireAttribute]) {
@@ -141,7 +144,7 @@ extension OperationReply.Body {
     /// - Parameter ofDESKey: A key value is compared without its parity bits.
     package func digest(ofDESKey: Bool) -> ResultDigest? {
         switch self {
-        case .bytes(let bytes): return ResultDigest(of: bytes)
+        case .bytes(let bytes), .bytesWithOutputs(let bytes, _): return ResultDigest(of: bytes)
         case .derived(let keys): return keys.digest
         case .attributes(let results):
             guard var value = results.first(where: { $0.type == CKA.VALUE })?.value else { return nil }

@@ -1,3 +1,5 @@
+import ClusterModel
+
 // Bounds on everything that crosses between an application and a token host, or that a directory file holds. Both
 // sides are hostile to each other: an application may be compromised, and a token host has a vendor's module in it.
 
@@ -16,9 +18,13 @@ package enum OperationLimits {
     /// The deepest nesting of templates (CKA_WRAP_TEMPLATE inside a template).
     package static let templateDepth = 2
     /// The most bytes of one field of a mechanism's parameter.
-    package static let parameterBytes = 65_536
+    package static let parameterBytes = ParameterLayout.stringBytes
     /// The most entries of the list in a key derivation parameter (SP 800-108).
     package static let parameterParts = 64
+    /// The most numbers, and the most byte strings, in a parameter.
+    package static let parameterValues = 256
+    /// The most key handles in a parameter.
+    package static let parameterKeys = 4
     /// The most bytes of a CKA_ID.
     package static let identifierBytes = 1_024
     /// The most bytes of a user's name.

@@ -47,6 +47,8 @@ package struct OperationReply: Hashable, Sendable {
         case none
         /// Output.
         case bytes([UInt8])
+        /// Output, and the new content of each output field of the parameter, which is empty if it has not changed.
+        case bytesWithOutputs([UInt8], [[UInt8]])
         /// Handles of new objects and the incarnation of the token host that they belong to.
         case handles([UInt64], incarnation: UInt64)
         /// Attributes, in the order of the request.
@@ -112,6 +114,15 @@ package struct OperationReply: Hashable, Sendable {
             guard bytes.count <= OperationLimits.dataBytes else { throw .tooLarge }
             writer.write(UInt8(1))
             writer.write(bytes)
+        case .bytesWithOutputs(let bytes, let outputs):
+            guard bytes.count <= OperationLimits.dataBytes, outputs.count <= OperationLimits.parameterValues
+            else {
+                throw .tooLarge
+            }
+            writer.write(UInt8(8))
+            writer.write(bytes)
+            writer.write(UInt32(outputs.count))
+            for output in outputs { try writer.write(parameterString: output) }
         case .handles(let handles, let incarnation):
             guard handles.count <= OperationLimits.handles else { throw .tooLarge }
             writer.write(UInt8(2))
@@ -191,6 +202,13 @@ package struct OperationReply: Hashable, Sendable {
                 packages.append(try reader.bytes(limit: OperationLimits.packageBytes))
             }
             body = .packaged(handles, incarnation: incarnation, packages: packages)
+        case 8:
+            let bytes = try reader.bytes(limit: OperationLimits.dataBytes)
+            var outputs: [[UInt8]] = []
+            for _ in 0..<(try reader.count(limit: OperationLimits.parameterValues)) {
+                outputs.append(try reader.parameterString())
+            }
+            body = .bytesWithOutputs(bytes, outputs)
         case let tag: throw .unknownTag(UInt64(tag))
         }
         if reader.remaining > 4 {
@@ -208,7 +226,7 @@ package struct OperationReply: Hashable, Sendable {
         switch body {
         case .none, .number: 256
         case .derived(let keys): keys.reduce(64) { $0 + 64 + ($1.value?.count ?? 0) }
-        case .bytes(let bytes): 64 + bytes.count
+        case .bytes(let bytes), .bytesWithOutputs(let bytes, _): 64 + bytes.count
         case .handles(let handles, _): 64 + 8 * handles.count
         case .packaged(_, _, let packages): packages.reduce(64) { $0 + 12 + $1.count }
         case .attributes(let results): results.reduce(64) { $0 + 16 + ($1.value?.count ?? 0) }

@@ -97,14 +97,6 @@ extension Operation {
     }
 }
 
-extension WireMechanism {
-    /// The object that its parameter names.
-    package var objects: [ObjectReference] {
-        guard case .object(let object) = parameter else { return [] }
-        return [object]
-    }
-}
-
 extension ObjectReference? {
     fileprivate var asArray: [ObjectReference] { map { [$0] } ?? [] }
 }

@@ -1,6 +1,7 @@
-// A mechanism with its parameter, without pointers (PKCS#11 v2.40 §3.5 CK_MECHANISM, and the mechanism chapters for
-// the structures). The provider flattens the C structure; the token host builds it anew for its module. Only
-// structures that both sides know can cross: the provider refuses others with CKR_MECHANISM_PARAM_INVALID.
+import ClusterModel
+
+// A mechanism with its parameter, without pointers. The provider collects the values of the C structure's fields, and
+// the token host builds the structure again for its module. Both follow the mechanism's `ParameterLayout`.
 
 /// A mechanism and its parameter.
 package struct WireMechanism: Hashable, Sendable {
@@ -13,160 +14,157 @@ package struct WireMechanism: Hashable, Sendable {
         self.parameter = parameter
     }
 
-    /// CK_RSA_PKCS_OAEP_PARAMS (§2.1.8).
-    package struct OAEP: Hashable, Sendable {
-        /// CKM_ number of the hash.
-        package var hash: UInt64
-        /// CKG_MGF1_ number.
-        package var maskGeneration: UInt64
-        /// The encoding parameter (CKZ_DATA_SPECIFIED).
-        package var source: [UInt8]
-        package init(hash: UInt64, maskGeneration: UInt64, source: [UInt8]) {
-            self.hash = hash
-            self.maskGeneration = maskGeneration
-            self.source = source
-        }
-    }
+    /// The values of a structure and of those that it points to. Each list is in the order of the fields.
+    package struct Values: Hashable, Sendable {
+        package var encoding: ParameterLayout.Encoding
+        /// Numbers, single bytes and the lengths of arrays.
+        package var numbers: [UInt64]
+        package var strings: [[UInt8]]
+        package var keys: [ObjectReference]
+        /// The `digest` of the layout by which they were read. Only the general encoding has it.
+        package var layoutDigest: UInt64 = 0
 
-    /// One entry of CK_SP800_108_KDF_PARAMS's pDataParams (v3.0 §2.42).
-    package struct DerivationPart: Hashable, Sendable {
-        /// CK_PRF_DATA_TYPE.
-        package var type: UInt64
-        /// The bytes of CK_SP800_108_COUNTER_FORMAT, CK_SP800_108_DKM_LENGTH_FORMAT or of the byte array.
-        package var value: [UInt8]
-        package init(type: UInt64, value: [UInt8]) {
-            self.type = type
-            self.value = value
+        package init(
+            _ encoding: ParameterLayout.Encoding, numbers: [UInt64] = [], strings: [[UInt8]] = [],
+            keys: [ObjectReference] = []
+        ) {
+            self.encoding = encoding
+            self.numbers = numbers
+            self.strings = strings
+            self.keys = keys
         }
     }
 
     /// What a mechanism's pParameter points to.
     package enum Parameter: Hashable, Sendable {
-        /// No parameter.
         case none
-        /// Bytes without pointers in them: an initialization vector, or a structure of plain numbers
-        /// (CK_MAC_GENERAL_PARAMS, CK_AES_CTR_PARAMS, CK_RSA_PKCS_PSS_PARAMS) as it lies in memory.
+        /// A byte string, such as an IV, or a structure in the packed encoding.
         case bytes([UInt8])
-        /// CK_RSA_PKCS_OAEP_PARAMS.
-        case oaep(OAEP)
-        /// CK_GCM_PARAMS: the vector, its length in bits, the additional data, the tag's length in bits.
-        case gcm(iv: [UInt8], ivBits: UInt64, additionalData: [UInt8], tagBits: UInt64)
-        /// CK_CCM_PARAMS.
-        case ccm(dataBytes: UInt64, nonce: [UInt8], additionalData: [UInt8], macBytes: UInt64)
-        /// CK_KEY_DERIVATION_STRING_DATA.
-        case stringData([UInt8])
-        /// CK_DES_CBC_ENCRYPT_DATA_PARAMS (8-byte vector) and CK_AES_CBC_ENCRYPT_DATA_PARAMS (16-byte vector).
-        case cbcEncryptData(iv: [UInt8], data: [UInt8])
-        /// CK_ECDH1_DERIVE_PARAMS.
-        case ecdh1(derivation: UInt64, sharedData: [UInt8], publicData: [UInt8])
-        /// CK_OBJECT_HANDLE (CKM_CONCATENATE_BASE_AND_KEY).
-        case object(ObjectReference)
-        /// CK_RSA_AES_KEY_WRAP_PARAMS.
-        case rsaAESKeyWrap(aesKeyBits: UInt64, OAEP)
-        /// CK_SP800_108_KDF_PARAMS without additional derived keys.
-        case counterKDF(prf: UInt64, parts: [DerivationPart])
+        case structure(Values)
     }
+
+    /// The values of the parameter, if it is a structure that is not packed.
+    package var values: Values? {
+        get { if case .structure(let values) = parameter { values } else { nil } }
+        set { parameter = newValue.map { .structure($0) } ?? .none }
+    }
+
+    /// The objects that its parameter names.
+    package var objects: [ObjectReference] { values?.keys ?? [] }
+
+    /// Whether the reply may carry what the HSM has written to the parameter.
+    package var returnsOutputs: Bool { values?.encoding == .general }
 
     func encode(into writer: inout ByteWriter) throws(WireError) {
         writer.write(type)
         switch parameter {
         case .none: writer.write(UInt8(0))
-        case .bytes(let bytes): try Self.write(1, [], [bytes], into: &writer)
-        case .oaep(let oaep):
-            try Self.write(2, [oaep.hash, oaep.maskGeneration], [oaep.source], into: &writer)
-        case .gcm(let iv, let ivBits, let additionalData, let tagBits):
-            try Self.write(3, [ivBits, tagBits], [iv, additionalData], into: &writer)
-        case .ccm(let dataBytes, let nonce, let additionalData, let macBytes):
-            try Self.write(4, [dataBytes, macBytes], [nonce, additionalData], into: &writer)
-        case .stringData(let data): try Self.write(5, [], [data], into: &writer)
-        case .cbcEncryptData(let iv, let data): try Self.write(6, [], [iv, data], into: &writer)
-        case .ecdh1(let derivation, let sharedData, let publicData):
-            try Self.write(7, [derivation], [sharedData, publicData], into: &writer)
-        case .object(let reference):
-            writer.write(UInt8(8))
-            try reference.encode(into: &writer)
-        case .rsaAESKeyWrap(let aesKeyBits, let oaep):
-            try Self.write(9, [aesKeyBits, oaep.hash, oaep.maskGeneration], [oaep.source], into: &writer)
-        case .counterKDF(let prf, let parts):
-            guard parts.count <= OperationLimits.parameterParts else { throw .tooLarge }
-            writer.write(UInt8(10))
-            writer.write(prf)
-            writer.write(UInt32(parts.count))
-            for part in parts {
-                writer.write(part.type)
-                try Self.write(part.value, into: &writer)
-            }
+        case .bytes(let bytes):
+            writer.write(ParameterLayout.Encoding.packed.rawValue)
+            try writer.write(parameterString: bytes)
+        case .structure(let values): try values.encode(into: &writer)
         }
-    }
-
-    private static func write(
-        _ tag: UInt8, _ numbers: [UInt64], _ fields: [[UInt8]], into writer: inout ByteWriter
-    ) throws(WireError) {
-        writer.write(tag)
-        for number in numbers { writer.write(number) }
-        for field in fields { try write(field, into: &writer) }
-    }
-
-    private static func write(_ field: [UInt8], into writer: inout ByteWriter) throws(WireError) {
-        guard field.count <= OperationLimits.parameterBytes else { throw .tooLarge }
-        writer.write(field)
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
         type = try reader.uint64()
-        switch try reader.byte() {
-        case 0: parameter = .none
-        case 1: parameter = .bytes(try Self.field(from: &reader))
-        case 2: parameter = .oaep(try Self.oaep(from: &reader))
-        case 3:
-            let ivBits = try reader.uint64()
-            let tagBits = try reader.uint64()
-            let iv = try Self.field(from: &reader)
-            parameter = .gcm(
-                iv: iv, ivBits: ivBits, additionalData: try Self.field(from: &reader), tagBits: tagBits)
-        case 4:
-            let dataBytes = try reader.uint64()
-            let macBytes = try reader.uint64()
-            let nonce = try Self.field(from: &reader)
-            parameter = .ccm(
-                dataBytes: dataBytes, nonce: nonce, additionalData: try Self.field(from: &reader),
-                macBytes: macBytes)
-        case 5: parameter = .stringData(try Self.field(from: &reader))
-        case 6:
-            let iv = try Self.field(from: &reader)
-            parameter = .cbcEncryptData(iv: iv, data: try Self.field(from: &reader))
-        case 7:
-            let derivation = try reader.uint64()
-            let sharedData = try Self.field(from: &reader)
-            parameter = .ecdh1(
-                derivation: derivation, sharedData: sharedData, publicData: try Self.field(from: &reader))
-        case 8: parameter = .object(try ObjectReference(from: &reader))
-        case 9:
-            let aesKeyBits = try reader.uint64()
-            parameter = .rsaAESKeyWrap(aesKeyBits: aesKeyBits, try Self.oaep(from: &reader))
-        case 10: parameter = try Self.counterKDF(from: &reader)
-        case let tag: throw .unknownTag(UInt64(tag))
+        let tag = try reader.byte()
+        if tag == 0 {
+            parameter = .none
+            return
+        }
+        guard let encoding = ParameterLayout.Encoding(rawValue: tag) else { throw .unknownTag(UInt64(tag)) }
+        parameter =
+            encoding == .packed
+            ? .bytes(try reader.parameterString()) : .structure(try Values(encoding, from: &reader))
+    }
+}
+
+extension ParameterLayout.Encoding {
+    /// How many numbers, strings and keys it has; nil if the message says so.
+    fileprivate var counts: (numbers: Int, strings: Int, keys: Int)? {
+        switch self {
+        case .oaep: (2, 1, 0)
+        case .gcm, .ccm: (2, 2, 0)
+        case .stringData: (0, 1, 0)
+        case .cbcData: (0, 2, 0)
+        case .ecdh: (1, 2, 0)
+        case .object: (0, 0, 1)
+        case .rsaAESKeyWrap: (3, 1, 0)
+        case .packed, .counterKDF, .general: nil
         }
     }
+}
 
-    private static func field(from reader: inout ByteReader) throws(WireError) -> [UInt8] {
-        try reader.bytes(limit: OperationLimits.parameterBytes)
-    }
-
-    private static func oaep(from reader: inout ByteReader) throws(WireError) -> OAEP {
-        let hash = try reader.uint64()
-        let maskGeneration = try reader.uint64()
-        return OAEP(hash: hash, maskGeneration: maskGeneration, source: try field(from: &reader))
-    }
-
-    private static func counterKDF(from reader: inout ByteReader) throws(WireError) -> Parameter {
-        let prf = try reader.uint64()
-        let count = try reader.count(limit: OperationLimits.parameterParts, elementBytes: 12)
-        var parts: [DerivationPart] = []
-        for _ in 0..<count {
-            let type = try reader.uint64()
-            parts.append(DerivationPart(type: type, value: try field(from: &reader)))
+extension WireMechanism.Values {
+    fileprivate func encode(into writer: inout ByteWriter) throws(WireError) {
+        writer.write(encoding.rawValue)
+        switch encoding {
+        case .counterKDF:
+            // The PRF and the number of parts, then the type and the value of each.
+            guard strings.count <= OperationLimits.parameterParts else { throw .tooLarge }
+            guard numbers.count == strings.count + 2 else { throw .wrongFormat }
+            writer.write(numbers[0])
+            writer.write(UInt32(strings.count))
+            for (type, value) in zip(numbers.dropFirst(2), strings) {
+                writer.write(type)
+                try writer.write(parameterString: value)
+            }
+            return
+        case .general:
+            guard max(numbers.count, strings.count) <= OperationLimits.parameterValues,
+                keys.count <= OperationLimits.parameterKeys
+            else { throw .tooLarge }
+            writer.write(layoutDigest)
+            for count in [numbers.count, strings.count, keys.count] { writer.write(UInt32(count)) }
+        default:
+            guard let counts = encoding.counts, counts == (numbers.count, strings.count, keys.count) else {
+                throw .wrongFormat
+            }
         }
-        return .counterKDF(prf: prf, parts: parts)
+        for number in numbers { writer.write(number) }
+        for string in strings { try writer.write(parameterString: string) }
+        for key in keys { try key.encode(into: &writer) }
+    }
+
+    fileprivate init(_ encoding: ParameterLayout.Encoding, from reader: inout ByteReader) throws(WireError) {
+        self.init(encoding)
+        if encoding == .counterKDF {
+            numbers = [try reader.uint64()]
+            let count = try reader.count(limit: OperationLimits.parameterParts, elementBytes: 12)
+            numbers.append(UInt64(count))
+            for _ in 0..<count {
+                numbers.append(try reader.uint64())
+                strings.append(try reader.parameterString())
+            }
+            return
+        }
+        let counts: (numbers: Int, strings: Int, keys: Int)
+        if let fixed = encoding.counts {
+            counts = fixed
+        } else {
+            layoutDigest = try reader.uint64()
+            counts = (
+                try reader.count(limit: OperationLimits.parameterValues),
+                try reader.count(limit: OperationLimits.parameterValues),
+                try reader.count(limit: OperationLimits.parameterKeys)
+            )
+        }
+        for _ in 0..<counts.numbers { numbers.append(try reader.uint64()) }
+        for _ in 0..<counts.strings { strings.append(try reader.parameterString()) }
+        for _ in 0..<counts.keys { keys.append(try ObjectReference(from: &reader)) }
+    }
+}
+
+extension ByteWriter {
+    mutating func write(parameterString string: [UInt8]) throws(WireError) {
+        guard string.count <= OperationLimits.parameterBytes else { throw .tooLarge }
+        write(string)
+    }
+}
+
+extension ByteReader {
+    mutating func parameterString() throws(WireError) -> [UInt8] {
+        try bytes(limit: OperationLimits.parameterBytes)
     }
 }

@@ -53,6 +53,8 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     package var memoryLimitMebibytes: UInt64
     /// Who may use keys; nil when applications need not log in.
     package var users: [ApplicationUser]?
+    /// Whose definitions of vendor mechanisms apply. Nil in files of earlier versions.
+    package var vendor: String?
     /// Whose table of failures applies (`Failover.FailureTable`); nil for the standard one.
     package var failureVendor: String?
     /// Lines of overrides of that table; nil for none.

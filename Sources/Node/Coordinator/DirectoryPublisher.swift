@@ -222,9 +222,16 @@ extension DirectoryPublisher {
         let otherPadding = node.catalog.endpointsWithOtherKeyWrapPadding(among: names) {
             node.mechanisms(of: $0)
         }
+        let offered = MechanismOffers(
+            endpoints: endpoints.map { endpoint in
+                MechanismOffers.Endpoint(
+                    vendor: endpoint.settings.flatMap { VendorTemplate.ofModule($0.module)?.name },
+                    mechanisms: node.mechanisms(of: endpoint.name))
+            }, declared: [])
         func listed(by name: EndpointName) -> [MechanismDescription]? {
-            guard var listed = node.mechanisms(of: name) else { return nil }
-            listed.removeAll { StatefulSignatures.mechanisms.contains($0.type) }
+            guard var listed = names.firstIndex(of: name).flatMap({ offered.mechanisms[$0] }) else {
+                return nil
+            }
             if otherPadding.contains(name) { listed.removeAll { $0.type == CKM.AES_KEY_WRAP_PAD } }
             // NSS has passed the trial of this derivation without listing it, and can check the results of others.
             let derivation = CKM.AES_ECB_ENCRYPT_DATA
@@ -263,6 +270,7 @@ extension DirectoryPublisher {
                 endpoints.map { listed(by: $0.name) ?? (inService.contains($0.name) ? nil : []) }),
             keys: [])
         directory.resultChecks = configuration.resultChecks
+        directory.vendorMechanisms = offered.definitions
         return directory
     }
 
@@ -303,14 +311,15 @@ extension DirectoryPublisher {
 
     /// Who has which mechanism; empty where all have the same.
     /// - Parameter tokens: By the endpoints' positions: nil for a token that this node does not see, which may have
-    ///   any.
+    ///   any standard mechanism.
     static func offers(_ tokens: [[MechanismDescription]?]) -> [Directory.Offer] {
         var offers: [UInt64: Directory.Offer] = [:]
         for case let token? in tokens {
             for mechanism in token {
                 guard var known = offers[mechanism.type]?.mechanism else {
                     let having = tokens.indices.filter { index in
-                        tokens[index].map { $0.contains { $0.type == mechanism.type } } ?? true
+                        tokens[index].map { $0.contains { $0.type == mechanism.type } }
+                            ?? !VendorMechanism.numbers.contains(mechanism.type)
                     }
                     offers[mechanism.type] = .init(mechanism: mechanism, endpoints: having.map { UInt32($0) })
                     continue

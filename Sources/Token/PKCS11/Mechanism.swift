@@ -136,7 +136,8 @@ package struct Mechanism: Hashable, Sendable {
                 return withUnsafeMutableBytes(of: &string) { withMechanism($0, body) }
             }
         case .structure(let fields):
-            return withExtendedLifetime(memory) { withMechanism(memory.place(fields), body) }
+            defer { memory.noteReturn() }
+            return withMechanism(memory.place(fields), body)
         }
     }
 

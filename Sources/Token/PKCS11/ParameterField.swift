@@ -5,6 +5,7 @@
 
 internal import CP11Kit
 import Glibc
+import Synchronization
 
 /// One field of a mechanism's parameter.
 package enum ParameterField: Hashable, Sendable {
@@ -16,6 +17,8 @@ package enum ParameterField: Hashable, Sendable {
     case inline([UInt8])
     /// A pointer to bytes; null for none.
     case pointer([UInt8])
+    /// A pointer to bytes that the module may overwrite in C_Encrypt or C_WrapKey.
+    case output([UInt8], ParameterOutput)
     /// A pointer to another structure, or to an array of them laid out one after the other; null for no
     /// field.
     indirect case structure([ParameterField])
@@ -24,9 +27,22 @@ package enum ParameterField: Hashable, Sendable {
         switch self {
         case .object(let object): [object]
         case .structure(let fields): fields.flatMap(\.objects)
-        case .number, .inline, .pointer: []
+        case .number, .inline, .pointer, .output: []
         }
     }
+}
+
+/// Receives what the module has written to a field.
+package final class ParameterOutput: Hashable, Sendable {
+    fileprivate let written = Mutex<[UInt8]>([])
+
+    package init() {}
+
+    /// Empty if the module has left the field unchanged.
+    package var bytes: [UInt8] { written.withLock { $0 } }
+
+    package static func == (left: ParameterOutput, right: ParameterOutput) -> Bool { left === right }
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }
 
 /// What a parameter's pointers point to.
@@ -34,7 +50,8 @@ package enum ParameterField: Hashable, Sendable {
 /// Safe to send: only the session that lends it to the module reaches it, and a session has one owner.
 final class ParameterMemory: @unchecked Sendable {
     private var blocks: [UnsafeMutableRawBufferPointer] = []
-    private var lent: [(block: UnsafeMutableRawBufferPointer, bytes: [UInt8])] = []
+    private var lent: [(block: UnsafeMutableRawBufferPointer, bytes: [UInt8], output: ParameterOutput?)] = []
+    private var changedInFirstCall: Bool?
 
     deinit {
         for block in blocks {
@@ -57,23 +74,34 @@ final class ParameterMemory: @unchecked Sendable {
                     words.append(word)
                 }
             case .pointer(let bytes): words.append(address(of: bytes.isEmpty ? nil : lend(bytes)))
+            case .output(let bytes, let output):
+                words.append(address(of: bytes.isEmpty ? nil : lend(bytes, for: output)))
             case .structure(let nested): words.append(address(of: nested.isEmpty ? nil : place(nested)))
             }
         }
         return words.withUnsafeBytes { copy($0) }
     }
 
-    /// Throws CKR_MECHANISM_PARAM_INVALID when the module has written an initialization vector of its own: there is no
-    /// way for it to the application, and without it nobody decrypts.
+    /// The call that has received the mechanism has returned.
+    func noteReturn() {
+        changedInFirstCall = changedInFirstCall ?? lent.contains { !$0.bytes.elementsEqual($0.block) }
+    }
+
+    /// Hands the module's changes to their outputs. Throws CKR_MECHANISM_PARAM_INVALID for a change that the
+    /// application would not receive in time: without an IV that the module has chosen, nobody can decrypt.
     func expectUnchanged(after function: Function) throws(PKCS11Error) {
-        guard lent.allSatisfy({ $0.bytes.elementsEqual($0.block) }) else {
-            throw PKCS11Error(function, .mechanismParameterInvalid)
+        // The application has left C_EncryptInit long before, and may have copied the IV then.
+        let isInTime = function == .wrapKey || function == .encrypt && changedInFirstCall != true
+        for (block, bytes, output) in lent where !bytes.elementsEqual(block) {
+            guard let output, isInTime else { throw PKCS11Error(function, .mechanismParameterInvalid) }
+            let written = Array(block)
+            output.written.withLock { $0 = written }
         }
     }
 
-    private func lend(_ bytes: [UInt8]) -> UnsafeMutableRawBufferPointer {
+    private func lend(_ bytes: [UInt8], for output: ParameterOutput? = nil) -> UnsafeMutableRawBufferPointer {
         let block = bytes.withUnsafeBytes { copy($0) }
-        lent.append((block, bytes))
+        lent.append((block, bytes, output))
         return block
     }
 

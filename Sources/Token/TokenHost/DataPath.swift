@@ -18,6 +18,7 @@ final class DataPath: Sendable {
     private let users: [ApplicationUser]
     private let desk: ObjectDesk
     private let endpoint: EndpointName
+    private let vendor: String?
     private let policy: KeyPolicyFile?
     let gate: ServiceGate
     private let isLoggedIn = Atomic(false)
@@ -34,6 +35,7 @@ final class DataPath: Sendable {
         threads = configuration.sessionThreads
         users = configuration.users ?? []
         endpoint = configuration.endpoint
+        vendor = configuration.vendor
         policy = configuration.keyPolicyPath.map { KeyPolicyFile(path: $0) }
         gate = ServiceGate(policy: policy, awaitsTerms: configuration.awaitsTerms == true)
         self.custodian = custodian
@@ -46,7 +48,7 @@ final class DataPath: Sendable {
         let service = DataService(
             custodian: custodian, incarnation: incarnation,
             login: DataLogin(users: UserDirectory(configured: users, policy: policy)), desk: desk,
-            nodes: nodes, endpoint: endpoint, policy: policy, gate: gate)
+            nodes: nodes, endpoint: endpoint, vendor: vendor, policy: policy, gate: gate)
         self.service.change { $0 = service }
         do throws(RingServerError) {
             let server = try RingServer(
@@ -122,6 +124,8 @@ final class DataService: RingService {
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName
+    /// Whose definitions of vendor mechanisms apply.
+    let vendor: String?
     /// Nil if an older node started this token host.
     let policy: KeyPolicyFile?
     private let gate: ServiceGate
@@ -140,10 +144,12 @@ final class DataService: RingService {
 
     init(
         custodian: Custodian, incarnation: UInt64, login: DataLogin, desk: ObjectDesk,
-        nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, policy: KeyPolicyFile?, gate: ServiceGate
+        nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, vendor: String?, policy: KeyPolicyFile?,
+        gate: ServiceGate
     ) {
         self.gate = gate
         self.endpoint = endpoint
+        self.vendor = vendor
         receipts = ResultReceipts(endpoint: endpoint)
         self.policy = policy
         self.nodes = nodes

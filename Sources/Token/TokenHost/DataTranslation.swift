@@ -2,74 +2,10 @@ import ClusterModel
 import OperationWire
 import PKCS11
 
-// From the wire's values to the wrapper's. Structures are built in the order of fields that Cryptoki gives
-// them (v2.40, mechanism chapters).
+// From the wire's templates to the wrapper's.
 
 enum DataTranslation {
-    private static let dataSpecified: UInt = 1
     private static let token = AttributeKey<Bool>.token
-
-    /// The mechanism; `find` names the object of a parameter that holds one.
-    static func mechanism(
-        _ wire: WireMechanism, find: (ObjectReference) throws(DataRefusal) -> ObjectHandle
-    ) throws(DataRefusal) -> Mechanism {
-        guard wire.hasExpectedLayout else { throw .parameter }
-        let type = MechanismType(rawValue: UInt(wire.type))
-        func structure(_ fields: [ParameterField]) -> Mechanism { Mechanism(type, structure: fields) }
-        func bytes(_ bytes: [UInt8]) -> [ParameterField] { [.pointer(bytes), .number(UInt(bytes.count))] }
-        func oaep(_ oaep: WireMechanism.OAEP) -> [ParameterField] {
-            [.number(UInt(oaep.hash)), .number(UInt(oaep.maskGeneration)), .number(dataSpecified)]
-                + bytes(oaep.source)
-        }
-        switch wire.parameter {
-        case .none: return Mechanism(type)
-        case .bytes(let parameter):
-            guard case .structure(let layout)? = ParameterLayout(wire.type) else {
-                return Mechanism(type, parameter: parameter)
-            }
-            return structure(fields(of: layout, in: parameter))
-        case .oaep(let parameter): return structure(oaep(parameter))
-        case .gcm(let iv, let ivBits, let additionalData, let tagBits):
-            return structure(
-                bytes(iv) + [.number(UInt(ivBits))] + bytes(additionalData) + [.number(UInt(tagBits))])
-        case .ccm(let dataBytes, let nonce, let additionalData, let macBytes):
-            return structure(
-                [.number(UInt(dataBytes))] + bytes(nonce) + bytes(additionalData) + [.number(UInt(macBytes))])
-        case .stringData(let data): return structure(bytes(data))
-        case .cbcEncryptData(let iv, let data):
-            return structure([.inline(iv)] + bytes(data))
-        case .ecdh1(let derivation, let sharedData, let publicData):
-            return structure([
-                .number(UInt(derivation)), .number(UInt(sharedData.count)), .pointer(sharedData),
-                .number(UInt(publicData.count)), .pointer(publicData),
-            ])
-        case .object(let reference): return structure([.object(try find(reference))])
-        case .rsaAESKeyWrap(let bits, let parameter):
-            return structure([.number(UInt(bits)), .structure(oaep(parameter))])
-        case .counterKDF(let prf, let parts):
-            let list = parts.flatMap { [ParameterField.number(UInt($0.type))] + bytes($0.value) }
-            return structure([
-                .number(UInt(prf)), .number(UInt(parts.count)), .structure(list), .number(0), .structure([]),
-            ])
-        }
-    }
-
-    /// `bytes` is the transmitted form of the structure, and has one of its valid lengths.
-    private static func fields(of structure: ParameterStructure, in bytes: [UInt8]) -> [ParameterField] {
-        let string = Array(bytes.dropFirst(structure.scalarBytes))
-        var rest = bytes[...]
-        return structure.fields.map { field in
-            let scalar = rest.prefix(field.scalarBytes)
-            rest = rest.dropFirst(scalar.count)
-            return switch field {
-            case .flag: .number(UInt(scalar[scalar.startIndex]))
-            case .number: .number(scalar.withUnsafeBytes { $0.loadUnaligned(as: UInt.self) })
-            case .inline: .inline(Array(scalar))
-            case .pointer: .pointer(string)
-            case .length: .number(UInt(string.count))
-            }
-        }
-    }
 
     /// A template of a session object, which says whether that is private, since tokens complete it in different ways.
     /// - Parameter objectClass: The CKO_ number where the template need not name it.

@@ -302,20 +302,6 @@ final class DataWorker: RingWorker {
         return tokenOperator
     }
 
-    func mechanism(_ wire: WireMechanism, _ client: DataClient) throws -> Mechanism {
-        var failure: (any Error)?
-        let mechanism = try DataTranslation.mechanism(wire) { reference throws(DataRefusal) in
-            do {
-                return try find(reference, client)
-            } catch {
-                failure = error
-                throw DataRefusal.keyHandle
-            }
-        }
-        if let failure { throw failure }
-        return mechanism
-    }
-
     // MARK: - Operations
 
     private func perform(
@@ -339,7 +325,8 @@ final class DataWorker: RingWorker {
     ) throws -> OperationReply.Body {
         switch request.operation {
         case .data(let function, let key, let wire, let input, let signature):
-            let mechanism = try mechanism(wire, client)
+            let built = try build(wire, client)
+            let mechanism = built.mechanism
             let handle = try key.map { try find($0, client) }
             let output: [UInt8]?
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = key, let handle {
@@ -349,16 +336,16 @@ final class DataWorker: RingWorker {
             }
             guard let output else { return .none }
             guard output.count <= Int(request.outputLimit) else { throw DataRefusal(.bufferTooSmall) }
-            return .bytes(output)
+            return built.reply(output)
         case .randomBytes(let count): return .bytes(try ownSession().session.randomBytes(Int(count)))
         case .wrap(let wrappingKey, let wire, let key):
-            let mechanism = try mechanism(wire, client)
+            let built = try build(wire, client)
             let (wrapping, wrapped) = (try find(wrappingKey, client), try find(key, client))
-            let exported = try ownSession().session.wrapKey(wrapped, under: wrapping, using: mechanism)
+            let exported = try ownSession().session.wrapKey(wrapped, under: wrapping, using: built.mechanism)
             if case .clusterKey(_, let identifier) = key {
                 service.activity.note(identifier, by: client.caller(among: service.nodes), deniedUse: nil)
             }
-            return .bytes(exported)
+            return built.reply(exported)
         case .getAttributes(let reference, let types):
             if types == [CKA.VALUE_LEN], let carrier = carrier(reference, client) {
                 return .attributes(try attributes(carrier, types))

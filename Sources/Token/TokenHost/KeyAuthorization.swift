@@ -65,9 +65,7 @@ extension DataWorker {
         let isNode = client.isNode(among: service.nodes)
         if service.login.isRequired, !isNode { client.checkLogin(in: service.login.users) }
         let operation = request.operation
-        if let type = operation.mechanism?.type, StatefulSignatures.mechanisms.contains(type) {
-            throw DataRefusal(.mechanismInvalid)
-        }
+        try checkMechanism(of: operation)
         let authorization = Authorization(
             operation: operation, isPrivate: client.isAboutPrivateThings(operation),
             keys: operation.keyRoles.map { reference, role in

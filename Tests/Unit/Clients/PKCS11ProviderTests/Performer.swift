@@ -313,7 +313,8 @@ final class Performer {
         switch mechanism.parameter {
         case .none: return lend(UnsafeMutableRawBufferPointer(start: nil, count: 0))
         case .bytes(var bytes): return bytes.withUnsafeMutableBytes(lend)
-        case .stringData(var data):
+        case .structure(let values) where values.encoding == .stringData:
+            var data = values.strings[0]
             return data.withUnsafeMutableBufferPointer { data in
                 var string = CK_KEY_DERIVATION_STRING_DATA(
                     pData: data.baseAddress, ulLen: CK_ULONG(data.count))

@@ -19,20 +19,22 @@ private let given = {
 }()
 private let key = ObjectReference.clusterKey(objectClass: 4, identifier: Array(0..<26))
 private let made = ObjectReference.hostObject(handle: 7, incarnation: .max)
-private let oaep = WireMechanism.OAEP(hash: 0x250, maskGeneration: 2, source: [1, 2])
 private let template = [
     WireAttribute(0x161, bytes: [16, 0, 0, 0, 0, 0, 0, 0]),
     WireAttribute(0x4000_0211, .template([WireAttribute(0x10C, bytes: [1])])),
 ]
 
-private let parameters: [WireMechanism.Parameter] = [
-    .none, .bytes(Array(0..<16)), .oaep(oaep),
-    .gcm(iv: [1], ivBits: 8, additionalData: [2, 3], tagBits: 128),
-    .ccm(dataBytes: 9, nonce: [4], additionalData: [], macBytes: 8), .stringData([5, 6]),
-    .cbcEncryptData(iv: [7], data: [8, 9]), .ecdh1(derivation: 1, sharedData: [], publicData: [4, 4]),
-    .object(made), .rsaAESKeyWrap(aesKeyBits: 256, oaep),
-    .counterKDF(prf: 0x108A, parts: [.init(type: 1, value: [0, 8]), .init(type: 3, value: [])]),
+private let structures: [WireMechanism.Values] = [
+    .init(.oaep, numbers: [0x250, 2], strings: [[1, 2]]),
+    .init(.gcm, numbers: [8, 128], strings: [[1], [2, 3]]),
+    .init(.ccm, numbers: [9, 8], strings: [[4], []]), .init(.stringData, strings: [[5, 6]]),
+    .init(.cbcData, strings: [[7], [8, 9]]), .init(.ecdh, numbers: [1], strings: [[], [4, 4]]),
+    .init(.object, keys: [made]), .init(.rsaAESKeyWrap, numbers: [256, 0x250, 2], strings: [[1, 2]]),
+    .init(.counterKDF, numbers: [0x108A, 2, 1, 3], strings: [[0, 8], []]),
+    .init(.general, numbers: [1, 2], strings: [[3]], keys: [made, key]),
 ]
+private let parameters: [WireMechanism.Parameter] =
+    [.none, .bytes(Array(0..<16))] + structures.map { .structure($0) }
 
 private let cards = [
     DiversificationRequest(method: .an10922, input: [4, 0x78]),
@@ -43,7 +45,7 @@ private let operations: [Operation] =
     DataFunction.allCases.map {
         .data($0, key: key, WireMechanism(0x108A), input: [1, 2, 3], signature: [4])
     } + parameters.map { .derive(base: key, WireMechanism(0x1104, $0), template: template) } + [
-        .deriveValue(base: made, WireMechanism(0x1104, .stringData([5])), template: template),
+        .deriveValue(base: made, WireMechanism(0x1104, .structure(structures[3])), template: template),
         .data(.digest, key: nil, WireMechanism(0x250), input: [], signature: []),
         .streamBegin(3, .encrypt, key: key, WireMechanism(0x1082, .bytes([0]))), .streamUpdate(3, [1]),
         .streamUpdateKey(3, made), .streamEnd(3, signature: [9]), .streamAbandon(3),

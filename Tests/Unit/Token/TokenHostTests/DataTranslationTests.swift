@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 import PKCS11
 import Testing
@@ -8,15 +9,19 @@ import Testing
 
 @Suite struct DataTranslationTests {
     private func expect(_ type: UInt64, _ bytes: [UInt8], becomes fields: [ParameterField]) throws {
-        let mechanism = try DataTranslation.mechanism(WireMechanism(type, .bytes(bytes))) {
-            _ throws(DataRefusal) in throw .keyHandle
-        }
+        let mechanism = try BuiltMechanism(
+            WireMechanism(type, .bytes(bytes)), MechanismTable.row(type)?.layout
+        ) {
+            _ in throw DataRefusal.keyHandle
+        }.mechanism
         #expect(mechanism == Mechanism(MechanismType(rawValue: UInt(type)), structure: fields))
     }
 
     @Test func edDSAParametersGetTheirLengthAndPointer() throws {
-        try expect(0x1057, [1, 7, 8, 9], becomes: [.number(1), .number(3), .pointer([7, 8, 9])])
-        try expect(0x1057, [0], becomes: [.number(0), .number(0), .pointer([])])
+        try expect(
+            0x1057, [1, 7, 8, 9],
+            becomes: [.inline([1, 0, 0, 0, 0, 0, 0, 0]), .number(3), .pointer([7, 8, 9])])
+        try expect(0x1057, [0], becomes: [.inline([0, 0, 0, 0, 0, 0, 0, 0]), .number(0), .pointer([])])
     }
 
     @Test func scalarsKeepTheirOrder() throws {

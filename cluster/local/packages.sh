@@ -52,6 +52,7 @@ python3-yaml|=|edits the configuration of test clusters
 gcc|cc|compiles the PKCS#11 module that injects faults
 opencryptoki|pkcsslotd|tokens that encrypt instead of deriving
 libnss3|=|NSS tokens, which support more mechanisms than they list
+libnss3-dev|=|the constants of PKCS#11 v3.0
 swtpm|swtpm|a TPM, whose keys never leave it
 libtpm2-pkcs11-1|=|the PKCS#11 module for the TPM
 libtss2-tcti-swtpm0|=|connects the PKCS#11 module to the software TPM

@@ -19,6 +19,27 @@ extension Library {
         _ template: [WireAttribute], _ session: Session, in view: DirectoryView,
         copyOf original: KeySource? = nil, isCarrierUsable: Bool = true, _ recipe: ([WireAttribute]) -> Recipe
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
+        func attempt(adding more: [WireAttribute]) throws(Refusal) -> CK_OBJECT_HANDLE {
+            try store(template, session, in: view, copyOf: original, isCarrierUsable: isCarrierUsable) {
+                recipe($0 + more)
+            }
+        }
+        let length = template.filter { $0.type == CKA.VALUE_LEN }
+        guard case .unwrap = recipe([]), !length.isEmpty else { return try attempt(adding: []) }
+        // Formats without padding and some HSMs need the length to unwrap. Other HSMs reject it.
+        do throws(Refusal) {
+            return try attempt(adding: length)
+        } catch {
+            let rejections = [CKR_ATTRIBUTE_READ_ONLY, CKR_ATTRIBUTE_TYPE_INVALID, CKR_TEMPLATE_INCONSISTENT]
+            guard rejections.contains(error.code) else { throw error }
+            return try attempt(adding: [])
+        }
+    }
+
+    private func store(
+        _ template: [WireAttribute], _ session: Session, in view: DirectoryView, copyOf original: KeySource?,
+        isCarrierUsable: Bool, _ recipe: ([WireAttribute]) -> Recipe
+    ) throws(Refusal) -> CK_OBJECT_HANDLE {
         try mayChangeToken(session, in: view)
         var key = try Self.key(template)
         let own = try openSession(readWrite: true)

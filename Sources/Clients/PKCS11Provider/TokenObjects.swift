@@ -328,6 +328,10 @@ extension Library {
 
     // MARK: Public keys
 
+    /// Attributes of PKCS#11 v2.40, which older tokens reject. The application has no handle to copy or destroy the
+    /// session object with.
+    private static let irrelevantToUse = [CKA.COPYABLE, CKA.DESTROYABLE, UInt64(CKA_PUBLIC_KEY_INFO)]
+
     /// The source to work with: a public key of the cluster stands on no token, and is made a session object there.
     func usable(_ source: KeySource, in view: DirectoryView) -> KeySource {
         guard case .token(let number) = source, let key = view.key(number: number),
@@ -336,8 +340,8 @@ extension Library {
         return .session(
             publicKeys.withLock { known in
                 if let object = known[number] { return object }
-                let object = SessionObject(
-                    handle: 0, owner: 0, recipe: .create(template: key.sessionTemplate))
+                let template = key.sessionTemplate.filter { !Self.irrelevantToUse.contains($0.type) }
+                let object = SessionObject(handle: 0, owner: 0, recipe: .create(template: template))
                 known[number] = object
                 return object
             })
@@ -353,9 +357,9 @@ extension Directory.Key {
             [CKA_CLASS, CKA_CERTIFICATE_TYPE, CKA_KEY_TYPE, CKA_LABEL, CKA_ID].map { UInt64($0) }
             + attributes.map { $0.type }.filter { !Self.notGiven.contains($0) } + uses.map { UInt64($0) }
         return Set(types).sorted().compactMap { type in
-            // Data objects have no CKA_ID, and tokens older than PKCS#11 v2.40 have no CKA_COPYABLE.
+            // Data objects have no CKA_ID, and tokens older than PKCS#11 v2.40 have neither of the other two.
             if type == CKA.ID, objectClass == CKO.DATA { return nil }
-            if type == CKA.COPYABLE, case .value([1]) = answer(type) { return nil }
+            if type == CKA.COPYABLE || type == CKA.DESTROYABLE, case .value([1]) = answer(type) { return nil }
             guard case .value(let value) = answer(type) else { return nil }
             return WireAttribute(type, bytes: value)
         } + [

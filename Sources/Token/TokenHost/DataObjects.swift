@@ -152,7 +152,7 @@ extension DataWorker {
         case .unwrap(let unwrappingKey, let wire, let wrapped, let wireTemplate):
             let (mechanism, key) = (try mechanism(wire, client), try find(unwrappingKey, client))
             let template = try DataTranslation.sessionObject(wireTemplate)
-            return { [try $0.session.unwrapKey(wrapped, with: key, using: mechanism, template: template)] }
+            return { [try $0.unwrapKey(wrapped, with: key, using: mechanism, template: template)] }
         case .generateKey(let wire, let wireTemplate):
             let mechanism = try mechanism(wire, client)
             let template = try DataTranslation.sessionObject(wireTemplate, CKO.SECRET_KEY)
@@ -179,6 +179,28 @@ extension DataWorker {
             let template = try DataTranslation.sessionObject(copy: wireTemplate)
             return { [try $0.session.copyObject(object, changing: template)] }
         default: throw DataRefusal(.functionNotSupported)
+        }
+    }
+}
+
+extension DataSession {
+    /// opencryptoki unwraps keys as extractable, but rejects a template that says so. The provider needs such a key
+    /// whenever the application unwraps a token key.
+    fileprivate func unwrapKey(
+        _ wrapped: [UInt8], with key: ObjectHandle, using mechanism: Mechanism, template: Template
+    ) throws -> ObjectHandle {
+        do throws(PKCS11Error) {
+            return try session.unwrapKey(wrapped, with: key, using: mechanism, template: template)
+        } catch {
+            guard error.returnValue == .attributeReadOnly, template[.extractable] == true else { throw error }
+            var implicit = template
+            implicit[.extractable] = nil
+            let made = try session.unwrapKey(wrapped, with: key, using: mechanism, template: implicit)
+            guard (try? session.attribute(.extractable, of: made)) == true else {
+                try session.destroyObject(made)
+                throw error
+            }
+            return made
         }
     }
 }

@@ -82,11 +82,16 @@ extension Library {
             guard let length else { throw self.end(function, &state, .arguments) }
             if operation.pending?.call != .whole || operation.pending?.input.elementsEqual(data) != true {
                 operation.pending = nil
-                let result: [UInt8]
+                var pending = PendingOutput(call: .whole, input: Array(data), output: [])
                 do throws(Refusal) {
-                    result = try self.compute(&operation, data, signature: [], &state, session)
+                    if function == .encrypt, Self.fitsOneMessage(data) {
+                        let result = try self.encrypt(operation, pending.input, &state, session)
+                        (pending.output, pending.parameterOutputs) = (result.bytes, result.outputs)
+                    } else {
+                        pending.output = try self.compute(&operation, data, signature: [], &state, session)
+                    }
                 } catch { throw self.end(function, &state, error) }
-                operation.pending = PendingOutput(call: .whole, input: Array(data), output: result)
+                operation.pending = pending
             }
             try self.deliver(&operation, &state, into: output, length: length, ends: true)
         }
@@ -113,8 +118,7 @@ extension Library {
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
         let function = operation.function
-        // An encryption adds a block or a tag.
-        guard data.count > OperationLimits.dataBytes - Self.blockBytes else {
+        if Self.fitsOneMessage(data) {
             let input = Array(data)
             return try oneMessage(operation, input, signature: signature, &state, session)
         }
@@ -127,6 +131,22 @@ extension Library {
             } catch { guard error == .device else { throw error } }
         }
         throw .device
+    }
+
+    /// An encryption adds a block or a tag.
+    private static func fitsOneMessage(_ data: UnsafeBufferPointer<UInt8>) -> Bool {
+        data.count <= OperationLimits.dataBytes - blockBytes
+    }
+
+    private func encrypt(
+        _ operation: ActiveOperation, _ input: [UInt8], _ state: inout SessionState, _ session: Session
+    ) throws(Refusal) -> Ciphertext {
+        let view = try view(&state)
+        return try operation.mechanism.ciphertext(in: view) { mechanism throws(Refusal) in
+            var operation = operation
+            operation.mechanism = mechanism
+            return try send(operation, input, signature: [], session, in: view)
+        }
     }
 
     private func inPieces(
@@ -171,9 +191,21 @@ extension Library {
         _ operation: ActiveOperation, _ input: [UInt8], signature: [UInt8], preferring hsm: String? = nil,
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        let view = try view(&state)
+        switch try send(
+            operation, input, signature: signature, preferring: hsm, session, in: try view(&state))
+        {
+        case .bytes(let bytes): return bytes
+        case .none where operation.function == .verify: return []
+        default: throw .device
+        }
+    }
+
+    private func send(
+        _ operation: ActiveOperation, _ input: [UInt8], signature: [UInt8], preferring hsm: String? = nil,
+        _ session: Session, in view: DirectoryView
+    ) throws(Refusal) -> OperationReply.Body {
         let hasKey = operation.key != nil
-        let done = try perform(
+        return try perform(
             session: session.handle, in: view, sources: operation.sources, using: operation.mechanism,
             preferring: hsm.map { view.routes(toHSMs: [$0]) }
         ) { references in
@@ -181,12 +213,7 @@ extension Library {
                 operation.function, key: hasKey ? references[0] : nil,
                 operation.mechanism.wire(references.dropFirst(hasKey ? 1 : 0)), input: input,
                 signature: signature)
-        }
-        switch done.reply.body {
-        case .bytes(let bytes): return bytes
-        case .none where operation.function == .verify: return []
-        default: throw .device
-        }
+        }.reply.body
     }
 
     // MARK: Multi-part
@@ -302,7 +329,7 @@ extension Library {
             guard let length else { throw self.end(function, &state, .arguments, session) }
             if operation.pending == nil, output == nil {
                 // Only a bound: what the piece gives is known when it has been done, which a query must not do.
-                length.pointee = CK_ULONG(data.count + Self.blockBytes)
+                length.pointee = CK_ULONG(clamping: operation.heldBackBytes + data.count + Self.blockBytes)
                 return
             }
             operation.isMultipart = true
@@ -314,6 +341,7 @@ extension Library {
             } else {
                 do throws(Refusal) {
                     let result = try self.takeAll(&operation, data, &state, session)
+                    operation.heldBackBytes = max(0, operation.heldBackBytes + data.count - result.count)
                     operation.pending = PendingOutput(call: .update, input: Array(data), output: result)
                 } catch {
                     state.operations[function] = operation
@@ -338,6 +366,7 @@ extension Library {
         state.operations[function] = operation
         try handOut(operation.pending?.output ?? [], into: output, length: length)
         guard output != nil else { return }
+        operation.mechanism.deliver(operation.pending?.parameterOutputs ?? [])
         if operation.function == .decrypt { operation.pending?.output.wipe() }
         operation.pending = nil
         state.operations[function] = ends ? nil : operation

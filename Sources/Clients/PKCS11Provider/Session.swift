@@ -21,6 +21,8 @@ struct PendingOutput {
     var call: Call
     var input: [UInt8]
     var output: [UInt8]
+    /// What the HSM has written to the mechanism's parameter.
+    var parameterOutputs: [[UInt8]] = []
 }
 
 /// Where a multi-part operation runs that gives output on the way or outgrew what is kept.
@@ -66,6 +68,8 @@ struct ActiveOperation {
     var prehash: Prehash?
     var stream: Stream?
     var pending: PendingOutput?
+    /// How much of a cipher's input the HSM has taken without returning output for it.
+    var heldBackBytes = 0
     /// The routes whose token hosts crashed during one of its steps.
     var crashedRoutes: [String] = []
     /// The HSMs that have blamed its input for a device error, once for each time.

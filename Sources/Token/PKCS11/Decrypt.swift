@@ -15,7 +15,9 @@ extension Session {
             }
             let limit = data.count + Limits.outputBytes
             let entry = module.functions.pointee.C_Decrypt
-            return try output(.decrypt, entry, expecting: max(data.count, 512), limit: limit) {
+            return try output(
+                .decrypt, entry, offering: data.count + mechanism.type.outputBound, limit: limit
+            ) {
                 entry, bytes, length in
                 entry(handle, &data, CK_ULONG(data.count), bytes, length)
             }

@@ -10,7 +10,7 @@ extension Session {
             mechanism.withCKMechanism { entry(handle, $0) }
         }
         let entry = module.functions.pointee.C_Digest
-        return try output(.digest, entry, expecting: 64, limit: Limits.outputBytes) {
+        return try output(.digest, entry, offering: mechanism.type.outputBound, limit: Limits.outputBytes) {
             entry, bytes, length in
             entry(handle, &data, CK_ULONG(data.count), bytes, length)
         }

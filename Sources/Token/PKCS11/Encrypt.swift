@@ -16,11 +16,13 @@ extension Session {
             }
             let limit = data.count + Limits.outputBytes
             let entry = module.functions.pointee.C_Encrypt
-            let encrypted = try output(.encrypt, entry, expecting: data.count + 512, limit: limit) {
+            let encrypted = try output(
+                .encrypt, entry, offering: data.count + mechanism.type.outputBound, limit: limit
+            ) {
                 entry, bytes, length in
                 entry(handle, &data, CK_ULONG(data.count), bytes, length)
             }
-            try memory.expectUnchanged(after: .encrypt)
+            try memory.collectOutputs(after: .encrypt)
             return encrypted
         }
     }

@@ -30,6 +30,7 @@ extension Session {
             try callInit(function, key?.rawValue ?? 0, mechanism, memory)
         }
         operationKeys[function] = keys
+        outputBounds[function] = OutputBound(mechanism.type)
     }
 
     private func callInit(
@@ -66,9 +67,13 @@ extension Session {
     package mutating func update(
         _ function: MultiPartFunction, _ piece: [UInt8]
     ) throws(PKCS11Error) -> [UInt8] {
-        try using(operationKeys[function] ?? [], mayBeDestroyed: true, discard: { $0.wipe() }) {
+        let output = try using(operationKeys[function] ?? [], mayBeDestroyed: true, discard: { $0.wipe() }) {
             () throws(PKCS11Error) in try callUpdate(function, piece)
         }
+        if function == .encrypt || function == .decrypt {
+            outputBounds[function]?.record(input: piece.count, output: output.count)
+        }
+        return output
     }
 
     private func callUpdate(_ function: MultiPartFunction, _ piece: [UInt8]) throws(PKCS11Error) -> [UInt8] {
@@ -76,15 +81,16 @@ extension Session {
         var piece = piece
         let count = CK_ULONG(piece.count)
         let list = module.functions.pointee
-        let limit = piece.count + Limits.outputBytes
+        let bound = outputBound(function, input: piece.count)
+        let limit = piece.count + Limits.heldBackBytes
         switch function {
         case .encrypt:
             return try output(
-                .encryptUpdate, list.C_EncryptUpdate, expecting: piece.count + Self.blockRoom, limit: limit
+                .encryptUpdate, list.C_EncryptUpdate, offering: bound, limit: limit
             ) { entry, bytes, length in entry(handle, &piece, count, bytes, length) }
         case .decrypt:
             return try output(
-                .decryptUpdate, list.C_DecryptUpdate, expecting: piece.count + Self.blockRoom, limit: limit
+                .decryptUpdate, list.C_DecryptUpdate, offering: bound, limit: limit
             ) { entry, bytes, length in entry(handle, &piece, count, bytes, length) }
         case .sign: try call(.signUpdate, list.C_SignUpdate) { $0(handle, &piece, count) }
         case .verify: try call(.verifyUpdate, list.C_VerifyUpdate) { $0(handle, &piece, count) }
@@ -110,7 +116,7 @@ extension Session {
         let rest = try using(keys, mayBeDestroyed: true, discard: { $0.wipe() }) { () throws(PKCS11Error) in
             try callFinal(function, signature)
         }
-        if function == .encrypt { try encryptionMemory.take()?.expectUnchanged(after: .encryptFinal) }
+        if function == .encrypt { try encryptionMemory.take()?.collectOutputs(after: .encryptFinal) }
         return rest
     }
 
@@ -118,23 +124,24 @@ extension Session {
     {
         let handle = handle
         let list = module.functions.pointee
+        let bound = outputBound(function, input: 0)
         let limit = Limits.outputBytes
         switch function {
         case .encrypt:
             return try output(
-                .encryptFinal, list.C_EncryptFinal, expecting: Self.blockRoom, limit: limit
+                .encryptFinal, list.C_EncryptFinal, offering: bound, limit: Limits.heldBackBytes
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .decrypt:
             return try output(
-                .decryptFinal, list.C_DecryptFinal, expecting: Self.heldBackRoom, limit: Limits.heldBackBytes
+                .decryptFinal, list.C_DecryptFinal, offering: bound, limit: Limits.heldBackBytes
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .sign:
             return try output(
-                .signFinal, list.C_SignFinal, expecting: Self.signatureRoom, limit: limit
+                .signFinal, list.C_SignFinal, offering: bound, limit: limit
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .digest:
             return try output(
-                .digestFinal, list.C_DigestFinal, expecting: Self.signatureRoom, limit: limit
+                .digestFinal, list.C_DigestFinal, offering: bound, limit: limit
             ) { entry, bytes, length in entry(handle, bytes, length) }
         case .verify:
             var signature = signature
@@ -144,8 +151,7 @@ extension Session {
         }
     }
 
-    private static var blockRoom: Int { 512 }
-    private static var signatureRoom: Int { 2_048 }
-    /// Authenticated decryption gives its output at the end.
-    private static var heldBackRoom: Int { 65_536 }
+    private func outputBound(_ function: MultiPartFunction, input count: Int) -> Int {
+        outputBounds[function]?.bytes(forInput: count) ?? count + Limits.offeredBytes
+    }
 }

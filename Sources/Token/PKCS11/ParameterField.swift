@@ -89,7 +89,7 @@ final class ParameterMemory: @unchecked Sendable {
 
     /// Hands the module's changes to their outputs. Throws CKR_MECHANISM_PARAM_INVALID for a change that the
     /// application would not receive in time: without an IV that the module has chosen, nobody can decrypt.
-    func expectUnchanged(after function: Function) throws(PKCS11Error) {
+    func collectOutputs(after function: Function) throws(PKCS11Error) {
         // The application has left C_EncryptInit long before, and may have copied the IV then.
         let isInTime = function == .wrapKey || function == .encrypt && changedInFirstCall != true
         for (block, bytes, output) in lent where !bytes.elementsEqual(block) {

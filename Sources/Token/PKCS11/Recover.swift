@@ -14,7 +14,9 @@ extension Session {
                 mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
             }
             let entry = module.functions.pointee.C_SignRecover
-            return try output(.signRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
+            return try output(
+                .signRecover, entry, offering: mechanism.type.outputBound, limit: Limits.outputBytes
+            ) {
                 entry, bytes, length in
                 entry(handle, &data, CK_ULONG(data.count), bytes, length)
             }
@@ -32,7 +34,9 @@ extension Session {
                 mechanism.withCKMechanism { entry(handle, $0, key.rawValue) }
             }
             let entry = module.functions.pointee.C_VerifyRecover
-            return try output(.verifyRecover, entry, expecting: 2_048, limit: Limits.outputBytes) {
+            return try output(
+                .verifyRecover, entry, offering: mechanism.type.outputBound, limit: Limits.outputBytes
+            ) {
                 entry, bytes, length in
                 entry(handle, &signature, CK_ULONG(signature.count), bytes, length)
             }

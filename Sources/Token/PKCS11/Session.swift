@@ -17,6 +17,8 @@ package struct Session: ~Copyable, Sendable {
     var encryptionMemory: ParameterMemory?
     /// The keys of the multi-part operations in progress.
     var operationKeys: [MultiPartFunction: [ObjectHandle]] = [:]
+    /// The bounds of their output.
+    var outputBounds: [MultiPartFunction: OutputBound] = [:]
 
     fileprivate init(_ token: Token, _ registry: HandleRegistry, _ state: SessionState) {
         module = token.module
@@ -63,12 +65,12 @@ package struct Session: ~Copyable, Sendable {
 
     /// `Module.output` in this session.
     func output<Entry>(
-        _ function: Function, _ entry: Entry?, expecting expected: Int, limit: Int,
+        _ function: Function, _ entry: Entry?, offering bound: Int, limit: Int,
         _ body: (Entry, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<CK_ULONG>) -> CK_RV
     ) throws(PKCS11Error) -> [UInt8] {
         let module = module
         return try state.perform(function) { () throws(PKCS11Error) in
-            try module.output(function, entry, expecting: expected, limit: limit, body)
+            try module.output(function, entry, offering: bound, limit: limit, body)
         }
     }
 }

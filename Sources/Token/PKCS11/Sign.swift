@@ -15,7 +15,8 @@ extension Session {
             }
             let limit = Limits.outputBytes
             let entry = module.functions.pointee.C_Sign
-            return try output(.sign, entry, expecting: 512, limit: limit) { entry, bytes, length in
+            return try output(.sign, entry, offering: mechanism.type.outputBound, limit: limit) {
+                entry, bytes, length in
                 entry(handle, &data, CK_ULONG(data.count), bytes, length)
             }
         }

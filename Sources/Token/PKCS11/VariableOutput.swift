@@ -4,15 +4,14 @@
 internal import CP11Kit
 
 extension Module {
-    /// Bytes of unknown length. Offers a buffer of `expected` bytes first, which saves the round trip of asking
-    /// for the length wherever the guess is good, then once more with the length the module asks for. Throws
-    /// `answerOutOfBounds` for more than `limit` bytes.
+    /// Bytes of unknown length. Offers a buffer of `bound` bytes (see OutputBound.swift), and a longer one if the
+    /// module still asks for it. Throws `answerOutOfBounds` for more than `limit` bytes.
     func output<Entry>(
-        _ function: Function, _ entry: Entry?, expecting expected: Int, limit: Int,
+        _ function: Function, _ entry: Entry?, offering bound: Int, limit: Int,
         _ body: (Entry, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<CK_ULONG>) -> CK_RV
     ) throws(PKCS11Error) -> [UInt8] {
         guard let entry else { throw PKCS11Error(function, .functionNotSupported) }
-        var bytes = [UInt8](repeating: 0, count: max(1, min(expected, limit)))
+        var bytes = [UInt8](repeating: 0, count: max(1, min(bound, limit)))
         for isLastTry in [false, true] {
             var length = CK_ULONG(bytes.count)
             let result = ReturnValue(

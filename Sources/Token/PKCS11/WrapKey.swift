@@ -11,14 +11,16 @@ extension Session {
         let memory = ParameterMemory()
         let entry = module.functions.pointee.C_WrapKey
         return try using([wrappingKey, key] + mechanism.objects) { () throws(PKCS11Error) in
-            // Longer than any private key: NSS asks for a longer buffer without saying how long.
-            let wrapped = try output(.wrapKey, entry, expecting: 8_192, limit: Limits.outputBytes) {
+            // The size depends on the wrapped key, which may be of any type.
+            let wrapped = try output(
+                .wrapKey, entry, offering: Limits.offeredBytes, limit: Limits.outputBytes
+            ) {
                 entry, bytes, length in
                 mechanism.withCKMechanism(in: memory) {
                     entry(handle, $0, wrappingKey.rawValue, key.rawValue, bytes, length)
                 }
             }
-            try memory.expectUnchanged(after: .wrapKey)
+            try memory.collectOutputs(after: .wrapKey)
             return wrapped
         }
     }

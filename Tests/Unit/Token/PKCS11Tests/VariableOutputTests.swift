@@ -10,9 +10,9 @@ import Testing
     private typealias Fill = (UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt>) -> UInt
     private typealias List = (UnsafeMutablePointer<UInt>?, UnsafeMutablePointer<UInt>) -> UInt
 
-    private func output(expecting: Int, limit: Int, _ fill: @escaping Fill) throws -> [UInt8] {
+    private func output(offering: Int, limit: Int, _ fill: @escaping Fill) throws -> [UInt8] {
         let entry: Fill? = fill
-        return try SoftHSMFixture.shared().module.output(.sign, entry, expecting: expecting, limit: limit) {
+        return try SoftHSMFixture.shared().module.output(.sign, entry, offering: offering, limit: limit) {
             $0($1, $2)
         }
     }
@@ -22,9 +22,9 @@ import Testing
         return try SoftHSMFixture.shared().module.numbers(.getSlotList, entry, limit: limit) { $0($1, $2) }
     }
 
-    @Test func goodGuessNeedsOneCall() throws {
+    @Test func sufficientBufferNeedsOneCall() throws {
         var calls = 0
-        let bytes = try output(expecting: 8, limit: 100) { bytes, length in
+        let bytes = try output(offering: 8, limit: 100) { bytes, length in
             calls += 1
             for index in 0..<3 { bytes?[index] = UInt8(index) }
             length.pointee = 3
@@ -36,7 +36,7 @@ import Testing
 
     @Test func tooSmallABufferIsOfferedOnceMoreInTheLengthAskedFor() throws {
         var offered: [UInt] = []
-        let bytes = try output(expecting: 2, limit: 100) { bytes, length in
+        let bytes = try output(offering: 2, limit: 100) { bytes, length in
             offered.append(length.pointee)
             guard length.pointee >= 5 else {
                 length.pointee = 5
@@ -52,7 +52,7 @@ import Testing
 
     @Test func moduleThatKeepsAskingForMoreIsRefused() {
         #expect(throws: PKCS11Error(.sign, .bufferTooSmall)) {
-            try output(expecting: 2, limit: 100) { _, length in
+            try output(offering: 2, limit: 100) { _, length in
                 length.pointee += 1
                 return 0x150
             }
@@ -62,7 +62,7 @@ import Testing
     @Test(arguments: [UInt(101), .max, 2, 0])
     func lengthsOutsideTheBoundsAreRefused(length: UInt) {
         #expect(throws: PKCS11Error(.sign, .answerOutOfBounds)) {
-            try output(expecting: 2, limit: 100) { _, wanted in
+            try output(offering: 2, limit: 100) { _, wanted in
                 wanted.pointee = length
                 return 0x150
             }
@@ -71,17 +71,33 @@ import Testing
 
     @Test func successWithMoreThanTheBufferHoldsIsRefused() {
         #expect(throws: PKCS11Error(.sign, .answerOutOfBounds)) {
-            try output(expecting: 2, limit: 100) { _, length in
+            try output(offering: 2, limit: 100) { _, length in
                 length.pointee = 3
                 return 0
             }
         }
     }
 
+    @Test(
+        arguments: [(0x1D, 4_627), (0x2E, 49_856), (0x3F, 49_856), (0x40, 2_048), (0x8000_0001, 49_856)]
+            as [(UInt, Int)])
+    func boundCoversTheLongestSignature(mechanism: UInt, bytes: Int) {
+        #expect(MechanismType(rawValue: mechanism).outputBound >= bytes)
+    }
+
+    @Test func boundCoversInputThatWasHeldBack() {
+        var bound = OutputBound(.aesCBC)
+        let initial = bound.bytes(forInput: 0)
+        bound.record(input: 100_000, output: 0)
+        #expect(bound.bytes(forInput: 16) == initial + 100_016)
+        bound.record(input: 16, output: 100_016)
+        #expect(bound.bytes(forInput: 0) == initial)
+    }
+
     @Test func missingFunctionIsNotSupported() {
         #expect(throws: PKCS11Error(.sign, .functionNotSupported)) {
             let entry: Fill? = nil
-            return try SoftHSMFixture.shared().module.output(.sign, entry, expecting: 1, limit: 1) {
+            return try SoftHSMFixture.shared().module.output(.sign, entry, offering: 1, limit: 1) {
                 $0($1, $2)
             }
         }

@@ -208,7 +208,7 @@ extension DirectoryView {
             var able = EndpointSet()
             if case .generated = recipe {
             } else {
-                able = candidates ?? usable
+                able = (candidates ?? usable).subtracting(routes(lackingKeyTypeOf: recipe.template))
                 if let mechanism = recipe.mechanism {
                     able = able.intersection(endpoints(with: mechanism.mechanism.type))
                 }

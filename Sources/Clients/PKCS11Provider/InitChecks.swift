@@ -63,6 +63,7 @@ extension MechanismRule {
             CKM_SHA256_RSA_PKCS...CKM_SHA224_RSA_PKCS_PSS:
             self.init(purpose: .signature, keyTypes: only(CKK_RSA))
         case CKM_ECDSA...CKM_ECDSA_SHA512: self.init(purpose: .signature, keyTypes: only(CKK_EC))
+        case CK_MECHANISM_TYPE(CKM.ML_DSA): self.init(purpose: .signature, keyTypes: CKK.ML_DSA...CKK.ML_DSA)
         case CKM_AES_ECB, CKM_AES_CTR, CKM_AES_GCM, CKM_AES_CCM:
             self.init(purpose: .cipher, keyTypes: only(CKK_AES))
         case CKM_AES_CBC, CKM_AES_CBC_PAD:

@@ -38,7 +38,8 @@ extension Library {
         let object = try addObject(owner: session.handle, recipe: recipe)
         do throws(Refusal) {
             let done = try perform(
-                session: session.handle, in: view, sources: recipe.sources, using: recipe.mechanism
+                session: session.handle, in: view, sources: recipe.sources, using: recipe.mechanism,
+                excluding: view.routes(lackingKeyTypeOf: recipe.template)
             ) { references in
                 recipe.operation(references) ?? .closeSession
             }
@@ -261,14 +262,14 @@ extension Library {
         length: UnsafeMutablePointer<CK_ULONG>?
     ) throws(Refusal) {
         guard let length else { throw .arguments }
-        let wrapped = try session.with { state throws(Refusal) in
+        try session.with { state throws(Refusal) in
             let view = try self.view(&state)
             let flat = try self.mechanism(mechanism, in: view)
             let wrapping = try self.flagged(
                 wrappingKey, .wrap, in: view, otherwise: Refusal(CKR_WRAPPING_KEY_HANDLE_INVALID))
             let wanted = try self.source(key, in: view)
             let sources = [wrapping, wanted] + flat.sources
-            func send() throws(Refusal) -> OperationReply.Body {
+            func send(_ flat: FlatMechanism) throws(Refusal) -> OperationReply.Body {
                 try self.perform(session: session.handle, in: view, sources: sources, using: flat) {
                     .wrap(wrappingKey: $0[0], flat.wire($0.dropFirst(2)), key: $0[1])
                 }.reply.body
@@ -277,13 +278,13 @@ extension Library {
                 !key.flags.contains(.extractable)
             {
                 // The token host rejects it too, and records the attempt in the audit log.
-                if key.livesOnTokens { _ = try? send() }
+                if key.livesOnTokens { _ = try? send(flat) }
                 throw Refusal(CKR_KEY_UNEXTRACTABLE)
             }
-            guard case .bytes(let bytes) = try send() else { throw .device }
-            return bytes
+            let wrapped = try flat.ciphertext(in: view, send)
+            try handOut(wrapped.bytes, into: output, length: length)
+            if output != nil { flat.deliver(wrapped.outputs) }
         }
-        try handOut(wrapped, into: output, length: length)
     }
 
     func generateRandom(_ session: Session, into output: UnsafeMutableBufferPointer<UInt8>) throws(Refusal) {
@@ -313,14 +314,8 @@ extension Library {
 }
 
 extension SessionObject {
-    /// CKA_VALUE, CKA_PRIVATE_EXPONENT and the primes.
-    static let material: Set<UInt64> = [
-        CKA.VALUE, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1, CKA.EXPONENT_2,
-        CKA.COEFFICIENT,
-    ]
-    /// What makes a key the key that it is: those, and CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_PARAMS and
-    /// CKA_EC_POINT.
-    static let value = material.union(ApplicationKey.Kind.publicComponents)
+    /// The secret and public components of a key.
+    static let value = ApplicationKey.Kind.secretComponents.union(ApplicationKey.Kind.publicComponents)
 }
 
 /// Hands output out by the two-call convention (PKCS#11 v2.40 §5.2): no buffer asks for the length, one that is too

@@ -30,11 +30,6 @@ extension Directory.Key {
     private static let absentFromPrivateKeys: Set<UInt64> = [
         CKA.ENCRYPT, CKA.WRAP, CKA.VERIFY, CKA.VERIFY_RECOVER,
     ]
-    /// CKA_VALUE, CKA_PRIVATE_EXPONENT and the primes.
-    private static let material: Set<UInt64> = [
-        CKA.VALUE, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1, CKA.EXPONENT_2,
-        CKA.COEFFICIENT,
-    ]
 
     /// CKA_ALWAYS_AUTHENTICATE.
     var alwaysAuthenticates: Bool {
@@ -83,7 +78,8 @@ extension Directory.Key {
         case CKA.UNWRAP_TEMPLATE where livesOnTokens:
             return .value(attributes.first { $0.type == CKA.listedUnwrapTemplate }?.value ?? [])
         case CKA.KEY_GEN_MECHANISM: return isKey ? .value(ulongBytes(.max)) : .missing
-        case _ where Self.material.contains(type):
+        case CKA.SEED where keyType != CKK.ML_DSA: return .missing
+        case _ where ApplicationKey.Kind.secretComponents.contains(type):
             return objectClass >= CKO.PRIVATE_KEY && isKey ? .sensitive : .missing
         default: return .missing
         }
@@ -125,7 +121,7 @@ extension SessionObject {
         }
         // Whether a value may be told is for the token to say.
         guard type != UInt64(CKA_VALUE) else { return value.withLock { $0.map { .value($0) } } }
-        guard !Self.material.contains(type) else { return nil }
+        guard !ApplicationKey.Kind.secretComponents.contains(type) else { return nil }
         for attribute in recipe.withLock({ $0.template }) where attribute.type == type {
             guard case .bytes(let bytes) = attribute.value else { return .missing }
             return .value(bytes)

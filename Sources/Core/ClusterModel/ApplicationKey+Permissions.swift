@@ -31,17 +31,23 @@ extension ApplicationKey {
 }
 
 extension ObjectRequest {
+    /// The type of the key that it creates; nil for other requests.
+    package var createdKind: ApplicationKey.Kind? {
+        switch self {
+        case .generate(let key), .keep(let key, _): key.kind
+        case .create(let attributes) where attributes.number(CKA.CLASS) == CKO.PUBLIC_KEY:
+            attributes.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
+        case .create, .change, .destroy: nil
+        }
+    }
+
     /// Whether nodes without partitions reject this request. Their log entries must replay with that result.
     package var isRejectedByOlderNodes: Bool {
-        switch self {
-        case .generate(let key), .keep(let key, _):
-            key.kind?.descriptor.predatesPartitions == false || !key.isVerifiable && key.problem == nil
-        case .create(let attributes):
-            attributes.number(CKA.CLASS) == CKO.PUBLIC_KEY
-                && attributes.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }?.descriptor
-                    .predatesPartitions == false
+        if let createdKind, createdKind.descriptor.introduced != .beforePartitions { return true }
+        return switch self {
+        case .generate(let key), .keep(let key, _): !key.isVerifiable && key.problem == nil
         case .change(_, let attributes): attributes.contains { $0.isPermission }
-        case .destroy: false
+        case .create, .destroy: false
         }
     }
 }

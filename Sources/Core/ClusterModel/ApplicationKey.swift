@@ -55,8 +55,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     package var template: [ObjectAttribute]
     /// The template of the public half; nil when there is none, or none any more.
     package var publicTemplate: [ObjectAttribute]?
-    /// What the generation gave: CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_PARAMS, CKA_EC_POINT. Empty until then; of a
-    /// key whose value the application gave, known from the start.
+    /// What the generation gave: the kind's `publicAttributes`, such as CKA_MODULUS. Empty until then; of a key whose
+    /// value the application gave, known from the start.
     package var publicAttributes: [ObjectAttribute] = []
     /// True for a key whose value the application gave (CKA_LOCAL is false): `mechanism` then only says its kind, and a
     /// private key comes without a public half. Records of before lack it.
@@ -91,9 +91,11 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     /// Why it cannot be made; nil when it can.
     package var problem: ObjectProblem? { problem(beforeVersion16: false) }
 
-    /// Whether nodes before command version 16 reject it: they generate two-key triple DES only as a master key.
+    /// Whether nodes before command version 16 reject it: they lack its type, or generate two-key triple DES only as a
+    /// master key.
     package var needsVersion16: Bool {
-        kind == .twoKeyTripleDES && isImported != true && masterAlgorithm == nil
+        kind?.descriptor.introduced == .withMechanismTable
+            || kind == .twoKeyTripleDES && isImported != true && masterAlgorithm == nil
     }
 
     /// - Parameter beforeVersion16: Applies the rules with which older log entries must replay.
@@ -124,6 +126,12 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case .pair(let pair) where pair.sizeAttribute == CKA.MODULUS_BITS:
             guard let bits = publicTemplate?.number(CKA.MODULUS_BITS) else { return .incomplete }
             return (1_024...ApplicationObjectLimits.modulusBits).contains(bits) ? nil : .value
+        case .pair(let pair) where pair.sizeAttribute == CKA.PARAMETER_SET:
+            guard let publicTemplate, let set = publicTemplate.value(CKA.PARAMETER_SET) else {
+                return .incomplete
+            }
+            guard template.value(CKA.PARAMETER_SET) ?? set == set else { return .inconsistent }
+            return kind.descriptor.variants.contains { $0.matches(publicTemplate) } ? nil : .value
         case .pair(let pair): return publicTemplate?.value(pair.sizeAttribute) == nil ? .incomplete : nil
         }
     }

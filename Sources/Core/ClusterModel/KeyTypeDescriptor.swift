@@ -16,12 +16,11 @@ package final class KeyTypeDescriptor: Sendable {
     package let signatures: [SignatureMechanism]
     /// The sizes or curves that the API generates.
     package let variants: [Variant]
-    /// Whether nodes from before partitions accept such keys. False for every new type.
-    package let predatesPartitions: Bool
+    package let introduced: Introduction
 
     init(
         name: String, keyType: UInt64, generation: UInt64, form: Form, proof: Proof,
-        signatures: [SignatureMechanism], variants: [Variant], predatesPartitions: Bool
+        signatures: [SignatureMechanism], variants: [Variant], introduced: Introduction
     ) {
         self.name = name
         self.keyType = keyType
@@ -30,7 +29,12 @@ package final class KeyTypeDescriptor: Sendable {
         self.proof = proof
         self.signatures = signatures
         self.variants = variants
-        self.predatesPartitions = predatesPartitions
+        self.introduced = introduced
+    }
+
+    /// The first release that accepts such keys. Older nodes reject them, and their log entries must replay that way.
+    package enum Introduction: Sendable {
+        case beforePartitions, withPartitions, withMechanismTable
     }
 
     package indirect enum Form: Sendable {
@@ -91,7 +95,10 @@ package final class KeyTypeDescriptor: Sendable {
         case verifiedSignature(UInt64, otherwise: ProofWithoutSigning?)
         /// Its signature equals that of the other replicas, so the public key is not needed. A token that rejects the
         /// mechanism without a parameter gets a structure of these fields.
-        case deterministicSignature(UInt64, emptyParameter: [EmptyField])
+        case deterministicSignature(UInt64, emptyParameter: [FixedField])
+        /// The token verifies its signature with the public key. A private key that was imported without that makes a
+        /// deterministic signature instead, which this parameter requests.
+        case verifiedOrDeterministicSignature(UInt64, parameter: [FixedField])
 
         /// The uses with which the proof can be computed; one is enough. The first is preferred.
         package var uses: [UInt64] {
@@ -99,7 +106,9 @@ package final class KeyTypeDescriptor: Sendable {
             case .blockCipher: [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.DERIVE]
             case .verifiedSignature(_, .decryption?): [CKA.SIGN, CKA.DECRYPT, CKA.UNWRAP]
             case .verifiedSignature(_, .agreement?): [CKA.SIGN, CKA.DERIVE]
-            case .hmac, .verifiedSignature(_, nil), .deterministicSignature: [CKA.SIGN]
+            case .hmac, .verifiedSignature(_, nil), .deterministicSignature,
+                .verifiedOrDeterministicSignature:
+                [CKA.SIGN]
             }
         }
     }
@@ -112,9 +121,10 @@ package final class KeyTypeDescriptor: Sendable {
         case agreement
     }
 
-    /// A field of a mechanism parameter: zero, or a pointer to no bytes.
-    package enum EmptyField: Sendable {
-        case number, pointer
+    /// A field of a mechanism parameter: a number, or a pointer to no bytes.
+    package enum FixedField: Sendable {
+        case number(UInt64)
+        case pointer
     }
 
     /// A size or curve.
@@ -170,6 +180,12 @@ extension ApplicationKey.Kind {
     /// The attributes that make up public keys of any kind, except CKA_VALUE, which is secret in other objects.
     package static let publicComponents = allCases.flatMap { $0.pair?.publicAttributes ?? [] }
         .reduce(into: [UInt64]()) { if $1 != CKA.VALUE, !$0.contains($1) { $0.append($1) } }
+
+    /// The attributes that hold a secret or private key's secret. CKA_VALUE is public in other objects.
+    package static let secretComponents: Set<UInt64> = [
+        CKA.VALUE, CKA.PRIVATE_EXPONENT, CKA.PRIME_1, CKA.PRIME_2, CKA.EXPONENT_1, CKA.EXPONENT_2,
+        CKA.COEFFICIENT, CKA.SEED,
+    ]
 
     /// The kind with this CKK_ number.
     package init?(keyType: UInt64) {

@@ -95,6 +95,8 @@ package enum CKA: PKCS11Names {
     @inlinable package static var ALWAYS_AUTHENTICATE: UInt64 { 0x202 }
     @inlinable package static var WRAP_WITH_TRUSTED: UInt64 { 0x210 }
     @inlinable package static var HW_FEATURE_TYPE: UInt64 { 0x300 }
+    @inlinable package static var PARAMETER_SET: UInt64 { 0x61D }
+    @inlinable package static var SEED: UInt64 { 0x637 }
     @inlinable package static var WRAP_TEMPLATE: UInt64 { 0x4000_0211 }
     @inlinable package static var UNWRAP_TEMPLATE: UInt64 { 0x4000_0212 }
     @inlinable package static var DERIVE_TEMPLATE: UInt64 { 0x4000_0213 }
@@ -140,7 +142,8 @@ package enum CKA: PKCS11Names {
         0x403: "CHAR_ROWS", 0x404: "CHAR_COLUMNS", 0x405: "COLOR", 0x406: "BITS_PER_PIXEL",
         0x480: "CHAR_SETS", 0x481: "ENCODING_METHODS", 0x482: "MIME_TYPES", 0x500: "MECHANISM_TYPE",
         0x501: "REQUIRED_CMS_ATTRIBUTES", 0x502: "DEFAULT_CMS_ATTRIBUTES", 0x503: "SUPPORTED_CMS_ATTRIBUTES",
-        WRAP_TEMPLATE: "WRAP_TEMPLATE", UNWRAP_TEMPLATE: "UNWRAP_TEMPLATE",
+        PARAMETER_SET: "PARAMETER_SET", SEED: "SEED", WRAP_TEMPLATE: "WRAP_TEMPLATE",
+        UNWRAP_TEMPLATE: "UNWRAP_TEMPLATE",
         DERIVE_TEMPLATE: "DERIVE_TEMPLATE", ALLOWED_MECHANISMS: "ALLOWED_MECHANISMS",
     ]
 }
@@ -157,7 +160,7 @@ package enum AttributeShape: Sendable {
             self = .bool
         case CKA.CLASS, CKA.CERTIFICATE_TYPE, CKA.CERTIFICATE_CATEGORY, CKA.JAVA_MIDP_SECURITY_DOMAIN,
             CKA.NAME_HASH_ALGORITHM, CKA.KEY_TYPE, CKA.MODULUS_BITS, CKA.PRIME_BITS, CKA.SUB_PRIME_BITS,
-            CKA.VALUE_BITS, CKA.VALUE_LEN, CKA.KEY_GEN_MECHANISM, CKA.HW_FEATURE_TYPE:
+            CKA.VALUE_BITS, CKA.VALUE_LEN, CKA.KEY_GEN_MECHANISM, CKA.HW_FEATURE_TYPE, CKA.PARAMETER_SET:
             self = .number
         case CKA.ALLOWED_MECHANISMS: self = .numbers
         case CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE: self = .template

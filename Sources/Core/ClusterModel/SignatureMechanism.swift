@@ -5,6 +5,11 @@ package struct SignatureMechanism: Hashable, Sendable {
     /// The CKM_ number.
     package var number: UInt64
     package var pss: PSS?
+    /// Whether it takes CK_SIGN_ADDITIONAL_CONTEXT (PKCS#11 v3.2).
+    package var takesContext = false
+
+    /// The longest context in bytes (FIPS 204 §5.2).
+    package static let contextBytes = 255
 
     /// CK_RSA_PKCS_PSS_PARAMS (PKCS#11 v2.40 mechanisms, §2.1.10).
     package struct PSS: Hashable, Sendable {
@@ -17,6 +22,11 @@ package struct SignatureMechanism: Hashable, Sendable {
     }
 
     init(_ number: UInt64) { self.number = number }
+
+    init(withContext number: UInt64) {
+        self.number = number
+        takesContext = true
+    }
 
     init(_ number: UInt64, hash: UInt64, _ maskGeneration: UInt64, saltBytes: UInt64) {
         self.number = number

@@ -156,6 +156,10 @@ extension Catalog {
         }
         guard isUnused(order.requestID) else { throw .requestConflict(order.requestID) }
         if let problem = ApplicationObject.problem(attributes) { throw .objectRefused(problem) }
+        guard order.version != nil || ObjectRequest.create(attributes).createdKind?.commandVersion == nil
+        else {
+            throw .objectRefused(.value)
+        }
         try admit(.create(attributes), of: order.owner)
         var object = ApplicationObject(
             number: try takeNumbers(&changes), requestID: order.requestID, attributes: attributes,

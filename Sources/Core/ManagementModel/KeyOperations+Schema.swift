@@ -6,6 +6,7 @@ extension SignData: DocumentedType {
         .member("key", "The key's label.", .count(1, ManagementLimits.keyLabelBytes)),
         .member("mechanism", "The PKCS#11 mechanism name."),
         .member("data", "The data in hexadecimal; for RSA_PKCS and ECDSA, the hash."),
+        .member("context", "For ML_DSA, the context string in hexadecimal."),
     ]
 }
 
@@ -22,6 +23,7 @@ extension VerifySignature: DocumentedType {
         .member("key", "The key's label.", .count(1, ManagementLimits.keyLabelBytes)),
         .member("mechanism", "The PKCS#11 mechanism name."),
         .member("data", "The data in hexadecimal; for RSA_PKCS and ECDSA, the hash."),
+        .member("context", "For ML_DSA, the context string in hexadecimal."),
         .member("signature", "Hexadecimal."),
     ]
 }

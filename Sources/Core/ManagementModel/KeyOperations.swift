@@ -23,21 +23,33 @@ package struct SignData: CheckedBody {
     @JSONMember<SignatureMechanism> package var mechanism: SignatureMechanism
     /// What is signed.
     @JSONMember<Bytes> package var data: [UInt8]
+    @JSONMember<Context?> package var context: [UInt8]?
     /// Whether `revealDerivedKeys` names the caller. Set by the server; not part of the request body.
     package var mayRevealDerivedKeys = false
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data, context }
 
-    package init(key: String, mechanism: SignatureMechanism, data: [UInt8]) {
+    package init(key: String, mechanism: SignatureMechanism, data: [UInt8], context: [UInt8]? = nil) {
         self.key = key
         self.mechanism = mechanism
         self.data = data
+        self.context = context
     }
 
     package func validate() throws(ManagementError) {
         guard (1...ManagementLimits.keyLabelBytes).contains(key.utf8.count) else {
             throw ManagementError(.keyUnknown, detail: "No key has a label of that length.")
         }
+        guard context == nil || mechanism.takesContext else {
+            throw .invalid("\(mechanism.name) takes no context", "Omit the context.")
+        }
+    }
+
+    package enum Context: HexFormat {
+        package static let byteCounts = 0...SignatureMechanism.contextBytes
+        package static let malformed = ManagementError.invalid(
+            "the context is not valid", "Use at most \(SignatureMechanism.contextBytes) bytes in hexadecimal."
+        )
     }
 
     package enum Bytes: HexFormat {
@@ -66,14 +78,16 @@ package struct VerifySignature: CheckedBody {
     private var key: String
     @JSONMember<SignatureMechanism> private var mechanism: SignatureMechanism
     @JSONMember<SignData.Bytes> private var data: [UInt8]
+    @JSONMember<SignData.Context?> private var context: [UInt8]?
     @JSONMember<Bytes> package var signature: [UInt8]
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data, signature }
+    package enum CodingKeys: String, CodingKey, CaseIterable { case key, mechanism, data, context, signature }
 
     package init(_ signed: SignData, signature: [UInt8]) {
         key = signed.key
         mechanism = signed.mechanism
         data = signed.data
+        context = signed.context
         self.signature = signature
     }
 
@@ -82,7 +96,7 @@ package struct VerifySignature: CheckedBody {
     }
 
     /// What was signed, and how.
-    package var signed: SignData { SignData(key: key, mechanism: mechanism, data: data) }
+    package var signed: SignData { SignData(key: key, mechanism: mechanism, data: data, context: context) }
 
     package enum Bytes: HexFormat {
         package static let malformed = ManagementError.invalid(

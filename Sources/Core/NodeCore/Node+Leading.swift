@@ -57,6 +57,10 @@ extension Node {
         leading?.custody.recovery.supportsSafeguards = supportsSafeguards
         let recordsResults = members(olderThan: HSMCommand.resultsVersion).isEmpty
         leading?.custody.recordsResults = recordsResults
+        let knowNewKeyTypes = log.configuration.members.allSatisfy {
+            gossip.commandVersion(of: $0) ?? 0 >= CatalogCommand.mechanismVersion
+        }
+        leading?.custody.allNodesKnowNewKeyTypes = knowNewKeyTypes
         establishIdentity()
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }

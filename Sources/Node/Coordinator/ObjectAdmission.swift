@@ -50,6 +50,8 @@ extension ObjectRequest {
             switch attribute.type {
             case CKA.UNWRAP_TEMPLATE: (try? [ObjectAttribute](packed: attribute.value)) == nil
             case CKA.nestedTemplates, CKA.listedUnwrapTemplate: true
+            // It is the private key, and the template goes into the log.
+            case CKA.SEED: true
             case CKA.storedAlwaysAuthenticate: !isPrivateKey
             case CKA.ALLOWED_MECHANISMS:
                 !attribute.value.count.isMultiple(of: 8) || attribute.value.count > 8 * allowedMechanismLimit

@@ -26,7 +26,7 @@ extension SoftwareVault {
             encryptedKey: try Cipher.wrap(value, under: oneTime, way), usesSHA256: hash == .sha256, wrap: way)
     }
 
-    /// The PKCS #8 form (RFC 5208) of the RSA or EC private key in a template; nil if a component is missing.
+    /// The PKCS #8 form (RFC 5208) of the RSA, EC or ML-DSA private key in a template; nil if a component is missing.
     package static func privateKeyInfo(_ template: [ObjectAttribute]) -> [UInt8]? {
         let algorithm: [UInt8]
         var key: [UInt8]
@@ -43,6 +43,18 @@ extension SoftwareVault {
             else { return nil }
             algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1]) + curve
             key = DER.element(0x30, DER.integer([1]) + DER.element(4, value))
+        case .mlDSA:
+            let variant = ApplicationKey.Kind.mlDSA.descriptor.variants.first { $0.matches(template) }
+            guard let identifier = variant?.rawPublicKey?.algorithm else { return nil }
+            algorithm = identifier
+            // The three forms of RFC 9881 §6.
+            switch (template.value(CKA.SEED), template.value(CKA.VALUE)) {
+            case (let seed?, let expanded?):
+                key = DER.element(0x30, DER.element(4, seed) + DER.element(4, expanded))
+            case (let seed?, nil): key = DER.element(0x80, seed)
+            case (nil, let expanded?): key = DER.element(4, expanded)
+            case (nil, nil): return nil
+            }
         default: return nil
         }
         defer { key.zero() }

@@ -455,16 +455,20 @@ final class DataWorker: RingWorker {
         {
             known[.valueLength] = UInt(length)
         }
+        let hasSeed =
+            try types.contains(CKA.SEED)
+            && ownSession().session.attribute(.keyType, of: object)?.rawValue == UInt(CKK.ML_DSA)
+            && ownSession().session.attribute(.objectClass, of: object) == .privateKey
         return types.map { type in
             let value = known[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(type)))]
             return OperationReply.AttributeResult(
-                type: type, value: value, isSensitive: value == nil && Self.mayBeSensitive(type))
+                type: type, value: value,
+                isSensitive: value == nil && Self.mayBeSensitive(type) && (type != CKA.SEED || hasSeed))
         }
     }
 
-    /// Attributes that tokens hide: CKA_VALUE, and CKA_PRIVATE_EXPONENT to CKA_COEFFICIENT. Of any other that
-    /// is not told, the object has none.
+    /// Attributes that tokens hide: the secret components of keys. If any other is missing, the object lacks it.
     static func mayBeSensitive(_ type: UInt64) -> Bool {
-        type == CKA.VALUE || (CKA.PRIVATE_EXPONENT...CKA.COEFFICIENT).contains(type)
+        ApplicationKey.Kind.secretComponents.contains(type)
     }
 }

@@ -183,6 +183,7 @@ extension DataWorker {
         contents[last].wrapped = try tokenOperator().wrapSessionKey(
             handles[last], secretBytes: contents[last].secretBytes, for: destinations,
             epoch: service.packagingEpoch.load(ordering: .relaxed))
+        contents[last].compactIfLarge()
         let sealed = try contents.map { try seal($0) }
 
         let isLocked = contents.contains { content in

@@ -23,12 +23,38 @@ struct SessionKeyPackage: Codable {
     var history: [ObjectAttribute]
     /// A secret or private key, wrapped for the transport key of each endpoint. Nil for a public key.
     var wrapped: [String: WrappedKey]?
+    /// The endpoints whose encrypted key is omitted, each with another one that has the same.
+    var sameEncryptedKey: [String: String]?
     var secretBytes: Int?
     /// Some tokens need the public key to unwrap the private key.
     var publicHalf: [ObjectAttribute] = []
 
     fileprivate var provenance: KeyProvenance {
         KeyProvenance(users: user.map { [UserGrant(name: $0, revision: revision ?? 0)] } ?? [])
+    }
+
+    /// The key as it was wrapped for an endpoint.
+    func wrappedKey(for endpoint: String) -> WrappedKey? {
+        guard var key = wrapped?[endpoint] else { return nil }
+        if let other = sameEncryptedKey?[endpoint].flatMap({ wrapped?[$0] }) {
+            key.encryptedKey = other.encryptedKey
+        }
+        return key
+    }
+
+    /// Stores equal encrypted keys once. Earlier versions cannot read that, so it is done only where eight copies of an
+    /// ML-DSA key, for example, would not fit.
+    mutating func compactIfLarge() {
+        guard let all = wrapped,
+            all.values.reduce(0, { $0 + $1.encryptedKey.count }) > OperationLimits.packageBytes * 3 / 4
+        else { return }
+        var first: [[UInt8]: String] = [:]
+        var same: [String: String] = [:]
+        for (name, key) in all {
+            same[name] = first[key.encryptedKey]
+            if same[name] == nil { first[key.encryptedKey] = name } else { wrapped?[name]?.encryptedKey = [] }
+        }
+        sameEncryptedKey = same
     }
 
     func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8]) -> DataClient.Owned {
@@ -107,10 +133,12 @@ extension DataWorker {
         let isModifiable = template[.modifiable]
         template[.modifiable] = nil
         template[.modifiable] = isModifiable
-        guard let all = content.wrapped else {
+        guard content.wrapped != nil else {
             return try run(owner) { try create(template, content.template, in: $0) }
         }
-        guard let wrapped = all[service.endpoint.rawValue] else { throw DataRefusal(.functionNotSupported) }
+        guard let wrapped = content.wrappedKey(for: service.endpoint.rawValue) else {
+            throw DataRefusal(.functionNotSupported)
+        }
         let transfer = try tokenOperator()
         return try run(owner) {
             try transfer.unwrapSessionKey(

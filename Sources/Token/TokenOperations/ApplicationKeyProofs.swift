@@ -6,6 +6,18 @@
 import ClusterModel
 import PKCS11
 
+extension Mechanism {
+    fileprivate init(_ type: MechanismType, fixed fields: [KeyTypeDescriptor.FixedField]) {
+        let structure = fields.map { field -> ParameterField in
+            switch field {
+            case .number(let number): .number(UInt(number))
+            case .pointer: .pointer([])
+            }
+        }
+        self.init(type, structure: structure)
+    }
+}
+
 extension TokenOperator {
     /// The proof, and the public half of a pair.
     func proveObject(
@@ -88,6 +100,14 @@ extension TokenOperator {
             let signing = Mechanism(MechanismType(UInt(mechanism)))
             try demandHalves(key, kind, asked, attributes, challenge, signing, otherwise: alternative)
             bytes = attributes.flatMap { ByteOrder.bigEndian($0.type) + $0.value }
+        case .verifiedOrDeterministicSignature(let number, let parameter):
+            let type = MechanismType(UInt(number))
+            if kind.pair?.publicValue.flatMap(attributes.value) == nil {
+                bytes = try session.sign(challenge, with: key, using: Mechanism(type, fixed: parameter))
+            } else {
+                try demandHalves(key, kind, asked, attributes, challenge, Mechanism(type), otherwise: nil)
+                bytes = attributes.flatMap { ByteOrder.bigEndian($0.type) + $0.value }
+            }
         case .blockCipher, .hmac:
             throw EndpointFailure(.invalidRequest, detail: "\(kind.name) keys are not pairs")
         }
@@ -96,13 +116,12 @@ extension TokenOperator {
 
     private func signature(
         of challenge: [UInt8], with key: ObjectHandle, _ type: MechanismType,
-        _ emptyParameter: [KeyTypeDescriptor.EmptyField]
+        _ emptyParameter: [KeyTypeDescriptor.FixedField]
     ) throws -> [UInt8] {
         do {
             return try session.sign(challenge, with: key, using: Mechanism(type))
         } catch  where error.returnValue == .mechanismParameterInvalid {
-            let fields: [ParameterField] = emptyParameter.map { $0 == .number ? .number(0) : .pointer([]) }
-            return try session.sign(challenge, with: key, using: Mechanism(type, structure: fields))
+            return try session.sign(challenge, with: key, using: Mechanism(type, fixed: emptyParameter))
         }
     }
 

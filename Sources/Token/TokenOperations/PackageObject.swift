@@ -113,7 +113,8 @@ extension TokenOperator {
         guard pair.encoding != .rsa else { return try rsaPublicHalf(key) }
         let size = AttributeKey<[UInt8]>(AttributeType(UInt(pair.sizeAttribute)))
         guard let parameters = try session.attribute(size, of: key) else {
-            throw EndpointFailure(.keyMismatch, detail: "the token does not report the curve of a key")
+            throw EndpointFailure(
+                .keyMismatch, detail: "the token does not report the curve or parameter set of a key")
         }
         // Only ECDSA signatures reveal the public value.
         guard pair.encoding == .ecPoint else { return [ObjectAttribute(pair.sizeAttribute, parameters)] }

@@ -54,7 +54,8 @@ package final class SuppliedKey: Sendable {
 extension TokenOperator {
     /// The attributes that hold a key's value, which C_UnwrapKey does not accept.
     private static let components =
-        [CKA.VALUE, CKA.MODULUS, CKA.EC_PARAMS] + (CKA.PUBLIC_EXPONENT...CKA.COEFFICIENT)
+        ApplicationKey.Kind.secretComponents.union(
+            ApplicationKey.Kind.allCases.flatMap { $0.pair?.sharedAttributes ?? [] })
 
     func wrapInSoftware(_ value: SecretValue, isPair: Bool, for destination: TransportPublicKey) throws
         -> WrappedKey

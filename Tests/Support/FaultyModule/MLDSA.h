@@ -162,7 +162,10 @@ static CK_RV read_ml_dsa(S, KEY, CK_ATTRIBUTE *attribute) {
 static CK_RV ml_dsa_C_GetAttributeValue(S, KEY, TEMPLATE) {
     if (parameter_set_of(session, key) == 0) return without_ml_dsa.C_GetAttributeValue(session, key, template, count);
     CK_RV result = CKR_OK;
-    for (CK_ULONG index = 0; index < count; index++) result = read_ml_dsa(session, key, &template[index]) ?: result;
+    for (CK_ULONG index = 0; index < count; index++) {
+        CK_RV one = read_ml_dsa(session, key, &template[index]);
+        if (one != CKR_OK) result = one;
+    }
     return result;
 }
 

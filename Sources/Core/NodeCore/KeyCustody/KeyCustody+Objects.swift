@@ -29,7 +29,9 @@ extension KeyCustody {
             }
             answer(asking.ticket, .refused(.catalog(refusal)))
         case .create, .change, .destroy, .keep:
-            submit(.object(request, objectOrder(requestID, asking)), for: asking.ticket)
+            var order = objectOrder(requestID, asking)
+            order.version = request.createdKind?.commandVersion
+            submit(.object(request, order), for: asking.ticket)
         }
     }
 

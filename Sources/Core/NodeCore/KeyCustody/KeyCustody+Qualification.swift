@@ -28,6 +28,15 @@ extension KeyCustody {
         servesHSMRequests(name) && known.reachableToken(at: name)?.profile?.level != .keeps
     }
 
+    /// Trials from before an upgrade did not cover the key types that it has added. The catalog does not say which
+    /// release ran them, so each leader repeats them once for an HSM that lists such a type and lacks it in its profile.
+    private func listsUntriedKeyType(_ name: EndpointName) -> Bool {
+        ApplicationKey.Kind.allCases.contains { kind in
+            kind.commandVersion != nil && !catalog.profile(of: name).keyTypes.contains(kind.keyType)
+                && catalog.endpoints[name]?.mechanisms?.contains { $0.type == kind.generation } == true
+        } && allNodesKnowNewKeyTypes
+    }
+
     mutating func advanceQualification() {
         for name in known.allEndpointNames
         where isQualifiable(name) && catalog.endpoints[name]?.isEnrolled == true {
@@ -35,7 +44,7 @@ extension KeyCustody {
                 catalog.profile(of: name), endpoints[name]?.qualification ?? QualificationState()
             )
             let hasChanged =
-                state.sawRefusal
+                state.sawRefusal || !state.coversNewKeyTypes && listsUntriedKeyType(name)
                 || known.reachableToken(at: name)?.profile.map {
                     $0.keyTypes
                         != profile.keyTypes.filter {
@@ -51,6 +60,7 @@ extension KeyCustody {
             if profile.restrictions != nil {
                 endpoints[name, default: EndpointCare()].qualification.repeatedAt = moment.now
             }
+            endpoints[name, default: EndpointCare()].qualification.coversNewKeyTypes = allNodesKnowNewKeyTypes
             // Where deleted keys keep their space, or the token is full or read-only, nothing is stored for a trial.
             let stores =
                 !profile.has(.invalidation) && !profile.has(.noDestroy)
@@ -78,6 +88,7 @@ extension KeyCustody {
         } else {
             upkeep.remove("qualify \(name)")
             state.failures += 1
+            state.coversNewKeyTypes = false
             if case .failure(let failure) = result, state.failures == 1 {
                 notice(
                     .warning, "endpoint \(name) cannot be qualified: \(failure.detail)",
@@ -112,6 +123,8 @@ extension KeyCustody {
 /// When the trials of one endpoint run.
 struct QualificationState: Sendable {
     var sawRefusal = false
+    /// This leader's latest run began when all nodes knew the newest key types, and has not failed.
+    var coversNewKeyTypes = false
     var repeatedAt: Instant?
     var failures = 0
     var retryAt: Instant?

@@ -86,9 +86,10 @@ extension ClusterEndpoints {
             }
             if !isExtractable, reach == 1 { key.isSingleReplica = true }
             // The operation equals the request, because the proof depends on it.
-            let order = ObjectOrder(
+            var order = ObjectOrder(
                 requestID: requestID, operation: requestID, minimumReplicas: max(1, min(minimum, reach)),
                 repairSources: configuration.replicas.sources, createdAt: Clock.wallClockSeconds)
+            order.version = key.kind?.commandVersion
             let command = HSMCommand.adoptObject(
                 key, order, .init(endpoint: name, object: object.name), keyCheckValue: proof.keyCheckValue)
             if case .key(let record) = try await ask(.change(.hsm(command)), requestID: requestID) {

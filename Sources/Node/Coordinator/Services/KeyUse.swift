@@ -42,7 +42,7 @@ struct KeyUse: ServicePart {
             in: view, eligible: view.holders(of: key), within: patience, check: check
         ) {
             view.table.reference(to: key, on: $0).map {
-                .data(.sign, key: $0, request.mechanism.wire, input: request.data, signature: [])
+                .data(.sign, key: $0, request.wireMechanism, input: request.data, signature: [])
             }
         }
         let signature = try bytes(of: outcome, "sign with \(request.key)")
@@ -59,7 +59,7 @@ struct KeyUse: ServicePart {
         try demandState(of: key, permits: CKA.VERIFY, "verify")
         func check(_ reference: ObjectReference) -> OperationWire.Operation {
             .data(
-                .verify, key: reference, signed.mechanism.wire, input: signed.data,
+                .verify, key: reference, signed.wireMechanism, input: signed.data,
                 signature: request.signature)
         }
         guard key.replicas.isEmpty else {
@@ -72,9 +72,10 @@ struct KeyUse: ServicePart {
         }
         let end = Clock.moment.now + patience
         let what = "verify with \(signed.key)"
+        let able = view.usable(offering: signed.mechanism.number)
         let (reply, route) = try await verify(
-            check, withPublicKey: key, among: view.usable, of: view, until: end, what)
-        let others = view.usable.subtracting(view.router.device(at: route))
+            check, withPublicKey: key, among: able, of: view, until: end, what)
+        let others = able.subtracting(view.router.device(at: route))
         guard reply.isInferred, !others.isEmpty else {
             return CheckedSignature(valid: reply.returnValue == CKR.OK)
         }
@@ -292,6 +293,14 @@ struct KeyUse: ServicePart {
 }
 
 extension KeyView {
+    /// The usable routes to HSMs that list a mechanism. Others may not even accept its keys.
+    fileprivate func usable(offering mechanism: UInt64) -> EndpointSet {
+        guard let offer = directory.offers.first(where: { $0.mechanism.type == mechanism }) else {
+            return usable
+        }
+        return offer.endpoints.reduce(EndpointSet()) { $0.union(table.routes(to: $1)) }.intersection(usable)
+    }
+
     /// The places of those requests that an HSM answers at once, since it encrypts for them all together. What it
     /// computes for each card is asked for singly, so that several endpoints share the work; so is what has no plan,
     /// since its refusal would be that of the whole group.
@@ -354,6 +363,14 @@ extension Directory.Key {
             WireAttribute(CKA.KEY_TYPE, bytes: number(keyType)),
             WireAttribute(CKA.VERIFY, bytes: [1]),
         ] + attributes.filter { parts.contains($0.type) }.map { WireAttribute($0.type, bytes: $0.value) }
+    }
+}
+
+extension SignData {
+    fileprivate var wireMechanism: WireMechanism {
+        guard let context else { return mechanism.wire }
+        // CK_SIGN_ADDITIONAL_CONTEXT with CKH_HEDGE_PREFERRED.
+        return WireMechanism(mechanism.number, .bytes([UInt8](repeating: 0, count: 8) + context))
     }
 }
 

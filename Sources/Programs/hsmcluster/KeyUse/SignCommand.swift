@@ -5,6 +5,24 @@ import ClusterModel
 import Foundation
 import PKCS11
 
+/// The context string of a signature.
+struct ContextOption: ParsableArguments {
+    @Option(help: ArgumentHelp("For ML_DSA, the context string in hexadecimal.", valueName: "hex"))
+    var context: String?
+
+    func mechanism(_ type: MechanismType) throws(CommandFailure) -> Mechanism {
+        guard let context else { return Mechanism(type) }
+        guard SignatureMechanism.all.contains(where: { $0.number == type.rawValue && $0.takesContext }) else {
+            throw .usage("\(type) takes no context.", whatToDo: "Omit --context.")
+        }
+        guard let bytes = Hex.decode(context), bytes.count <= SignatureMechanism.contextBytes else {
+            throw .usage("--context must be at most \(SignatureMechanism.contextBytes) bytes in hexadecimal.")
+        }
+        // CK_SIGN_ADDITIONAL_CONTEXT with CKH_HEDGE_PREFERRED.
+        return Mechanism(type, structure: [.number(0), .pointer(bytes), .number(UInt(bytes.count))])
+    }
+}
+
 /// `hsmcluster sign`.
 struct Sign: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -15,9 +33,11 @@ struct Sign: ParsableCommand {
             Examples:
               hsmcluster sign --key web --mechanism SHA256_RSA_PKCS --input contract.pdf --signature contract.sig
               openssl dgst -sha256 -binary file | hsmcluster sign --key small --mechanism ECDSA
+              hsmcluster sign --key ca --mechanism ML_DSA --context 6361726473 --input contract.pdf
             """)
 
     @OptionGroup var key: KeyOptions
+    @OptionGroup var context: ContextOption
 
     @Option(
         help: ArgumentHelp("Write the binary signature to this file.", valueName: "file"), completion: .file()
@@ -35,9 +55,10 @@ struct Sign: ParsableCommand {
     func run() throws {
         try options.perform { session in
             let type = try key.mechanismType()
+            let mechanism = try context.mechanism(type)
             let data = try key.data()
             let handle = try key.find([.privateKey, .secretKey], in: &session)
-            let made = try session.sign(data, with: handle, using: Mechanism(type))
+            let made = try session.sign(data, with: handle, using: mechanism)
             if let signature {
                 guard (try? Data(made).write(to: URL(filePath: signature))) != nil else {
                     throw CommandFailure.usage("\(signature.printable) cannot be written.")
@@ -64,6 +85,7 @@ struct Verify: ParsableCommand {
             """)
 
     @OptionGroup var key: KeyOptions
+    @OptionGroup var context: ContextOption
 
     @Option(
         help: ArgumentHelp("The file containing the binary signature.", valueName: "file"),
@@ -83,11 +105,11 @@ struct Verify: ParsableCommand {
     func run() throws {
         var isValid = false
         try options.perform { session in
-            let type = try key.mechanismType()
+            let mechanism = try context.mechanism(key.mechanismType())
             let data = try key.data()
             let claimed = try KeyOptions.read(signature)
             let handle = try key.find([.publicKey, .secretKey], in: &session)
-            isValid = try session.verify(claimed, of: data, with: handle, using: Mechanism(type))
+            isValid = try session.verify(claimed, of: data, with: handle, using: mechanism)
         }
         switch options.output {
         case .json: Output.json(Answer(valid: isValid))

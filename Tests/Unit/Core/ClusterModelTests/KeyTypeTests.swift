@@ -39,7 +39,8 @@ struct KeyTypeTests {
     func theProofFitsTheForm(kind: Kind) {
         switch kind.descriptor.proof {
         case .blockCipher, .hmac: #expect(!kind.isPair)
-        case .verifiedSignature(let mechanism, _), .deterministicSignature(let mechanism, _):
+        case .verifiedSignature(let mechanism, _), .deterministicSignature(let mechanism, _),
+            .verifiedOrDeterministicSignature(let mechanism, _):
             #expect(kind.isPair)
             #expect(kind.descriptor.signatures.contains { $0.number == mechanism })
         }
@@ -82,6 +83,17 @@ struct KeyTypeTests {
     @Test func twoKeyTripleDESIsGeneratedSinceVersion16() {
         #expect(key(.twoKeyTripleDES, []).problem == nil)
         #expect(key(.twoKeyTripleDES, []).problem(beforeVersion16: true) == .mechanism)
+    }
+
+    @Test func parameterSetMustBeKnownAndTheSameInBothTemplates() {
+        func set(_ number: UInt64) -> ObjectAttribute { ObjectAttribute(CKA.PARAMETER_SET, number: number) }
+        #expect(key(.mlDSA, [set(4)]).problem == .value)
+        var pair = key(.mlDSA, [set(2)])
+        pair.template.set(set(2))
+        #expect(pair.problem == nil)
+        pair.template.set(set(3))
+        #expect(pair.problem == .inconsistent)
+        #expect(AttributeShape(CKA.PARAMETER_SET) == .number)
     }
 
     @Test func aKeyNeedsAUseThatProvesItsReplicas() {

@@ -1,5 +1,5 @@
-// Compares the table of PKCS#11 constants with p11-kit's header. Swift cannot list static properties, so the test reads
-// the constants from their source files.
+// Compares the table of PKCS#11 constants with the headers of p11-kit and NSS. Swift cannot list static properties, so
+// the test reads the constants from their source files.
 
 import ClusterModel
 import Foundation
@@ -9,16 +9,15 @@ import Testing
 struct PKCS11ConstantTests {
     private static let families: [any PKCS11Names.Type] = [CKO.self, CKA.self, CKR.self, CKK.self, CKM.self]
 
-    /// Constants of PKCS#11 v3 that the header of p11-kit 0.24 lacks. They are compared if the header has them.
+    /// Constants of PKCS#11 v3 that the headers of Debian 12 lack. They are compared if a header has them.
     private static let newer: Set<String> = [
-        "CKA_UNIQUE_ID", "CKR_AEAD_DECRYPT_FAILED", "CKR_TOKEN_RESOURCE_EXCEEDED",
-        "CKR_OPERATION_CANCEL_FAILED", "CKR_KEY_EXHAUSTED", "CKM_SHA3_256_RSA_PKCS_PSS",
-        "CKM_SHA3_384_RSA_PKCS_PSS", "CKM_SHA3_512_RSA_PKCS_PSS", "CKM_SHA3_224_RSA_PKCS_PSS", "CKM_SHA3_256",
-        "CKM_SHA3_256_HMAC_GENERAL", "CKM_SHA3_224_HMAC_GENERAL", "CKM_SHA3_384_HMAC_GENERAL",
-        "CKM_SHA3_512_HMAC_GENERAL", "CKM_SP800_108_COUNTER_KDF", "CKM_SP800_108_FEEDBACK_KDF",
-        "CKM_SP800_108_DOUBLE_PIPELINE_KDF", "CKM_AES_XTS", "CKM_CHACHA20", "CKM_DSA_FIPS_G_GEN",
-        "CKM_AES_KEY_WRAP_KWP", "CKM_AES_KEY_WRAP_PKCS7", "CKM_SALSA20", "CKM_HKDF_DERIVE",
-        "CKM_HKDF_KEY_GEN", "CKF_FIND_OBJECTS",
+        "CKA_UNIQUE_ID", "CKR_AEAD_DECRYPT_FAILED", "CKR_KEY_EXHAUSTED", "CKM_AES_XTS",
+        "CKM_AES_KEY_WRAP_PKCS7", "CKA_PARAMETER_SET", "CKA_SEED", "CKK_ML_DSA", "CKM_ML_DSA_KEY_PAIR_GEN",
+        "CKM_ML_DSA", "CKM_ML_KEM_KEY_PAIR_GEN", "CKM_ML_KEM", "CKM_HASH_ML_DSA", "CKM_HASH_ML_DSA_SHA224",
+        "CKM_HASH_ML_DSA_SHA256", "CKM_HASH_ML_DSA_SHA384", "CKM_HASH_ML_DSA_SHA512",
+        "CKM_HASH_ML_DSA_SHA3_224", "CKM_HASH_ML_DSA_SHA3_256", "CKM_HASH_ML_DSA_SHA3_384",
+        "CKM_HASH_ML_DSA_SHA3_512", "CKM_HASH_ML_DSA_SHAKE128", "CKM_HASH_ML_DSA_SHAKE256",
+        "CKM_AES_XTS_KEY_GEN",
     ]
 
     /// p11-kit 0.24 numbers these from 0x1C0. The values here are those of the PKCS#11 v3.1 header.
@@ -31,7 +30,9 @@ struct PKCS11ConstantTests {
 
     init() throws {
         var header: [String: UInt64] = [:]
-        let text = try String(contentsOfFile: "/usr/include/p11-kit-1/p11-kit/pkcs11.h", encoding: .utf8)
+        let text = try ["nss/pkcs11t.h", "p11-kit-1/p11-kit/pkcs11.h"].map {
+            try String(contentsOfFile: "/usr/include/\($0)", encoding: .utf8)
+        }.joined(separator: "\n")
         for line in text.split(separator: "\n") where line.hasPrefix("#define") {
             // A value is a number, a shift, an earlier constant, or a bitwise OR of these.
             let words = line.replacing("unsigned long", with: "").split { " \t()".contains($0) }

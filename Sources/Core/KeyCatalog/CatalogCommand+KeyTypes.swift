@@ -1,0 +1,23 @@
+import ClusterModel
+
+// A node cannot store or replicate a key of a type that it does not know.
+
+extension ApplicationKey.Kind {
+    /// The command version that all nodes need for such keys; nil if that of partitions is enough.
+    package var commandVersion: UInt64? {
+        switch descriptor.introduced {
+        case .beforePartitions, .withPartitions: nil
+        case .withMechanismTable: CatalogCommand.mechanismVersion
+        }
+    }
+}
+
+extension RecoveryCommand {
+    /// The type of the application key whose record it carries.
+    var keyKind: ApplicationKey.Kind? {
+        switch self {
+        case .recover(let key), .reinstate(let key): key.application?.kind
+        default: nil
+        }
+    }
+}

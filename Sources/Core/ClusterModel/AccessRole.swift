@@ -61,11 +61,15 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
     /// Registering, correcting and removing cards. No other rule includes it.
     case cards
 
+    /// Declaring, changing and removing the parameter layouts of vendor mechanisms.
+    case mechanisms
+
     /// The role of those who may approve.
     package var approvers: AccessRole {
         switch self {
         case .generate, .import, .keyStores, .recoveryKeys, .destruction, .cards: .custodian
-        case .endpointRemoval, .endpointAddition, .accounts, .applicationUsers, .keyAccess: .administrator
+        case .endpointRemoval, .endpointAddition, .accounts, .applicationUsers, .keyAccess, .mechanisms:
+            .administrator
         }
     }
 
@@ -75,14 +79,15 @@ package enum ApprovalAction: String, Hashable, Sendable, Codable, CaseIterable, 
         case .generate, .import, .keyStores, .endpointRemoval, .accounts, .cards: nil
         case .endpointAddition: .endpointRemoval
         case .recoveryKeys, .destruction: .keyStores
-        case .applicationUsers, .keyAccess: .accounts
+        case .applicationUsers, .keyAccess, .mechanisms: .accounts
         }
     }
 
     /// Whether a policy names this rule or the one that includes it. Every rule includes `recoveryKeys`, because
-    /// whoever enrols a recovery key can read all keys from the next backup.
+    /// whoever enrols a recovery key can read all keys from the next backup. It also includes `mechanisms`, because a
+    /// false layout can hide a key handle from the key checks.
     package func isRequired(by policy: [ApprovalAction]) -> Bool {
-        policy.contains { $0 == self || $0 == parent || self == .recoveryKeys }
+        policy.contains { $0 == self || $0 == parent || self == .recoveryKeys || self == .mechanisms }
     }
 
     /// In the order of their names.

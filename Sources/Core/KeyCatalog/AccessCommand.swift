@@ -70,8 +70,10 @@ package enum AccessCommand: Hashable, Sendable, Codable {
 
 extension AccessCommand {
     /// The first command version that can apply it.
-    var version: UInt64 {
+    package var version: UInt64 {
         switch self {
+        case .setApprovalPolicy(let rules, _) where rules.contains(.mechanisms):
+            CatalogCommand.mechanismVersion
         case .createAccount(_, _, .some), .bindAccount, .noteCredential: CatalogCommand.revocationVersion
         case .setApprovalPolicy(let rules, _) where rules.contains(.cards): CatalogCommand.revocationVersion
         case .createAccount(_, let roles, _), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6

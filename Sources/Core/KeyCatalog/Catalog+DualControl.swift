@@ -87,6 +87,7 @@ extension Catalog {
         case .hsm(.recordTrials), .hsm(.recordVerification): .exempt("records what an enrolled HSM can do")
         case .hsm(.recordFault), .hsm(.recordChecks): .exempt("records what the checks of an HSM have found")
         case .hsm(.sealing(let command, _)): command.dualControl
+        case .hsm(.mechanism(let command)): dualControl(of: command)
         case .hsm(.share):
             .approval(.endpointAddition, "Declare a shared key store: \(description(of: command).subject)")
         case .hsm(.restoreUses):

@@ -77,6 +77,10 @@ extension Catalog {
             case Table.topology:
                 try expect(row, Table.topology)
                 topology = try CBORDecoder.decode(Topology.self, from: value)
+            case Table.mechanisms:
+                let mechanism = try CBORDecoder.decode(VendorMechanism.self, from: value)
+                try expect(row, VendorMechanism.text(of: mechanism.type))
+                insert(mechanism)
             case Table.transfers:
                 try expect(row, Table.transfers)
                 transfers = try CBORDecoder.decode(TransferNotes.self, from: value)

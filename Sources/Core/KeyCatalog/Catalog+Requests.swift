@@ -72,6 +72,7 @@ extension Catalog {
         case .credentials(let order):
             if case .issueTicket = order.command { throw .access(.secretShown(id)) }
             return nil
+        case .hsm(.mechanism): return .done
         case .access(let order):
             switch order.command {
             case .addToken: throw .access(.secretShown(id))
@@ -99,6 +100,7 @@ extension CatalogCommand {
         case .access(let order):
             if case .noteRequest = order.command { return false }
             return true
+        case .hsm(.mechanism): return true
         case .credentials(let order):
             // The steps of an update are known by the card's own record.
             switch order.command {

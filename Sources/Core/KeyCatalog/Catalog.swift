@@ -21,6 +21,8 @@ package struct Catalog: Hashable, Sendable {
     package internal(set) var membership: Membership?
     /// Where nodes and HSMs are.
     package internal(set) var topology = Topology()
+    /// The vendor mechanisms that administrators have declared, in ascending order.
+    package internal(set) var declaredMechanisms: [VendorMechanism] = []
     /// Requests to hand leadership over.
     package internal(set) var transfers = TransferNotes()
     /// The latest requests that have made something.
@@ -174,6 +176,7 @@ extension Catalog {
         static let nodes = "nodes"
         static let membership = "membership"
         static let topology = "topology"
+        static let mechanisms = "mechanisms"
         static let transfers = "transfers"
         static let requests = "requests"
         static let objects = "objects"
@@ -204,6 +207,7 @@ extension Catalog {
         rows += accessRows
         rows += partitionRows
         rows += recoveryRows
+        rows += declaredMechanisms.map(row(of:))
         if let membership { rows.append(row(Table.membership, "membership", membership)) }
         if !topology.isEmpty { rows.append(row(Table.topology, Table.topology, topology)) }
         if !transfers.notes.isEmpty { rows.append(row(Table.transfers, Table.transfers, transfers)) }

@@ -57,8 +57,8 @@ extension Catalog {
     private func isRepetition(_ command: CatalogCommand, _ origin: RequestOrigin?) -> Bool {
         switch command {
         case .partitions(_, let id): return partitions.requests.contains { $0.id == id }
-        case .access(let order):
-            if case .enrol = order.command { return false }
+        case .access, .hsm(.mechanism):
+            if case .access(let order) = command, case .enrol = order.command { return false }
             guard command.needsName, origin?.digest != nil, let id = origin?.requestID else { return false }
             return requests.note(of: id, isOfCards: false) != nil
         default: return false

@@ -158,11 +158,14 @@ extension CatalogCommand {
         case .keepObject(_, let order, _): order.version ?? 7
         case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
         case .profileEndpoint: 8
+        case .topology(.placeNode(let placement)) where placement.hasVendors: Self.mechanismVersion
         case .topology: TopologyCommand.version
         case .migrate: 11
-        case .recovery(let command, _): command.version
+        case .recovery(let command, _): max(command.version, command.keyKind?.commandVersion ?? 0)
+        case .hsm(.adoptObject(_, let order, _, _)): order.version ?? HSMCommand.version
         case .hsm(.recordFault), .hsm(.recordChecks): HSMCommand.resultsVersion
         case .hsm(.sealing): Self.revocationVersion
+        case .hsm(.mechanism): Self.mechanismVersion
         case .hsm: HSMCommand.version
         // An older node would ignore the restriction.
         case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,

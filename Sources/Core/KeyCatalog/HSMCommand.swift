@@ -15,6 +15,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case recordFault(EndpointName, EndpointFault)
     case recordChecks(EndpointName, ResultCheckRecord)
     case sealing(SealingCommand, at: Int64)
+    case mechanism(MechanismCommand)
 
     package static let version: UInt64 = 11
     /// The version that has added result checks.
@@ -69,6 +70,7 @@ extension Catalog {
                 suspend(keepsOwn ? other : name, asPathTo: keepsOwn ? name : other, &changes)
             }
         case .sealing(let command, let time): return try apply(command, at: time, &changes)
+        case .mechanism(let command): try apply(command, &changes)
         case .share(let names, let store): try share(names, as: store, &changes)
         case .recordVerification(let name, let verification):
             var endpoint = try presentEndpoint(name)
@@ -123,6 +125,7 @@ extension Catalog {
             )
         case .recordVerification(let name, _), .recordChecks(let name, _): ("endpoint.verify", "\(name)")
         case .sealing(let command, _): description(of: command)
+        case .mechanism(let command): description(of: command)
         case .recordFault(let name, let fault): ("endpoint.fault", "\(name): \(fault.summary)")
         case .restoreUses(let operation, let uses):
             ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")

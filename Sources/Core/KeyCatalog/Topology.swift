@@ -12,8 +12,11 @@ package struct NodePlacement: Hashable, Sendable, Codable {
         package var nodes: [NodeID]?
         /// Where the HSM is, if the file says so.
         package var site: String?
+        /// Whose mechanism numbers the HSM uses. Absent in reports and records from earlier versions.
+        package var vendor: String?
 
-        package init(name: EndpointName, nodes: [NodeID]? = nil, site: String? = nil) {
+        package init(name: EndpointName, nodes: [NodeID]? = nil, site: String? = nil, vendor: String? = nil) {
+            self.vendor = vendor
             self.name = name
             self.nodes = nodes
             self.site = site
@@ -37,7 +40,10 @@ package struct NodePlacement: Hashable, Sendable, Codable {
     package var isValid: Bool {
         endpoints.count <= CatalogLimits.endpoints && sites.allSatisfy(SiteName.isValid)
             && endpoints.allSatisfy { $0.name.isAcceptable && $0.nodes?.count ?? 0 <= CatalogLimits.nodes }
+            && endpoints.allSatisfy { $0.vendor?.utf8.count ?? 0 <= EndpointDefinitionLimits.textBytes }
     }
+
+    package var hasVendors: Bool { endpoints.contains { $0.vendor != nil } }
 
     /// Every site that the file names.
     package var sites: [String] { ([site] + endpoints.map(\.site)).compactMap(\.self) }

@@ -20,7 +20,7 @@ extension AddEndpoint: DocumentedType {
             "nodes", "The nodes that reach the HSM. Default: all except witnesses.",
             .count(EndpointDefinitionLimits.nodes), .uniqueItems),
         .member("site", "Default: the site that its nodes have in common.", .identifier),
-        .member("vendor", "The vendor table for classifying errors."),
+        .member("vendor", "Selects the layouts of vendor mechanisms. Default: by the module's file name."),
     ]
 }
 

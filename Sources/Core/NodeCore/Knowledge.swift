@@ -18,6 +18,8 @@ struct Knowledge: Sendable {
     var peerRoutes: [EndpointName: [Route]] = [:]
     /// Where the HSMs are, as far as that is configured.
     var endpointSites: [EndpointName: String] = [:]
+    /// See `Node.configuredVendors(of:)`. `refreshTopology` recomputes it.
+    var endpointVendors: [EndpointName: [String]] = [:]
 
     /// The token that answers at an endpoint.
     func token(at name: EndpointName) -> TokenDescription? { localEndpoints[name]?.token }

@@ -23,7 +23,7 @@ extension Node {
 
     /// The placement that makes a node a full member; nil unless it is connected and not configured as a witness.
     package func placementAsFullMember(of node: NodeID) -> NodePlacement? {
-        reportedPlacement(of: node).flatMap { $0.isWitness ? nil : $0 }
+        reportedPlacement(of: node).flatMap { $0.isWitness ? nil : recordable($0) }
     }
 
     /// Whether keys, components and passwords may pass between this node and a peer.

@@ -17,6 +17,8 @@ package struct NodeSettings: Sendable {
     package var endpointNodes: [EndpointName: [NodeID]] = [:]
     /// The sites that the configuration gives some of `endpoints`.
     package var endpointSites: [EndpointName: String] = [:]
+    /// The vendors of `endpoints`.
+    package var endpointVendors: [EndpointName: String] = [:]
     /// The site of this node.
     package var site: String?
     /// The identity that this node gives the cluster if it leads one that has none.
@@ -115,7 +117,10 @@ package struct NodeSettings: Sendable {
     var placement: NodePlacement {
         NodePlacement(
             id: id, site: site, isWitness: isWitness,
-            endpoints: endpoints.map { .init(name: $0, nodes: endpointNodes[$0], site: endpointSites[$0]) })
+            endpoints: endpoints.map {
+                .init(
+                    name: $0, nodes: endpointNodes[$0], site: endpointSites[$0], vendor: endpointVendors[$0])
+            })
     }
 
     /// The time between a failure and the next try: exponential, capped; without jitter, since nodes take turns anyway.

@@ -40,8 +40,23 @@ enum EndpointRules {
             "sessions", in: EndpointDefinitionLimits.sessions, example: "8")
         endpoint.nodes = try TopologyRules.nodes(&members)
         endpoint.site = try TopologyRules.site(&members)
+        endpoint.vendor = try vendor(&members)
         try members.finish()
         return endpoint
+    }
+
+    private static func vendor(_ members: inout MappingReader) throws(ConfigurationError) -> String? {
+        guard let value = members.optional("vendor") else { return nil }
+        let name = try members.text(of: value, "vendor", example: "luna")
+        guard (1...VendorMechanism.nameBytes).contains(name.utf8.count),
+            name.utf8.allSatisfy(NameAlphabet.contains)
+        else {
+            throw members.failure(
+                "vendor", at: value.line, "invalid vendor name",
+                "Use a name from 'hsmcluster endpoints templates', such as luna, or up to "
+                    + "\(VendorMechanism.nameBytes) letters, digits, '.', '_' and '-'.")
+        }
+        return name
     }
 
     private static func name(_ members: inout MappingReader) throws(ConfigurationError) -> EndpointName {

@@ -140,6 +140,14 @@ package struct NodeConfiguration: Hashable, Sendable {
         package var nodes: [NodeID]?
         /// Where the HSM is; nil for the site that its nodes have in common.
         package var site: String?
+        /// Whose mechanism numbers the HSM uses; nil to tell it from the module.
+        package var vendor: String?
+
+        /// The vendor as configured, else that of the module's preset, else the module's file name.
+        package var effectiveVendor: String {
+            vendor ?? VendorTemplate.ofModule(module)?.name
+                ?? module.split(separator: "/").last.map(String.init) ?? module
+        }
 
         /// Puts an endpoint together without checks.
         package init(

@@ -155,7 +155,7 @@ package final class Coordinator: Sendable {
             nodes, ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys, cards.keyUse,
             cards,
             access, ClusterPartitions(handle: handle), ClusterRecovery(handle: handle),
-            ClusterSealing(handle: handle),
+            ClusterSealing(handle: handle), ClusterMechanisms(handle: handle),
         ]
         var base = ClusterService(node: nodes, access: access)
         base.enforcement = nodes
@@ -192,6 +192,7 @@ package final class Coordinator: Sendable {
         for endpoint in configuration.endpoints {
             settings.endpointNodes[endpoint.name] = endpoint.nodes
             settings.endpointSites[endpoint.name] = endpoint.site
+            settings.endpointVendors[endpoint.name] = endpoint.effectiveVendor
         }
         settings.hasNewAddresses = configuration.hasNewAddresses
         settings.minimumReplicas = configuration.replicas.minimum

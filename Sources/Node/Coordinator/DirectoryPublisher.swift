@@ -25,6 +25,9 @@ final class DirectoryPublisher: @unchecked Sendable {
         var endpoints: [EndpointName: EndpointRecord]
         var served: [ServedEndpoint]
         var mechanisms: [[MechanismDescription]?]
+        var declaredMechanisms: [VendorMechanism]
+        /// The vendors of other endpoints follow from `endpoints`.
+        var configuredVendors: [[String]]
         var topology: RouteTopology
         var partitions: PartitionRegistry
 
@@ -34,6 +37,8 @@ final class DirectoryPublisher: @unchecked Sendable {
             )
             served = node.servedEndpoints
             mechanisms = node.allEndpointNames.map(node.mechanisms(of:))
+            declaredMechanisms = node.catalog.declaredMechanisms
+            configuredVendors = node.allEndpointNames.map(node.configuredVendors(of:))
             topology = RouteTopology(node)
             partitions = node.catalog.partitions
         }
@@ -223,11 +228,9 @@ extension DirectoryPublisher {
             node.mechanisms(of: $0)
         }
         let offered = MechanismOffers(
-            endpoints: endpoints.map { endpoint in
-                MechanismOffers.Endpoint(
-                    vendor: endpoint.settings.flatMap { VendorTemplate.ofModule($0.module)?.name },
-                    mechanisms: node.mechanisms(of: endpoint.name))
-            }, declared: [])
+            endpoints: names.map {
+                MechanismOffers.Endpoint(vendor: node.vendor(of: $0), mechanisms: node.mechanisms(of: $0))
+            }, declared: node.catalog.declaredMechanisms)
         func listed(by name: EndpointName) -> [MechanismDescription]? {
             guard var listed = names.firstIndex(of: name).flatMap({ offered.mechanisms[$0] }) else {
                 return nil

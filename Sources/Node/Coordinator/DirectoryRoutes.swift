@@ -33,5 +33,18 @@ extension Directory {
         keys = newer.keys(for: endpoints)
         slots = newer.slots
         loginRequired = loginRequired || newer.loginRequired
+        restoreVendorMechanisms(from: newer, at: positions)
+    }
+
+    /// The older catalog may lack a declaration, or have one that was changed since.
+    private mutating func restoreVendorMechanisms(from newer: Directory, at positions: [Int?]) {
+        guard let definitions = newer.vendorMechanisms, definitions != vendorMechanisms else { return }
+        vendorMechanisms = definitions
+        mechanisms = newer.mechanisms
+        offers = newer.offers.map { offer in
+            var offer = offer
+            offer.endpoints = offer.endpoints.compactMap { positions[Int($0)].map { UInt32($0) } }.sorted()
+            return offer
+        }
     }
 }

@@ -17,6 +17,7 @@ final class KeyPolicyPublisher: Sendable {
         var keys: KeyIndex.Cursor
         var endpoints: [EndpointName: EndpointRecord]
         var partitions: PartitionRegistry
+        var declaredMechanisms: [VendorMechanism]
         var isCatchingUp: Bool
         var withdrawal: UInt64
     }
@@ -63,7 +64,8 @@ final class KeyPolicyPublisher: Sendable {
         let applied = node.appliedIndex.rawValue
         let current = Inputs(
             keys: node.catalog.keyIndex.cursor, endpoints: node.catalog.endpoints,
-            partitions: node.catalog.partitions, isCatchingUp: mayBeBehind && applied < previous.appliedIndex,
+            partitions: node.catalog.partitions, declaredMechanisms: node.catalog.declaredMechanisms,
+            isCatchingUp: mayBeBehind && applied < previous.appliedIndex,
             withdrawal: node.withdrawals.applied)
         let former = inputs.withLock { inputs in
             defer { inputs = current }
@@ -78,6 +80,7 @@ final class KeyPolicyPublisher: Sendable {
         guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)
+            policy.declaredMechanisms = previous.declaredMechanisms
             return queue.async { [self, policy] in
                 write(policy, [], current.partitions, isComplete: false, applied: previous.appliedIndex)
             }
@@ -191,6 +194,7 @@ extension KeyPolicy {
     fileprivate init(_ catalog: Catalog, _ settings: KeyProtection) {
         self.init()
         allowedDerivations = settings.allowedDerivations
+        declaredMechanisms = catalog.declaredMechanisms
         if settings.sessionKeyFailover {
             for endpoint in catalog.importTargets {
                 transportKeys[endpoint.name.rawValue] = endpoint.transportKey

@@ -124,7 +124,7 @@ enum StateDirectory {
         configuration.keyPolicyPath = keyPolicy(in: state)
         configuration.defersLogins = true
         configuration.awaitsTerms = true
-        configuration.vendor = VendorTemplate.ofModule(endpoint.module)?.name
+        configuration.vendor = endpoint.effectiveVendor
         configuration.failureVendor = routing.vendor(ofModule: endpoint.module)
         configuration.failureOverrides = routing.overrides.isEmpty ? nil : routing.overrides
         return (configuration, "\(directory)/configuration.cbor")

@@ -44,7 +44,8 @@ struct HSMCluster: AsyncParsableCommand {
             CommandGroup(
                 name: "Cluster",
                 subcommands: [Status.self, Doctor.self, Nodes.self, Sites.self, ControlPlaneCommand.self]),
-            CommandGroup(name: "HSM", subcommands: [Endpoints.self, Connections.self, Failures.self]),
+            CommandGroup(
+                name: "HSM", subcommands: [Endpoints.self, Connections.self, Mechanisms.self, Failures.self]),
             CommandGroup(
                 name: "Key management",
                 subcommands: [KeyStore.self, MasterKey.self, Keys.self, CeremonyCommand.self, Sealing.self]),

@@ -3,7 +3,8 @@ import KeyCatalog
 import NodeCore
 
 // An operator who creates application keys, moves them between partitions, and deletes and undeletes them while
-// faults go on. None of this may cost a key its replicas, which the checks of every usable key verify.
+// faults go on, and who declares a vendor mechanism. None of this may cost a key its replicas, which the checks of
+// every usable key verify.
 
 extension Simulation {
     private static let partitionNames = ["web", "mail"]
@@ -19,6 +20,15 @@ extension Simulation {
             }
             simulation.planKeyActions()
         }
+    }
+
+    private func nextDeclaration() -> ClientOperation.Kind {
+        if let declared = checker.catalog.declaredMechanisms.first {
+            return .change("remove mechanism", .hsm(.mechanism(.remove(type: declared.type))))
+        }
+        let mechanism = VendorMechanism(
+            type: 0x8000_0B01, name: "CKM_ACME_KDF", vendors: ["acme"], layout: "pointer, length")
+        return .change("declare mechanism", .hsm(.mechanism(.declare(mechanism))))
     }
 
     private func nextKeyAction() -> ClientOperation.Kind {
@@ -44,6 +54,7 @@ extension Simulation {
                 "create partition",
                 .partitions(.create(name: target, tokenLabel: target, PartitionSettings()), request))
         }
+        if key.partition == catalog.partitions.named(target)?.slot { return nextDeclaration() }
         return .change("move key", .partitions(.move(numbers: [key.number], to: target), request))
     }
 }

@@ -175,6 +175,13 @@ extension ScriptedCluster {
         service.handle(API.cancelCeremony) { [self] in
             try await cancelCeremony($0.parameters, requestID: $0.id)
         }
+        service.handle(API.listMechanisms) { _ in VendorMechanismList() }
+        service.handle(API.declareMechanism) {
+            var list = VendorMechanismList()
+            list.mechanisms = [VendorMechanismInfo(try $0.body.mechanism(), declared: true, endpoints: [])]
+            return list
+        }
+        service.handle(API.removeMechanism) { _ in VendorMechanismList() }
         service.handle(API.getSealing) { _ in SealingStatus(state: "off") }
         service.handle(API.setSealing) { SealingStatus(state: $0.body.enabled ? "waiting" : "off") }
         service.handle(API.checkSealing) { _ in SealingStatus(state: "waiting") }

@@ -200,7 +200,7 @@ REQUESTS_WITHOUT_RULE = {
     "listSites declareSiteDown declareSiteUp promoteNode removeNode transferLeadership migrateControlPlane "
     "listPartitions createPartition getPartition changePartition removePartition listUsers addUser importUsers "
     "setUserPassword changeUser disableUser enableUser removeUser getStatus getOperation decideNumbering "
-    "reserveLabels setLifecyclePolicy",
+    "reserveLabels setLifecyclePolicy listMechanisms declareMechanism removeMechanism",
     "creates a key without using one": "generateKey generateMasterKey importMasterKey listCeremonies startCeremony "
     "enterComponent cancelCeremony",
     "replicates keys in every state": "addEndpoint enableEndpoint shareEndpoint removeEndpoint createKeyStore "

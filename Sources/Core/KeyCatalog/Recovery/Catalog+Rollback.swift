@@ -117,6 +117,9 @@ extension Catalog {
             "Policy is rolled back: dual control is " + (rules.isEmpty ? "off" : "required for \(rules)"),
             "Later certificate revocations, approvals, application user changes and audit records are lost",
             finding(recovery.recoveryKeys.map(\.name), "Recovery keys are enrolled, even if removed later"),
+            finding(
+                declaredMechanisms.map { VendorMechanism.text(of: $0.type) },
+                "Vendor mechanisms have their earlier layouts, even if changed or removed later"),
             finding(presentEndpoints.map(\.rawValue), "HSMs are enrolled, even if removed later"),
             finding(
                 keys.filter { $0.state == .usable && !$0.isDeleted }.map(\.displayName),

@@ -2,9 +2,8 @@
 
 package enum API {
     package static let groups = [
-        status, nodes, endpoints, masterKeys, cryptography, partitions, recovery, sealing, cards, cardUpdates,
-        accounts,
-        controls, ceremonies,
+        status, nodes, endpoints, mechanisms, masterKeys, cryptography, partitions, recovery, sealing, cards,
+        cardUpdates, accounts, controls, ceremonies,
     ]
 
     /// How long an HSM's response is awaited when the caller sets no timeout.

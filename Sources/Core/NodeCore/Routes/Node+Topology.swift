@@ -12,6 +12,12 @@ extension Node {
     /// Where an HSM is: as configured, otherwise the site that all its nodes have in common.
     package func site(ofEndpoint name: EndpointName) -> String? { known.endpointSites[name] }
 
+    /// The distinct vendors that the files of an endpoint's nodes give it, this node's first. If they give none, the
+    /// vendor in this node's file, which may describe an endpoint that only others open.
+    package func configuredVendors(of name: EndpointName) -> [String] {
+        known.endpointVendors[name] ?? settings.endpointVendors[name].map { [$0] } ?? []
+    }
+
     /// The endpoints of the whole cluster, in order, including those that this node does not serve.
     package var allEndpointNames: [EndpointName] { known.allEndpointNames }
 
@@ -61,13 +67,40 @@ extension Node {
         known.remoteEndpointNames = Set(configured.map(\.name)).union(catalog.endpoints.keys)
             .filter { catalog.endpoints[$0]?.isOpened != false && localEndpoints[$0] == nil }.sorted()
         var sites: [EndpointName: String] = [:]
+        known.endpointVendors = [:]
         for name in allEndpointNames {
+            let servers = nodes(serving: name)
+            known.endpointVendors[name] = vendors(of: name, inFilesOf: servers)
             let explicit = configured.first { $0.name == name && $0.site != nil }?.site
-            let ofNodes = Set(nodes(serving: name).map { site(of: $0) })
+            let ofNodes = Set(servers.map { site(of: $0) })
             let common: String? = ofNodes.count == 1 ? ofNodes[ofNodes.startIndex] : nil
             sites[name] = explicit ?? catalog.endpoints[name]?.definition?.site ?? common
         }
         known.endpointSites = sites
+    }
+
+    private func vendors(of name: EndpointName, inFilesOf servers: [NodeID]) -> [String]? {
+        var vendors: [String] = []
+        for node in servers.filter({ $0 == settings.id }) + servers {
+            let vendor = placement(of: node)?.endpoints.first { $0.name == name }?.vendor
+            if let vendor, !vendors.contains(vendor) { vendors.append(vendor) }
+        }
+        return vendors.isEmpty ? nil : vendors
+    }
+
+    /// The placement without vendors while a member may be too old to store them, because the catalogs would differ.
+    func recordable(_ placement: NodePlacement) -> NodePlacement {
+        let isUpgraded = catalog.topology.nodes.contains(where: \.hasVendors)
+        guard !allMembersSupport(CatalogCommand.mechanismVersion, ifUnheard: isUpgraded) else {
+            return placement
+        }
+        var placement = placement
+        for index in placement.endpoints.indices { placement.endpoints[index].vendor = nil }
+        return placement
+    }
+
+    private func allMembersSupport(_ version: UInt64, ifUnheard: Bool) -> Bool {
+        topologyMembers.allSatisfy { gossip.commandVersion(of: $0).map { $0 >= version } ?? ifUnheard }
     }
 
     /// On the leader, copies placements and mechanisms into the catalog where they differ.
@@ -78,15 +111,11 @@ extension Node {
         // An older node stops at these entries. Unless sites or earlier entries show that the upgrade is complete, a
         // member that has not been heard counts as older.
         let isUpgraded = !catalog.topology.isEmpty || !known.endpointSites.isEmpty
-        let members = topologyMembers
-        let isUnderstood = members.allSatisfy { member in
-            gossip.commandVersion(of: member).map { $0 >= TopologyCommand.version } ?? isUpgraded
-        }
-        guard isUnderstood else { return }
-        for member in members {
-            guard let placement = currentPlacement(of: member), placement != catalog.topology[member] else {
-                continue
-            }
+        guard allMembersSupport(TopologyCommand.version, ifUnheard: isUpgraded) else { return }
+        for member in topologyMembers {
+            guard let placement = currentPlacement(of: member).map(recordable),
+                placement != catalog.topology[member]
+            else { continue }
             proposeUpkeep("place node \(member)", .topology(.placeNode(placement)))
         }
         for name in catalog.presentEndpoints {

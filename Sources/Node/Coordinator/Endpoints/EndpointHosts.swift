@@ -33,6 +33,7 @@ extension NodeConfiguration.Endpoint {
         sessions = definition.sessions
         nodes = definition.nodes
         site = definition.site
+        vendor = definition.vendor
     }
 }
 

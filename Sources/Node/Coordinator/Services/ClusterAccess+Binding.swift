@@ -39,10 +39,7 @@ extension ClusterAccess {
 
     /// For a command that an older leader would not decode, or would apply without its new fields.
     func changeAfterUpgrade(_ command: AccessCommand, _ requestID: RequestID) async throws(ManagementError) {
-        let older = await onLoop { $0.snapshot.members(olderThan: CatalogCommand.revocationVersion) }
-        guard older.isEmpty else {
-            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
-        }
+        try await requireVersion(command.version, requestID)
         try await change(command, requestID)
     }
 

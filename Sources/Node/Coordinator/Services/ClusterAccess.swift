@@ -232,7 +232,7 @@ struct ClusterAccess: AccessControl, ServicePart {
     ) async throws(ManagementError) -> AccessPolicy {
         let (rules, required) = (Set(policy.approvals).sorted(), policy.requiredApprovals)
         let fitsOlderNodes = required == nil && rules.allSatisfy { $0.parent == nil }
-        if rules.contains(.cards) {
+        if rules.contains(.cards) || rules.contains(.mechanisms) {
             try await changeAfterUpgrade(.setApprovalPolicy(rules, required: required), requestID)
         } else {
             try await change(

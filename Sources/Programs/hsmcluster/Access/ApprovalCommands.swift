@@ -179,6 +179,7 @@ struct Policy: ParsableCommand {
                   accounts             changing accounts, tokens and this policy; includes:
                     application-users  adding and changing application users
                     key-access         moving keys or widening access to them
+                    mechanisms         declaring and removing vendor mechanisms; every action includes it
                   cards                registering, correcting and removing cards
 
                 Always include 'accounts'. Otherwise an administrator could create an account to approve \

@@ -122,6 +122,7 @@ import Testing
         Spoilt("DEBUG: 1", "DEBUG: [1]", 14, "endpoints[0].environment.DEBUG"),
         Spoilt("DEBUG: 1", "DEBUG: \"a\\0b\"", 14, "endpoints[0].environment.DEBUG"),
         Spoilt("weight: 2", "weight: 0", 15, "endpoints[0].weight"),
+        Spoilt("weight: 2", "vendor: two words", 15, "endpoints[0].vendor"),
         Spoilt("weight: 2", "sessions: 65", 15, "endpoints[0].sessions"),
         Spoilt("priority: 1", "priority: high", 16, "endpoints[0].priority"),
         Spoilt("minimum: 2", "minimum: 4", 25, "replicas.minimum"),
@@ -163,7 +164,18 @@ import Testing
         #expect(
             error.description
                 == "/c/node-1/node.yaml:15: endpoints[0].wieght: unknown key. Correct or remove it. Valid "
-                + "names: environment, module, name, nodes, pin, priority, sessions, site, token, weight.")
+                + "names: environment, module, name, nodes, pin, priority, sessions, site, token, vendor, "
+                + "weight.")
+    }
+
+    @Test func theVendorIsConfiguredOrFollowsFromTheModule() throws {
+        var endpoint = try NodeConfiguration.parse(Samples.node, file: "/n.yaml").endpoints[0]
+        endpoint.module = "/opt/lib/libCryptoki2_64.so"
+        #expect(endpoint.effectiveVendor == "luna")
+        endpoint.module = "/opt/lib/libacme.so.1"
+        #expect(endpoint.effectiveVendor == "libacme.so.1")
+        endpoint.vendor = "acme"
+        #expect(endpoint.effectiveVendor == "acme")
     }
 
     @Test func aVotingNodeWithoutEndpointsIsAllowed() throws {

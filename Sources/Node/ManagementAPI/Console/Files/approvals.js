@@ -21,16 +21,16 @@ const actions = {
   'endpoint-removal': 'Remove an HSM or node', 'endpoint-addition': 'Add an HSM or node',
   accounts: 'Change accounts, tokens and this policy',
   'application-users': 'Change application users', 'key-access': 'Widen access to keys',
-  cards: 'Register, correct or remove cards',
+  mechanisms: 'Declare vendor mechanisms', cards: 'Register, correct or remove cards',
 }
 
 /** The rule that includes each of these. */
 const parents = {
   'recovery-keys': 'key-stores', destruction: 'key-stores', 'endpoint-addition': 'endpoint-removal',
-  'application-users': 'accounts', 'key-access': 'accounts',
+  'application-users': 'accounts', 'key-access': 'accounts', mechanisms: 'accounts',
 }
 
-const isRequired = (action) => known.policy.approvals.some((rule) => [action, parents[action]].includes(rule) || action === 'recovery-keys')
+const isRequired = (action) => known.policy.approvals.some((rule) => [action, parents[action]].includes(rule) || ['recovery-keys', 'mechanisms'].includes(action))
 const tally = (approval) => `${approval.approvedBy.length} of ${approval.requiredApprovals ?? 1}`
 
 /** Warns if taking these roles from one person leaves too few approvers. */

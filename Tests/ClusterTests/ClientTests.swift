@@ -14,8 +14,9 @@ extension ClusterScenarios {
         func clientsWorkWithKeysInTheCluster(client: String) async throws { try await check(client: client) }
 
         @Test(arguments: [
-            "bind", "gnupg", "gnutls", "java-ca", "knot", "nginx", "nss", "opendnssec", "openvpn", "p11-kit",
-            "python", "ssh", "strongswan", "stunnel",
+            "bind", "gnupg", "gnutls", "java-ca", "knot", "nginx", "nss", "opendnssec", "openssl-provider",
+            "openvpn", "p11-kit", "p11tool-export",
+            "python", "ssh", "ssh-ca", "strongswan", "stunnel",
         ])
         func furtherClientsWorkWithKeysInTheCluster(client: String) async throws {
             try await check(client: client)

@@ -73,6 +73,10 @@ extension MechanismRule {
         case CKM_DES3_CBC, CKM_DES3_CBC_PAD:
             self.init(purpose: .cipher, keyTypes: tripleDES, parameterBytes: 8)
         case CKM_DES3_MAC, CKM_DES3_CMAC: self.init(purpose: .signature, keyTypes: tripleDES)
+        case CKM_DES_ECB: self.init(purpose: .cipher, keyTypes: only(CKK_DES))
+        case CKM_DES_CBC, CKM_DES_CBC_PAD:
+            self.init(purpose: .cipher, keyTypes: only(CKK_DES), parameterBytes: 8)
+        case CKM_MD5_HMAC: self = hmac(16)
         case CKM_SHA_1_HMAC: self = hmac(20)
         case CKM_SHA224_HMAC: self = hmac(28)
         case CKM_SHA256_HMAC: self = hmac(32)

@@ -53,6 +53,8 @@ class Application(Session):
 class Model:
     """SoftHSM behind Tests/Support/FaultyModule/MLDSA.h."""
 
+    replaced_state = "swapped"
+
     def __init__(self, variants=None):
         """`variants` gives FAULTY_MODULE_ML_DSA by endpoint; those that it omits have no ML-DSA."""
         self.variants = variants
@@ -91,6 +93,9 @@ class Model:
 
 class NSS:
     """The softokn of Debian testing. Signatures are checked by a newer pyca/cryptography than Debian 12 has."""
+
+    # All its tokens have the same serial number.
+    replaced_state = "zeroized"
 
     def __init__(self, folder):
         """Skips the test if either is unavailable, because Debian testing cannot be pinned."""

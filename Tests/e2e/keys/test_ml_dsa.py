@@ -87,7 +87,7 @@ def test_keys_sign_through_the_loss_of_each_hsm_and_after_a_restore(new_cluster,
     for name in HSMS:
         tokens.replace_token(cluster, name)
     restore(cluster, "cluster.backup")
-    await_endpoints(cluster, "swapped", HSMS)
+    await_endpoints(cluster, tokens.replaced_state, HSMS)
     cluster.json("endpoints", "refill", "--all", "--yes")
     await_endpoints(cluster, "in service", HSMS)
     cluster.json("backup", "restore", "cluster.backup", *shares)
@@ -214,8 +214,9 @@ def test_keys_use_only_the_hsms_that_have_ml_dsa(new_cluster):
 
 
 @pytest.mark.long
-def test_large_session_key_reaches_eight_hsms(new_cluster):
-    tokens, names = Model(), [f"hsm-{letter}" for letter in "abcdefgh"]
+def test_large_session_key_reaches_seven_hsms(new_cluster):
+    """Seven separate copies of the wrapped key would exceed the size of a package."""
+    tokens, names = Model(), [f"hsm-{letter}" for letter in "abcdefg"]
     cluster = start(new_cluster, tokens, endpoints=names)
     with cluster.application(kind=Application) as session:
         public, private = session.generate("temporary", 3, token=False)

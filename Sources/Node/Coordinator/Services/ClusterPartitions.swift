@@ -212,13 +212,28 @@ struct ClusterPartitions: ServicePart {
     }
 
     private func apply(_ requestID: RequestID, _ command: () async throws -> PartitionCommand) async throws {
-        // An older leader could not decode the request, and would not respond.
-        let older = await onLoop { $0.snapshot.members(olderThan: PartitionCommand.version) }
-        guard older.isEmpty else {
-            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
+        try await requireVersion(PartitionCommand.version, requestID)
+        let change = CatalogCommand.partitions(try await command(), requestID)
+        if change.version > PartitionCommand.revocationVersion {
+            // An older leader would apply the command without the settings that it does not know.
+            try await awaitLeaderVersion()
+            try await requireVersion(change.version, requestID)
         }
-        _ = try await ask(.change(.partitions(try await command(), requestID)), requestID: requestID)
+        _ = try await ask(.change(change), requestID: requestID)
         try? await Task.sleep(for: Self.propagation)
+    }
+
+    /// A node that has just started has not heard which version the leader runs.
+    private func awaitLeaderVersion() async throws(ManagementError) {
+        for _ in 0..<100 {
+            let version: UInt64? = await onLoop { loop in
+                let node = loop.snapshot
+                return node.log.leader.flatMap { node.gossip.commandVersion(of: $0) }
+            }
+            if version != nil { return }
+            try? await Task.sleep(for: .milliseconds(50))
+        }
+        throw ManagementError(.notReady, detail: "This node has not heard from a leader yet.")
     }
 
     /// Nil during a rolling upgrade, which must not prevent changes to users.

@@ -47,3 +47,27 @@ def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, pro
         assert code == ("CKR_OK" if had_partitions else "CKR_FUNCTION_NOT_SUPPORTED")
     with cluster.module(local=True) as module:
         assert results(Session(module, 1, "app", cluster.password)) == before
+
+
+@pytest.mark.long
+@pytest.mark.stream(2)
+@pytest.mark.limit(3600)
+def test_public_objects_appear_with_the_first_upgraded_node(new_cluster, programs, previous_programs):
+    cluster = new_cluster(programs=previous_programs, faults=True)
+    if cluster.try_json("partitions", "list") is None:
+        pytest.skip("the previous release has no partitions")
+    slot = cluster.add_partition("web")
+    cluster.json("users", "change", "web", "--certificate", "application")
+    cluster.json("keys", "generate", "tls", "--partition", "web", "--type", "p256")
+    older, cluster.bin = cluster.provider, programs
+    with cluster.module() as module:
+        session = Session(module, slot)
+        assert session.labels() == []
+        cluster.script("kill", "node", 1)
+        cluster.script("start", "node", 1)
+        cluster.settle()
+        eventually(session.labels, ["tls"])
+    assert cluster.error("users", "change", "web", "--local-account", "root", node=1) == "upgrade-pending"
+    with cluster.module(library=older) as module:
+        session = Session(module, slot)
+        assert (session.labels(), session.login("web"), session.labels()) == ([], "CKR_OK", ["tls", "tls"])

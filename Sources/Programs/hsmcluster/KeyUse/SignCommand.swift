@@ -12,8 +12,10 @@ struct ContextOption: ParsableArguments {
 
     func mechanism(_ type: MechanismType) throws(CommandFailure) -> Mechanism {
         guard let context else { return Mechanism(type) }
-        guard SignatureMechanism.all.contains(where: { $0.number == type.rawValue && $0.takesContext }) else {
-            throw .usage("\(type) takes no context.", whatToDo: "Omit --context.")
+        // Most pre-hashed variants take the same parameter.
+        guard MechanismTable.row(UInt64(type.rawValue))?.layout == MechanismTable.row(CKM.ML_DSA)?.layout
+        else {
+            throw .usage("--context cannot be used with \(type).")
         }
         guard let bytes = Hex.decode(context), bytes.count <= SignatureMechanism.contextBytes else {
             throw .usage("--context must be at most \(SignatureMechanism.contextBytes) bytes in hexadecimal.")

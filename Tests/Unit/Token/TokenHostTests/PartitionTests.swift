@@ -1,6 +1,7 @@
 import ClusterModel
 import Foundation
 import OperationWire
+import RingLink
 import Testing
 import TokenHostLink
 
@@ -89,18 +90,21 @@ import TokenHostLink
             for slot in 2...3 {
                 try Data(header + list).write(to: URL(filePath: host.endpoint.folder + "/objects-\(slot)"))
             }
+            // This process is the token host's node, and relays for a local application.
             let application = try host.connect(as: nil)
+            application.client.note(
+                origin: "user 33 on node 2, account www-data, process 9, local, via node 2")
             let request = OperationWire.Operation.listPublicObjects(slot: 2, page: 0)
-            for account in [nil, "\(geteuid() + 1)", "no-such-account"] as [String?] {
+            for account in [nil, "\(geteuid() == 33 ? 34 : geteuid())", "www"] as [String?] {
                 try publish(to: host) { $0.users[0].localAccount = account }
                 #expect(try application.bytes(request) == header)
             }
-            try publish(to: host) { $0.users[0].localAccount = "\(geteuid())" }
+            try publish(to: host) { $0.users[0].localAccount = "www-data" }
             let received = try application.bytes(request)
             #expect(try Directory(decoding: Array(received.dropFirst(header.count))).keys == [objects[0]])
             #expect(try application.bytes(.listPublicObjects(slot: 3, page: 0)) == header)
             try publish(to: host) {
-                $0.users[0].localAccount = "\(geteuid())"
+                $0.users[0].localAccount = "www-data"
                 $0.users[0].isDisabled = true
             }
             #expect(try application.bytes(request) == header)

@@ -32,5 +32,9 @@ ALLOWED = {
 }
 
 
-def is_allowed(description):
-    return any(re.fullmatch(pattern, description) for patterns in ALLOWED.values() for pattern in patterns)
+ALLOWED_ON = {"softhsm": [], "nss": [], "opencryptoki": []}
+
+
+def is_allowed(hsm, description):
+    patterns = [pattern for patterns in ALLOWED.values() for pattern in patterns] + ALLOWED_ON[hsm]
+    return any(re.fullmatch(pattern, description) for pattern in patterns)

@@ -1,10 +1,11 @@
-"""Makes each call on SoftHSM and on the provider, logs it, and compares the results."""
+"""Makes each call on the reference token and on the provider, logs it, and compares the results."""
 
 import threading
 from typing import NamedTuple
 
 from e2e.pkcs11.allowed import is_allowed
-from e2e.support.cryptoki import OK, SOFTHSM, Module
+from e2e.pkcs11.reference import Reference
+from e2e.support.cryptoki import OK, Module
 
 
 class Both(NamedTuple):
@@ -46,7 +47,8 @@ def show(value):
 
 class Lockstep:
     def __init__(self, provider):
-        self.modules = Both(Module(SOFTHSM), Module(provider))
+        self.modules = Both(Reference(), Module(provider))
+        self.hsm = self.modules.reference.hsm
         # SoftHSM's object store is not safe for concurrent searches and changes. The provider gets no such lock.
         self.reference_lock = threading.Lock()
         self.log_lock = threading.Lock()
@@ -81,7 +83,7 @@ class Lockstep:
         if values.reference == values.provider:
             return
         description = f"{function} [{case}] {show(values.reference)} -> {show(values.provider)}"
-        if is_allowed(description):
+        if is_allowed(self.hsm, description):
             self.log("allowed: " + description)
         else:
             self.differences += 1

@@ -1,58 +1,83 @@
-"""Seeded templates and mechanisms for the call sequences."""
+"""Seeded key values."""
 
 import functools
+import itertools
 import random
-import struct
+from typing import NamedTuple
 
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from e2e.support.cryptoki import Mechanism
+from e2e.support.cryptoki import CONSTANTS
 
 P256 = bytes.fromhex("06082a8648ce3d030107")
+ED25519 = bytes.fromhex("06032b6570")
 SECRET_LENGTHS = {"AES": [16, 24, 32], "DES3": [24], "GENERIC_SECRET": [20, 32, 64]}
+SECRET_LENGTHS |= {"DES": [8], "DES2": [16], "CDMF": [8], "RC2": [16], "SEED": [16], "CAMELLIA": [16, 32]}
+SECRET_LENGTHS |= {"CHACHA20": [32], "HKDF": [32]}
+# Keys with parity bits. Their templates have no CKA_VALUE_LEN.
+DES_KINDS = ["DES", "DES2", "DES3", "CDMF"]
 USES = {
     "SECRET": ["ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE"],
     "PRIVATE": ["DECRYPT", "SIGN", "UNWRAP", "DERIVE"],
     "PUBLIC": ["ENCRYPT", "VERIFY", "WRAP"],
 }
-CIPHERS = {
-    "AES": ["AES_ECB", "AES_CBC", "AES_CBC_PAD", "AES_CTR", "AES_GCM"],
-    "DES3": ["DES3_ECB", "DES3_CBC", "DES3_CBC_PAD"],
-    "RSA": ["RSA_PKCS", "RSA_PKCS_OAEP"],
+# The uses of the public and of the private key.
+PAIR_USES = dict.fromkeys(["DSA", "EC_EDWARDS"], (["VERIFY"], ["SIGN"])) | {
+    "RSA": (["ENCRYPT", "VERIFY", "VERIFY_RECOVER", "WRAP"], ["DECRYPT", "SIGN", "SIGN_RECOVER", "UNWRAP"]),
+    "EC": (["VERIFY"], ["SIGN", "DERIVE"]),
+    "DH": ([], ["DERIVE"]),
 }
-SIGNATURES = {
-    "AES": ["AES_CMAC"],
-    "DES3": ["DES3_CMAC"],
-    "GENERIC_SECRET": ["SHA_1_HMAC", "SHA256_HMAC", "SHA512_HMAC"],
-    "RSA": ["RSA_PKCS", "SHA256_RSA_PKCS", "SHA256_RSA_PKCS_PSS"],
-    "EC": ["ECDSA"],
-}
-WRAPS = {"AES": ["AES_KEY_WRAP", "AES_KEY_WRAP_PAD"], "RSA": ["RSA_PKCS", "RSA_PKCS_OAEP"]}
-DERIVATIONS = {
-    "AES": ["AES_ECB_ENCRYPT_DATA", "AES_CBC_ENCRYPT_DATA"],
-    "DES3": ["DES3_ECB_ENCRYPT_DATA"],
-    "EC": ["ECDH1_DERIVE"],
-}
-DIGESTS = ["SHA_1", "SHA256", "SHA384", "SHA512"]
-SINGLE_PART = {"RSA_PKCS", "RSA_PKCS_OAEP", "ECDSA"}
+# The key types that the cluster replicates.
+TOKEN_KINDS = ["AES", "DES2", "DES3", "GENERIC_SECRET", "RSA", "EC", "EC_EDWARDS"]
+# From PKCS#11 3.0, which the header does not cover.
+CONSTANTS.update(CKK_CHACHA20=0x33, CKK_HKDF=0x42)
+
+
+class Group(NamedTuple):
+    prime: int
+    subprime: int
+    base: int
+
+
+def supported_uses(role, kind):
+    return USES[role] if role == "SECRET" else PAIR_USES[kind][role == "PRIVATE"]
 
 
 def big_endian(number):
     return number.to_bytes((number.bit_length() + 7) // 8, "big")
 
 
-def secret_value(rng, kind):
-    value = rng.randbytes(rng.choice(SECRET_LENGTHS[kind]))
-    return bytes(byte ^ (byte.bit_count() + 1) % 2 for byte in value) if kind == "DES3" else value
+def secret_value(rng, kind, length=None):
+    value = rng.randbytes(length or rng.choice(SECRET_LENGTHS[kind]))
+    return bytes(byte ^ (byte.bit_count() + 1) % 2 for byte in value) if kind in DES_KINDS else value
+
+
+def is_prime(number):
+    return all(pow(base, number - 1, number) == 1 for base in (2, 3, 5))
 
 
 @functools.cache
-def prime(seed):
-    candidate = random.Random(seed).getrandbits(512) | 3 << 510 | 1
-    while any(pow(base, candidate - 1, candidate) != 1 for base in (2, 3, 5)):
-        candidate += 2
-    return candidate
+def prime(seed, bits=512):
+    return next(filter(is_prime, itertools.count(random.Random(seed).getrandbits(bits) | 3 << bits - 2 | 1, 2)))
+
+
+def make_group():
+    """Domain parameters for DSA and Diffie-Hellman."""
+    q = prime(0, 160)
+    p = next(filter(is_prime, itertools.count(((1 << 1023) // (2 * q) + 1) * 2 * q + 1, 2 * q)))
+    return Group(p, q, pow(2, (p - 1) // q, p))
+
+
+GROUP = make_group()
+
+
+def domain(kind):
+    """The attributes that select the curve or group of a pair."""
+    if kind in ("EC", "EC_EDWARDS"):
+        return {"EC_PARAMS": P256 if kind == "EC" else ED25519}
+    names = ["PRIME", "BASE"] + ["SUBPRIME"] * (kind == "DSA")
+    return {name: big_endian(getattr(GROUP, name.lower())) for name in names}
 
 
 def point(scalar):
@@ -60,48 +85,24 @@ def point(scalar):
     return key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
-def pair_values(rng, kind):
+def pair_values(rng, kind, rsa_bits=1024):
     """The attributes of a public key and of its private key."""
     if kind == "EC":
         scalar = rng.getrandbits(255) | 1 << 254
         public = {"EC_PARAMS": P256, "EC_POINT": b"\x04\x41" + point(scalar)}
         return public, {"EC_PARAMS": P256, "VALUE": big_endian(scalar)}
-    p, q = map(prime, rng.sample(range(3), 2))
+    if kind == "EC_EDWARDS":
+        seed = rng.randbytes(32)
+        key = ed25519.Ed25519PrivateKey.from_private_bytes(seed).public_key()
+        public = {"EC_POINT": b"\x04\x20" + key.public_bytes(Encoding.Raw, PublicFormat.Raw)}
+        return domain(kind) | public, domain(kind) | {"VALUE": seed}
+    if kind in ("DSA", "DH"):
+        exponent = rng.getrandbits(158) | 1 << 158
+        values = pow(GROUP.base, exponent, GROUP.prime), exponent
+        return [domain(kind) | {"VALUE": big_endian(value)} for value in values]
+    p, q = (prime(seed, rsa_bits // 2) for seed in rng.sample(range(3), 2))
     d = pow(65537, -1, (p - 1) * (q - 1))
     public = {"MODULUS": p * q, "PUBLIC_EXPONENT": 65537}
     private = {"PRIVATE_EXPONENT": d, "PRIME_1": p, "PRIME_2": q, "COEFFICIENT": pow(q, -1, p)}
     private |= {"EXPONENT_1": d % (p - 1), "EXPONENT_2": d % (q - 1)}
     return [{name: big_endian(number) for name, number in part.items()} for part in (public, public | private)]
-
-
-def mechanism(rng, name):
-    """A valid mechanism. Fields that a token ignores are sometimes zero or uninitialized, as in real applications."""
-    unset = rng.choice([0, 0xCCCCCCCCCCCCCCCC, 0x7FFC12345678])
-    match name:
-        case "AES_CBC" | "AES_CBC_PAD":
-            parameter = rng.randbytes(16)
-        case "DES3_CBC" | "DES3_CBC_PAD":
-            parameter = rng.randbytes(8)
-        case "AES_CTR":
-            parameter = struct.pack("L", 64) + rng.randbytes(8) + bytes(8)
-        case "AES_GCM":
-            extra = rng.randbytes(rng.choice([0, 20]))
-            bits = rng.choice([96, unset])
-            parameter = (rng.randbytes(12), 12, bits, extra or unset, len(extra), rng.choice([96, 128]))
-        case "RSA_PKCS_OAEP":
-            parameter = ("CKM_SHA_1", "CKG_MGF1_SHA1", "CKZ_DATA_SPECIFIED", None, 0)
-        case "SHA256_RSA_PKCS_PSS":
-            parameter = ("CKM_SHA256", "CKG_MGF1_SHA256", rng.choice([0, 32]))
-        case "AES_ECB_ENCRYPT_DATA" | "DES3_ECB_ENCRYPT_DATA":
-            parameter = (rng.randbytes(32), 32)
-        case "AES_CBC_ENCRYPT_DATA":
-            parameter = (rng.getrandbits(64), rng.getrandbits(64), rng.randbytes(32), 32)
-        case "ECDH1_DERIVE":
-            parameter = ("CKD_NULL", 0, None, 65, point(rng.getrandbits(200) + 1))
-        case "RSA_PKCS" | "AES_KEY_WRAP" | "AES_KEY_WRAP_PAD":
-            parameter = None
-        case "AES_ECB" | "DES3_ECB":
-            parameter = rng.choice([None, b"", bytes(16)])
-        case _:
-            parameter = rng.choice([None, b""])
-    return Mechanism(name, parameter)

@@ -3,8 +3,20 @@
 from dataclasses import dataclass, replace
 
 from e2e.pkcs11.lockstep import Both, exact, ignored, length
-from e2e.pkcs11.materials import DERIVATIONS, P256, SECRET_LENGTHS, USES, WRAPS, mechanism, pair_values, secret_value
+from e2e.pkcs11.materials import (
+    DES_KINDS,
+    P256,
+    SECRET_LENGTHS,
+    TOKEN_KINDS,
+    USES,
+    pair_values,
+    secret_value,
+    supported_uses,
+)
+from e2e.pkcs11.recipes import SESSION_DERIVATIONS, mechanism
 from e2e.support.cryptoki import UNAVAILABLE, Buffer, Mechanism, Query, Words
+
+USUAL_SECRETS = ["AES", "AES", "DES3", "GENERIC_SECRET"]
 
 
 @dataclass(eq=False)
@@ -31,12 +43,16 @@ class Item:
 def new_template(actor, role, kind, token=None):
     rng = actor.rng
     if token is None:
-        token = rng.random() < 0.15 and actor.creates_token_keys
+        token = rng.random() < 0.15 and actor.creates_token_keys and kind in TOKEN_KINDS and kind != "EC_EDWARDS"
     template = {"CLASS": f"CKO_{role}_KEY", "KEY_TYPE": "CKK_" + kind, "TOKEN": token, "PRIVATE": role != "PUBLIC"}
-    template |= {"LABEL": actor.new_label(), "ID": actor.name.encode()}
-    template |= {use: rng.random() < 0.93 for use in USES[role]}
+    label = actor.new_label()
+    # NSS replaces a stored key that has the same CKA_ID.
+    template |= {"LABEL": label, "ID": label if actor.pair.hsm == "nss" else actor.name.encode()}
+    template |= {use: not actor.errs(0.07) for use in USES[role]}
+    if not actor.makes_errors:
+        template |= {use: use in supported_uses(role, kind) for use in USES[role]}
     if role != "PUBLIC":
-        template |= {"SENSITIVE": token or rng.random() < 0.4, "EXTRACTABLE": not token and rng.random() < 0.8}
+        template |= {"SENSITIVE": token or actor.errs(0.4), "EXTRACTABLE": not token and not actor.errs(0.2)}
         # The cluster verifies the replicas of a token key by using it.
         template["SIGN"] |= token
     return template
@@ -51,14 +67,20 @@ def add(actor, function, *arguments, template, is_same, case=""):
     return None
 
 
+def choose_kind(actor, usual, function, is_secret):
+    """Mostly one of the usual kinds, and otherwise any with which the token has this function."""
+    kinds = sorted(kind for kind in actor.mechanisms(function) if (kind in SECRET_LENGTHS) == is_secret)
+    return actor.rng.choice([kind for kind in usual if kind in kinds] if actor.rng.random() < 0.7 else kinds)
+
+
 def import_secret(actor):
-    kind = actor.rng.choice(["AES", *SECRET_LENGTHS])
+    kind = choose_kind(actor, USUAL_SECRETS, "GenerateKey", is_secret=True)
     template = new_template(actor, "SECRET", kind) | {"VALUE": secret_value(actor.rng, kind)}
     add(actor, "C_CreateObject", template=template, is_same=True)
 
 
 def import_pair(actor):
-    kind = actor.rng.choice(["RSA", "EC"])
+    kind = choose_kind(actor, ["RSA", "EC"], "GenerateKeyPair", is_secret=False)
     public, private = (
         add(actor, "C_CreateObject", template=new_template(actor, role, kind) | values, is_same=True)
         for role, values in zip(["PUBLIC", "PRIVATE"], pair_values(actor.rng, kind), strict=True)
@@ -74,15 +96,15 @@ def create_data(actor):
 
 
 def generate_secret(actor):
-    kind = actor.rng.choice(["AES", *SECRET_LENGTHS])
+    kind = choose_kind(actor, USUAL_SECRETS, "GenerateKey", is_secret=True)
     template = new_template(actor, "SECRET", kind)
-    if kind != "DES3":
+    if kind not in DES_KINDS:
         template["VALUE_LEN"] = actor.rng.choice(SECRET_LENGTHS[kind])
     add(actor, "C_GenerateKey", Mechanism(kind + "_KEY_GEN"), template=template, is_same=False)
 
 
 def generate_pair(actor):
-    kind = actor.rng.choice(["RSA", "EC", "EC"])
+    kind = actor.rng.choice([kind for kind in ("RSA", "EC", "EC") if kind in actor.mechanisms("GenerateKeyPair")])
     private = new_template(actor, "PRIVATE", kind)
     public = new_template(actor, "PUBLIC", kind, private["TOKEN"])
     public |= {"EC_PARAMS": P256} if kind == "EC" else {"MODULUS_BITS": 1024, "PUBLIC_EXPONENT": b"\1\0\1"}
@@ -94,28 +116,37 @@ def generate_pair(actor):
 
 
 def derive(actor):
-    base = actor.key(DERIVATIONS)
-    how = mechanism(actor.rng, actor.rng.choice(DERIVATIONS[base.kind]))
-    template = new_template(actor, "SECRET", actor.rng.choice(["AES", "GENERIC_SECRET"])) | {"VALUE_LEN": 32}
+    derivations = actor.mechanisms("DeriveKey")
+    base = actor.key(derivations)
+    names = [name for name in derivations[base.kind] if not base.template["TOKEN"] or name not in SESSION_DERIVATIONS]
+    how = mechanism(actor.rng, actor.choose(names))
+    kind, token = actor.rng.choice(["AES", "GENERIC_SECRET"]), None
+    if (actor.pair.hsm, base.kind) == ("opencryptoki", "DH"):
+        # It ignores CKA_VALUE_LEN.
+        kind, token = "GENERIC_SECRET", False
+    template = new_template(actor, "SECRET", kind, token) | {"VALUE_LEN": 32}
     case = f"{how.name} from {base}"
     if made := add(actor, "C_DeriveKey", how, base.handle, template=template, is_same=base.is_same, case=case):
         read(actor, made, ["VALUE"])
 
 
 def wrap_and_unwrap(actor):
-    wrapping = actor.key(WRAPS)
-    how = mechanism(actor.rng, actor.rng.choice(WRAPS[wrapping.kind]))
-    key = actor.key([*SECRET_LENGTHS, "RSA", "EC"] if how.name == "AES_KEY_WRAP_PAD" else ["AES", "DES3"])
+    wraps = actor.mechanisms("WrapKey", "UnwrapKey")
+    wrapping = actor.key(wraps)
+    how = mechanism(actor.rng, actor.rng.choice(wraps[wrapping.kind]))
+    kinds = ["AES", "DES3", *["GENERIC_SECRET", "RSA", "EC"] * (how.name == "AES_KEY_WRAP_PAD" and actor.makes_errors)]
+    # Token keys are not extractable.
+    key = actor.key(kinds, may_be_stored=actor.makes_errors)
     # The encoding of a generated private key varies in length.
     view = length if key.role == "SECRET" else ignored
-    if key.is_same and wrapping.is_same and wrapping.kind == "AES":
+    if key.is_same and wrapping.is_same and wrapping.role == "SECRET":
         view = exact
     case = f"{how.name} with {wrapping}"
     outer = (wrapping.public or wrapping).handle
     wrapped = actor.call("C_WrapKey", how, outer, key.handle, Buffer(2048), view=view, case=case)
     if not wrapped:
         return
-    if how.name != "RSA_PKCS" and actor.rng.random() < 0.15:
+    if how.name != "RSA_PKCS" and actor.errs(0.15):
         wrapped, case = wrapped.map(lambda value: value[:-1] + bytes([value[-1] ^ 1])), case + " corrupt"
     template = new_template(actor, key.role, key.kind)
     made = add(actor, "C_UnwrapKey", how, wrapping.handle, wrapped, template=template, is_same=key.is_same, case=case)
@@ -194,4 +225,5 @@ def destroy(actor):
 
 
 CREATING = [import_secret, import_secret, import_pair, generate_secret, generate_pair]
-STEPS = [*CREATING, create_data, copy, change, search, destroy, *[derive, wrap_and_unwrap, inspect] * 3]
+VALID_STEPS = [*CREATING, *[derive, wrap_and_unwrap] * 3]
+OTHER_STEPS = [create_data, copy, change, search, destroy, *[inspect] * 3]

@@ -1,15 +1,22 @@
 """Random steps that encrypt, sign and digest, and calls that are made out of order."""
 
+import re
+
 from e2e.pkcs11.lockstep import Both, Diverged, exact, ignored, length
-from e2e.pkcs11.materials import CIPHERS, DIGESTS, SECRET_LENGTHS, SIGNATURES, SINGLE_PART, mechanism
+from e2e.pkcs11.materials import SECRET_LENGTHS
+from e2e.pkcs11.recipes import is_repeatable, recipe
+from e2e.pkcs11.tokens import SINGLE_PART
 from e2e.support.cryptoki import OK, Buffer, Mechanism, Words
 
 ROOM = 80_000
 
 
-def message(rng, name):
-    sizes = [1, 20, 32, 64] if name in SINGLE_PART else [0, 1, 15, 16, 16, 32, 48, 64, 1024, 70_000]
-    data = rng.randbytes(rng.choice(sizes))
+def message(actor, name):
+    if not actor.makes_errors:
+        sizes = recipe(name).sizes
+    else:
+        sizes = [1, 20, 32, 64] if recipe(name).is_single_part else [0, 1, 15, 16, 16, 32, 48, 64, 1024, 70_000]
+    data = actor.rng.randbytes(actor.rng.choice(sizes))
     return Both(data, data)
 
 
@@ -22,14 +29,15 @@ def begin(actor, verb, how, key):
         code, _ = actor.pair.modules.provider.call(f"C_{verb}", actor.session.provider, bytes(32), last)
         case += " deferred" if code == codes.reference else f" then {code}"
     actor.pair.compare(f"C_{verb}Init", case, codes)
-    if codes.reference == OK and actor.rng.random() < 0.05:
+    if codes.reference == OK and actor.errs(0.05):
         actor.call(f"C_{verb}Init", how, key.handle, case="twice")
     return codes.reference == OK
 
 
 def fetch(actor, function, *arguments, view, case):
     """Gets an output with a large buffer, after a length query, or after a buffer that is too small."""
-    style = actor.rng.choice([ROOM, ROOM, None, 0])
+    # NSS reports lengths that are too small, and opencryptoki crashes if it is asked for that of an HMAC.
+    style = actor.rng.choice([ROOM, ROOM, None, 0]) if actor.makes_errors else ROOM
     room = Both(ROOM, ROOM)
     if style != ROOM:
         codes, outputs = actor.pair.run(function, actor.session, *arguments, Buffer(style))
@@ -54,7 +62,8 @@ def fetch(actor, function, *arguments, view, case):
 def process(actor, verb, how, data, view=exact, signature=None, case=""):
     """Runs an initialized operation in one part or in several. Returns its whole output, or None."""
     case = f"{how.name} {case}{'' if data.reference else ' empty'}".strip()
-    if how.name in SINGLE_PART or actor.rng.random() < 0.6:
+    is_single_part = recipe(how.name).is_single_part or re.fullmatch(SINGLE_PART[actor.pair.hsm], how.name)
+    if is_single_part or actor.rng.random() < 0.6:
         if signature:
             return actor.call("C_Verify", data, signature, case=case)
         return fetch(actor, f"C_{verb}", data, view=view, case=case)
@@ -80,53 +89,55 @@ def process(actor, verb, how, data, view=exact, signature=None, case=""):
     return whole
 
 
-def damage(rng, values):
-    if not values.reference or rng.random() < 0.7:
+def damage(actor, values):
+    if not values.reference or not actor.errs(0.3):
         return values, ""
-    if rng.random() < 0.5:
+    if actor.rng.random() < 0.5:
         return values.map(lambda value: value[:-1]), "short"
     return values.map(lambda value: value[:-1] + bytes([value[-1] ^ 1])), "corrupt"
 
 
 def choose_mechanism(actor, table, key):
     kind = key.kind
-    if kind in SECRET_LENGTHS and actor.rng.random() < 0.08:
+    if kind in SECRET_LENGTHS and actor.errs(0.08):
         kind = actor.rng.choice([other for other in table if other in SECRET_LENGTHS])
-    return mechanism(actor.rng, actor.rng.choice(table[kind]))
+    return actor.mechanism(actor.rng.choice(table[kind]))
 
 
 def encrypt_and_decrypt(actor):
-    key = actor.key(CIPHERS)
-    how = choose_mechanism(actor, CIPHERS, key)
+    ciphers = actor.mechanisms("Encrypt", "Decrypt")
+    key = actor.key(ciphers)
+    how = choose_mechanism(actor, ciphers, key)
     if not begin(actor, "Encrypt", how, key.public or key):
         return
-    is_repeatable = key.is_same and key.kind != "RSA"
-    encrypted = process(actor, "Encrypt", how, message(actor.rng, how.name), exact if is_repeatable else length)
+    is_same = key.is_same and is_repeatable(how.name, "Encrypt")
+    encrypted = process(actor, "Encrypt", how, message(actor, how.name), exact if is_same else length)
     if encrypted and begin(actor, "Decrypt", how, key):
-        encrypted, case = damage(actor.rng, encrypted) if is_repeatable else (encrypted, "")
+        encrypted, case = damage(actor, encrypted) if is_same else (encrypted, "")
         process(actor, "Decrypt", how, encrypted, case=case)
 
 
 def sign_and_verify(actor):
-    key = actor.key(SIGNATURES)
-    how = choose_mechanism(actor, SIGNATURES, key)
+    signatures = actor.mechanisms("Sign", "Verify")
+    key = actor.key(signatures)
+    how = choose_mechanism(actor, signatures, key)
     if not begin(actor, "Sign", how, key):
         return
-    data = message(actor.rng, how.name)
-    is_repeatable = key.is_same and how.name not in ("ECDSA", "SHA256_RSA_PKCS_PSS")
-    signature = process(actor, "Sign", how, data, exact if is_repeatable else length)
+    data = message(actor, how.name)
+    is_same = key.is_same and is_repeatable(how.name, "Sign")
+    signature = process(actor, "Sign", how, data, exact if is_same else length)
     if signature and begin(actor, "Verify", how, key.public or key):
         if key.is_same:
             # Each module verifies the signature of the other.
             signature = Both(*reversed(signature))
-        signature, case = damage(actor.rng, signature)
+        signature, case = damage(actor, signature)
         process(actor, "Verify", how, data, signature=signature, case=case)
 
 
 def digest(actor):
-    how = mechanism(actor.rng, actor.rng.choice(DIGESTS))
+    how = actor.mechanism(actor.choose(actor.mechanisms("Digest").get(None)))
     if actor.call("C_DigestInit", how):
-        process(actor, "Digest", how, message(actor.rng, how.name))
+        process(actor, "Digest", how, message(actor, how.name))
 
 
 def digest_key(actor):
@@ -171,11 +182,5 @@ def out_of_order(actor):
         actor.call(*call, case="idle")
 
 
-STEPS = [
-    *[encrypt_and_decrypt, sign_and_verify] * 7,
-    digest,
-    digest_key,
-    unsuitable_mechanism,
-    random_bytes,
-    out_of_order,
-]
+VALID_STEPS = [*[encrypt_and_decrypt, sign_and_verify] * 7, digest]
+OTHER_STEPS = [digest_key, unsuitable_mechanism, random_bytes, out_of_order]

@@ -6,17 +6,19 @@ initializes the modules again. The calls go to standard output; the exit code is
 
 import os
 import random
-import struct
 import sys
 import threading
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
-from e2e.pkcs11 import objects, operations
+from e2e.pkcs11 import objects, operations, table
 from e2e.pkcs11.lockstep import Both, Diverged, Lockstep, ignored
+from e2e.pkcs11.recipes import mechanism, recipe, varied_mechanism
+from e2e.pkcs11.tokens import REJECTED, UNLISTED, calls, matching
 from e2e.support.commands import locked
-from e2e.support.cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Module, Pointer, Query, Words
+from e2e.support.cryptoki import OS_LOCKING, READ_ONLY, READ_WRITE, Buffer, Mechanism, Pointer, Query, Words
 
 ROUNDS = 3
 
@@ -34,9 +36,30 @@ class Actor:
         self.sessions, self.items, self.labels = [], [], 0
         self.session = None
         self.creates_token_keys = True
+        self.makes_errors = application.makes_errors
 
     def call(self, function, *arguments, **options):
-        return self.pair.call(function, self.session, *arguments, **options)
+        outputs = self.pair.call(function, self.session, *arguments, **options)
+        if not outputs and not self.makes_errors and self.session in self.sessions:
+            # NSS keeps an operation active after an error.
+            raise Diverged
+        return outputs
+
+    def mechanisms(self, function, *others):
+        """Maps kinds of keys to the mechanisms that have all these functions."""
+        known = self.application.mechanisms
+        found = {
+            kind: [name for name in names if all(name in known[other].get(kind, []) for other in others)]
+            for kind, names in known[function].items()
+        }
+        return {kind: names for kind, names in found.items() if names}
+
+    def mechanism(self, name):
+        return (varied_mechanism if self.makes_errors else mechanism)(self.rng, name)
+
+    def errs(self, probability):
+        """Whether to do something that the token may reject."""
+        return self.makes_errors and self.rng.random() < probability
 
     def new_label(self):
         self.labels += 1
@@ -47,9 +70,10 @@ class Actor:
             raise NoObject
         return self.rng.choice(items)
 
-    def key(self, kinds):
+    def key(self, kinds, may_be_stored=True):
         """A secret key or a complete pair, of this thread or shared by all."""
         items = self.items + self.application.shared.items
+        items = [item for item in items if may_be_stored or not item.template["TOKEN"]]
         return self.choose(
             [key for key in items if key.kind in kinds and (key.role == "SECRET" or key.public in items)]
         )
@@ -64,7 +88,7 @@ class Actor:
         threading.current_thread().name = self.name
         for step in steps:
             while len(self.sessions) < 4:
-                self.sessions.append(self.application.open(READ_ONLY if self.rng.random() < 0.15 else READ_WRITE))
+                self.sessions.append(self.application.open(READ_ONLY if self.errs(0.15) else READ_WRITE))
             self.session = self.rng.choice(self.sessions)
             try:
                 step(self)
@@ -74,15 +98,19 @@ class Actor:
                 self.close()
 
     def run_at_random(self, count):
-        self.run(objects.CREATING + self.rng.choices([*objects.STEPS, *operations.STEPS, Actor.close], k=count))
+        steps = [*objects.VALID_STEPS, *operations.VALID_STEPS, Actor.close]
+        steps += (objects.OTHER_STEPS + operations.OTHER_STEPS) * self.makes_errors
+        self.run(objects.CREATING + self.rng.choices(steps, k=count))
 
 
 class Application:
     def __init__(self, provider, folder, seed):
         self.pair, self.rng = Lockstep(provider), random.Random(seed)
-        self.pins = Both(
-            *((folder / f"secrets/{name}.pin").read_bytes().strip() for name in ("reference", "application"))
-        )
+        self.pins = Both(self.pair.modules.reference.pin, (folder / "secrets/application.pin").read_bytes().strip())
+        # The provider's own answers to invalid calls follow SoftHSM, so the other tokens get only valid ones.
+        self.makes_errors = self.pair.hsm == "softhsm"
+        # For each function and kind of key, the mechanisms of the product's table that the token has.
+        self.mechanisms = defaultdict(lambda: defaultdict(list))
         # The process ID keeps labels apart from those that a failed run has left behind.
         self.actors = [Actor(self, f"{os.getpid()}.{n}", f"{seed}.{n}") for n in range(self.rng.randint(2, 4))]
         self.shared = self.actors[0]
@@ -100,10 +128,11 @@ class Application:
         return self.pair.call("C_OpenSession", self.slot, flags, None, None, Words(), view=ignored)
 
     def initialize(self):
-        self.check("C_GetInfo", Words(11), case="not initialized")
+        if self.makes_errors:
+            self.check("C_GetInfo", Words(11), case="not initialized")
         self.pair.call("C_Initialize", OS_LOCKING)
         self.check("C_Initialize", None, case="twice")
-        self.slot = self.pair.modules.map(Module.slot)
+        self.slot = self.pair.modules.map(lambda module: module.slot())
 
     def log_in(self):
         self.session = self.open(READ_WRITE)
@@ -119,7 +148,18 @@ class Application:
     def items(self):
         return [item for actor in self.actors for item in actor.items]
 
-    def describe(self):
+    def read_mechanisms(self):
+        """Fills `mechanisms`, and returns the names of those that both modules list."""
+        offered, listed = (calls(table.listed(*side)) for side in zip(self.pair.modules, self.slot, strict=True))
+        expected = offered - matching(UNLISTED[self.pair.hsm], offered)
+        # NSS performs this derivation without listing it.
+        listed -= {"AES_ECB_ENCRYPT_DATA DeriveKey"} - offered
+        self.pair.compare("C_GetMechanismList", "", Both(sorted(expected - listed), sorted(listed - expected)))
+        for name, function in map(str.split, sorted(listed - matching(REJECTED[self.pair.hsm], listed))):
+            self.mechanisms[function][recipe(name).kind].append(name)
+        return sorted({call.split()[0] for call in listed})
+
+    def describe(self, names):
         """Calls the functions that need no object."""
         slot, session, data = self.slot, self.session, bytes(16)
         self.check("C_GetFunctionList", Words(), view=bool)
@@ -128,9 +168,8 @@ class Application:
         for which in (slot, 2**40):
             self.check("C_GetSlotInfo", which, Words(14), view=lambda info: info[12] & 1)
             self.check("C_GetTokenInfo", which, Words(26), view=lambda info: info[12] & 0x40F)
-        lists = self.pair.call("C_GetMechanismList", slot, Buffer(256, 8), view=lambda raw: sorted(numbers(raw)))
-        for number in [*self.rng.sample(sorted(numbers(lists.reference)), 8), "CKM_RC4"]:
-            self.check("C_GetMechanismInfo", slot, number, Words(3), case=str(number))
+        for name in [*self.rng.sample(names, 8), "RC4"]:
+            self.check("C_GetMechanismInfo", slot, f"CKM_{name}", Words(3), case=name)
         self.check("C_OpenSession", slot, 0, None, None, Words())
         self.check("C_WaitForSlotEvent", "CKF_DONT_BLOCK", Words(), None)
         self.check("C_InitToken", slot, data, Pointer(b" " * 32))
@@ -147,7 +186,7 @@ class Application:
         way = self.rng.choice(["logout", "close", "finalize"])
         if way == "logout":
             self.pair.call("C_Logout", self.session)
-            for item in self.items():
+            for item in self.items() * self.makes_errors:
                 self.check(
                     "C_GetAttributeValue", self.session, item.handle, Query(["LABEL"]), case=f"{item} logged out"
                 )
@@ -163,7 +202,9 @@ class Application:
     def run(self, steps):
         self.initialize()
         self.log_in()
-        self.describe()
+        names = self.read_mechanisms()
+        if self.makes_errors:
+            self.describe(names)
         workers = self.actors[1:]
         for _ in range(ROUNDS):
             with locked(self.fault_lock):
@@ -175,10 +216,6 @@ class Application:
             self.check("C_DestroyObject", self.session, item.handle, case=str(item))
         self.pair.call("C_Finalize", None)
         return self.pair.differences == 0
-
-
-def numbers(raw):
-    return struct.unpack(f"{len(raw) // 8}L", raw)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Runs seeded random PKCS#11 call sequences on SoftHSM and through the provider, locally and over TLS.
+"""Runs seeded random PKCS#11 call sequences on a token alone and through the provider, locally and over TLS.
 
-Results and return codes must agree, apart from the list in allowed.py. A failing seed prints its calls; repeat it
-with --seed N.
+The mechanisms are those rows of the product's table that the token has. Results and return codes must agree, apart from
+the list in allowed.py. A failing seed prints its calls; repeat it with --seed N.
 """
 
 import itertools
@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from e2e.pkcs11.reference import enable_single_des, reference_token
 from e2e.support.cluster import TOPOLOGIES
 from e2e.support.commands import locked
 from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
@@ -31,15 +32,15 @@ def pytest_generate_tests(metafunc):
 
 
 def check_seed(cluster, seed, path):
-    environment = cluster.client(path, local=path == "local") | cluster.create_token("reference")
-    child = cluster.spawn(
-        "e2e.pkcs11.sequence", seed, STEPS, environment=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-    )
-    try:
-        log = child.communicate(timeout=SEED_SECONDS)[0]
-    except subprocess.TimeoutExpired:
-        child.kill()
-        log = child.communicate()[0]
+    with reference_token(cluster, cluster.settings.hsm) as (environment, launcher):
+        environment |= cluster.client(path, local=path == "local")
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        child = cluster.spawn("e2e.pkcs11.sequence", seed, STEPS, environment=environment, launcher=launcher, **pipes)
+        try:
+            log = child.communicate(timeout=SEED_SECONDS)[0]
+        except subprocess.TimeoutExpired:
+            child.kill()
+            log = child.communicate()[0]
     cluster.write(f"seed-{seed}-{path}.log", log)
     print(log if child.returncode else f"seed {seed}, {path}: {log.count('  = CKR_')} calls")
     differences = [line for line in log.splitlines() if "DIFFERENCE" in line]
@@ -75,10 +76,20 @@ def inject(cluster, names, seed, stop):
 
 @pytest.mark.short
 @pytest.mark.stream(3)
-@pytest.mark.cluster(shared=True, faults=True)
+@pytest.mark.cluster(shared=True, faults=True, change=enable_single_des)
 @pytest.mark.parametrize("path", PATHS)
 def test_provider_agrees_with_softhsm(cluster, seed, path):
     check_seed(cluster, seed, path)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("hsm", ["nss", "opencryptoki"])
+def test_provider_agrees_with_other_tokens(new_cluster, hsm, pytestconfig):
+    options, cluster = pytestconfig.option, new_cluster(hsm=hsm, nodes=1, endpoints=["hsm-a", "hsm-b"], key=False)
+    # A session key cannot move to an HSM that enters service later.
+    cluster.settle()
+    for seed in range(options.seed, options.seed + options.seeds):
+        check_seed(cluster, seed, "tls")
 
 
 # Each seed and each recovery has its own limit of a few minutes.
@@ -87,7 +98,7 @@ def test_provider_agrees_with_softhsm(cluster, seed, path):
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_provider_agrees_with_softhsm_under_faults_and_load(new_cluster, topology, pytestconfig):
     """Runs seeds until every fault has happened."""
-    options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology)
+    options, cluster = pytestconfig.option, new_cluster(faults=True, topology=topology, change=enable_single_des)
     for _ in range(idle_processors()):
         cluster.children.append(subprocess.Popen(["sha256sum", "/dev/zero"]))
     if cluster.sites:

@@ -210,7 +210,8 @@ extension Library {
 
     /// False for what the application has done wrong, which is wrong everywhere.
     func mayDoBetterElsewhere(_ refusal: Refusal, than host: Int, of view: DirectoryView) -> Bool {
-        if refusal.concernsOneHSM { return true }
+        // An HSM may be unable to restore the session key, for example because it lacks the key type.
+        if refusal.concernsOneHSM || refusal == .unsupported { return true }
         if refusal == Refusal(CKR_KEY_UNEXTRACTABLE) || refusal == .keyHandle || refusal.isInferred {
             return true
         }

@@ -122,7 +122,10 @@ extension SessionObject {
         // Whether a value may be told is for the token to say.
         guard type != UInt64(CKA_VALUE) else { return value.withLock { $0.map { .value($0) } } }
         guard !ApplicationKey.Kind.secretComponents.contains(type) else { return nil }
-        for attribute in recipe.withLock({ $0.template }) where attribute.type == type {
+        let recipe = recipe.withLock { $0 }
+        // The wrapped key decides these, and some HSMs ignore a template that contradicts it.
+        if case .unwrap = recipe, ApplicationKey.Kind.publicComponents.contains(type) { return nil }
+        for attribute in recipe.template where attribute.type == type {
             guard case .bytes(let bytes) = attribute.value else { return .missing }
             return .value(bytes)
         }

@@ -157,6 +157,10 @@ def check_copies(session, tokens, public_key, private):
         key = session("C_UnwrapKey", how, wrapping, wrapped, template, Words())
         assert session.get(key, "PARAMETER_SET") == words(3)
         assert tokens.verifies(session.value(public), session.sign(key))
+    # An HSM rejects a template that contradicts the wrapped key, or ignores it.
+    wrong = PRIVATE_KEY | {"TOKEN": False, "PARAMETER_SET": 1}
+    code, key = session.module.call("C_UnwrapKey", session.handle, how, wrapping, wrapped, wrong, Words())
+    assert code != OK or session.get(key, "PARAMETER_SET") == words(3)
 
 
 def check_management(cluster, tokens):
@@ -206,6 +210,9 @@ def test_keys_use_only_the_hsms_that_have_ml_dsa(new_cluster):
             answer = cluster.call("/v1/keys/verify", body | {"signature": signature.hex()})
             assert answer == (200, {"valid": True})
         temporary = session.generate("temporary", 1, token=False)
+        for number in range(3):
+            kept = session("C_CopyObject", temporary[1], {"TOKEN": True, "LABEL": b"kept %d" % number}, Words())
+            assert tokens.verifies(session.value(temporary[0]), session.sign(kept))
         for name in HSMS[1:]:
             with routes_cut(cluster, cluster.routes_to(name), silent=False):
                 for half, key in (public, private), temporary:

@@ -39,7 +39,7 @@ extension Library {
     ) throws(Refusal) -> Performed {
         finishLogout()
         var needs = RouteRequirements(
-            view: view, sources: sources, mechanism: mechanism?.mechanism.type, only: only, excluded: excluded
+            view: view, sources: sources, mechanism: mechanism, only: only, excluded: excluded
         )
         var deadline: Instant?
         while true {
@@ -210,7 +210,7 @@ extension DirectoryView {
             } else {
                 able = (candidates ?? usable).subtracting(routes(lackingKeyTypeOf: recipe.template))
                 if let mechanism = recipe.mechanism {
-                    able = able.intersection(endpoints(with: mechanism.mechanism.type))
+                    able = able.intersection(endpoints(for: mechanism))
                 }
                 for source in recipe.sources {
                     able = able.intersection(self.able(source, among: candidates))

@@ -30,6 +30,16 @@ extension DirectoryView {
     /// CKF_ENCRYPT to CKF_DERIVE.
     private static let functionFlags: UInt64 = 0xF_FF00
 
+    /// The endpoints that can perform a call. After a vendor mechanism has been redefined there are none, because a key
+    /// that is derived again would get another value.
+    func endpoints(for call: FlatMechanism) -> EndpointSet {
+        let type = call.mechanism.type
+        if let definition = call.definition, definition != layouts.layout(of: type)?.digest ?? 0 {
+            return EndpointSet()
+        }
+        return endpoints(with: type)
+    }
+
     /// The mechanisms that can be used now, or all that are listed while no HSM is in service.
     var usableMechanisms: [MechanismDescription] {
         directory.allMechanisms.compactMap { mechanism in

@@ -15,19 +15,21 @@ extension Library {
         let (type, length) = (UInt64(raw.mechanism), Int(clamping: raw.ulParameterLen))
         guard view.mechanism(type) != nil else { throw Refusal(CKR_MECHANISM_INVALID) }
         let layout = view.layouts.layout(of: type)
-        let bare = FlatMechanism(mechanism: WireMechanism(type))
+        var flat = FlatMechanism(mechanism: WireMechanism(type))
+        if VendorMechanism.numbers.contains(type) { flat.definition = layout?.digest ?? 0 }
         guard length > 0 else {
             guard layout?.isOptional != false else { throw .parameter }
-            return bare
+            return flat
         }
         guard let layout else { throw .parameter }
         if let start = raw.pParameter, length <= OperationLimits.parameterBytes {
             let memory = UnsafeRawBufferPointer(start: start, count: length)
             if layout.plain?.contains(length) == true {
-                return FlatMechanism(mechanism: WireMechanism(type, .bytes(Array(memory))))
+                flat.mechanism.parameter = .bytes(Array(memory))
+                return flat
             }
             if let reader = try ParameterReader(memory, layout, abi: hasWideNumbers ? .lp64 : .windows) {
-                var flat = FlatMechanism(mechanism: WireMechanism(type, .init(reader.values, for: layout)))
+                flat.mechanism.parameter = .init(reader.values, for: layout)
                 for handle in reader.handles {
                     flat.sources.append(try source(CK_OBJECT_HANDLE(clamping: handle), in: view))
                 }
@@ -36,6 +38,6 @@ extension Library {
             }
         }
         guard layout.ignoresOthers else { throw .parameter }
-        return bare
+        return flat
     }
 }

@@ -1,6 +1,8 @@
 internal import ClusterModel
 internal import OperationWire
 
+// Structures are packed on Windows, so every field is loaded as unaligned.
+
 /// Collects the values of a parameter structure in the application's memory, and of everything that it points to.
 struct ParameterReader {
     typealias Field = ParameterLayout.Field

@@ -9,12 +9,15 @@ struct RouteRequirements {
     private(set) var view: DirectoryView
     private let only: Int?
     private let sources: [KeySource]
-    private let mechanism: UInt64?
+    private let mechanism: FlatMechanism?
     private let excluded: EndpointSet
     /// The routes that the call has had in any directory. Each move adds one, which bounds the number of moves.
     private var offered = EndpointSet()
 
-    init(view: DirectoryView, sources: [KeySource], mechanism: UInt64?, only: Int?, excluded: EndpointSet) {
+    init(
+        view: DirectoryView, sources: [KeySource], mechanism: FlatMechanism?, only: Int?,
+        excluded: EndpointSet
+    ) {
         self.view = view
         self.sources = sources
         self.mechanism = mechanism
@@ -44,7 +47,7 @@ struct RouteRequirements {
     private func routes(in view: DirectoryView) throws(Refusal) -> EndpointSet {
         let wanted = only.map { EndpointSet($0) } ?? EndpointSet(first: view.routes.count)
         let available = wanted.intersection(view.usable).subtracting(excluded)
-        let offering = mechanism.map { view.endpoints(with: $0) } ?? .all
+        let offering = mechanism.map { view.endpoints(for: $0) } ?? .all
         let holding = sources.reduce(available) { $0.intersection(view.able($1)) }
         let eligible = holding.intersection(offering)
         guard eligible.isEmpty else { return eligible }

@@ -86,6 +86,8 @@ struct FlatMechanism: Sendable {
     var mechanism: WireMechanism
     /// The keys in the parameter.
     var sources: [KeySource] = []
+    /// For a vendor mechanism, the digest of the definition under which it was read; 0 if it had none.
+    var definition: UInt64?
     /// The output fields of the parameter in the application's memory.
     var outputs: [(address: UInt, count: Int)] = []
 

@@ -225,7 +225,7 @@ extension Library {
         var excluded = lost
         for position in view.usable where operation.crashedRoutes.contains(view.endpoints[position].name) {
             let able = (own + extra).reduce(view.usable.subtracting(lost)) { $0.intersection(view.able($1)) }
-                .intersection(view.endpoints(with: mechanism.mechanism.type))
+                .intersection(view.endpoints(for: mechanism))
             let candidates = view.router.candidates(able, afterCrashOn: position)
             if !candidates.isEmpty { excluded = view.usable.subtracting(candidates) }
         }
@@ -233,7 +233,7 @@ extension Library {
         // Another HSM has to confirm an error that was blamed on the input, if there is one.
         let blaming = view.routes(toHSMs: operation.blamingHSMs)
         let able = own.reduce(view.usable.subtracting(excluded)) { $0.intersection(view.able($1)) }
-            .intersection(view.endpoints(with: mechanism.mechanism.type))
+            .intersection(view.endpoints(for: mechanism))
         if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
         let check = operation.role.map { CallCheck(role: $0, isOptional: operation.isOptional) }
         let done = try perform(

@@ -52,7 +52,6 @@ package enum CKM: PKCS11Names {
     @inlinable package static var DH_PKCS_KEY_PAIR_GEN: UInt64 { 0x20 }
     @inlinable package static var DH_PKCS_DERIVE: UInt64 { 0x21 }
     @inlinable package static var X9_42_DH_DERIVE: UInt64 { 0x31 }
-    @inlinable package static var X9_42_MQV_DERIVE: UInt64 { 0x33 }
     @inlinable package static var SHA256_RSA_PKCS: UInt64 { 0x40 }
     @inlinable package static var SHA384_RSA_PKCS: UInt64 { 0x41 }
     @inlinable package static var SHA512_RSA_PKCS: UInt64 { 0x42 }
@@ -61,19 +60,9 @@ package enum CKM: PKCS11Names {
     @inlinable package static var SHA512_RSA_PKCS_PSS: UInt64 { 0x45 }
     @inlinable package static var SHA224_RSA_PKCS: UInt64 { 0x46 }
     @inlinable package static var SHA224_RSA_PKCS_PSS: UInt64 { 0x47 }
-    @inlinable package static var SHA512_224_HMAC_GENERAL: UInt64 { 0x4A }
-    @inlinable package static var SHA512_256_HMAC_GENERAL: UInt64 { 0x4E }
-    @inlinable package static var SHA512_T_HMAC_GENERAL: UInt64 { 0x52 }
     @inlinable package static var SHA3_256_RSA_PKCS_PSS: UInt64 { 0x63 }
     @inlinable package static var SHA3_512_RSA_PKCS_PSS: UInt64 { 0x65 }
     @inlinable package static var SHA3_224_RSA_PKCS_PSS: UInt64 { 0x67 }
-    @inlinable package static var RC2_ECB: UInt64 { 0x101 }
-    @inlinable package static var RC2_MAC: UInt64 { 0x103 }
-    @inlinable package static var RC2_MAC_GENERAL: UInt64 { 0x104 }
-    @inlinable package static var DES_CBC: UInt64 { 0x122 }
-    @inlinable package static var DES_MAC: UInt64 { 0x123 }
-    @inlinable package static var DES_MAC_GENERAL: UInt64 { 0x124 }
-    @inlinable package static var DES_CBC_PAD: UInt64 { 0x125 }
     @inlinable package static var DES2_KEY_GEN: UInt64 { 0x130 }
     @inlinable package static var DES3_KEY_GEN: UInt64 { 0x131 }
     @inlinable package static var DES3_ECB: UInt64 { 0x132 }
@@ -83,70 +72,26 @@ package enum CKM: PKCS11Names {
     @inlinable package static var DES3_CBC_PAD: UInt64 { 0x136 }
     @inlinable package static var DES3_CMAC_GENERAL: UInt64 { 0x137 }
     @inlinable package static var DES3_CMAC: UInt64 { 0x138 }
-    @inlinable package static var CDMF_MAC_GENERAL: UInt64 { 0x144 }
-    @inlinable package static var DES_OFB64: UInt64 { 0x150 }
-    @inlinable package static var DES_CFB8: UInt64 { 0x153 }
-    @inlinable package static var MD2_HMAC_GENERAL: UInt64 { 0x202 }
-    @inlinable package static var MD5_HMAC_GENERAL: UInt64 { 0x212 }
     @inlinable package static var SHA_1: UInt64 { 0x220 }
     @inlinable package static var SHA_1_HMAC: UInt64 { 0x221 }
     @inlinable package static var SHA_1_HMAC_GENERAL: UInt64 { 0x222 }
-    @inlinable package static var RIPEMD128_HMAC_GENERAL: UInt64 { 0x232 }
-    @inlinable package static var RIPEMD160_HMAC_GENERAL: UInt64 { 0x242 }
     @inlinable package static var SHA256: UInt64 { 0x250 }
     @inlinable package static var SHA256_HMAC: UInt64 { 0x251 }
     @inlinable package static var SHA256_HMAC_GENERAL: UInt64 { 0x252 }
     @inlinable package static var SHA224: UInt64 { 0x255 }
-    @inlinable package static var SHA224_HMAC_GENERAL: UInt64 { 0x257 }
     @inlinable package static var SHA384: UInt64 { 0x260 }
     @inlinable package static var SHA384_HMAC: UInt64 { 0x261 }
     @inlinable package static var SHA384_HMAC_GENERAL: UInt64 { 0x262 }
     @inlinable package static var SHA512: UInt64 { 0x270 }
     @inlinable package static var SHA512_HMAC: UInt64 { 0x271 }
     @inlinable package static var SHA512_HMAC_GENERAL: UInt64 { 0x272 }
-    @inlinable package static var SHA3_256_HMAC_GENERAL: UInt64 { 0x2B2 }
-    @inlinable package static var SHA3_224_HMAC_GENERAL: UInt64 { 0x2B7 }
-    @inlinable package static var SHA3_384_HMAC_GENERAL: UInt64 { 0x2C2 }
-    @inlinable package static var SHA3_512_HMAC_GENERAL: UInt64 { 0x2D2 }
-    @inlinable package static var CAST_MAC_GENERAL: UInt64 { 0x304 }
-    @inlinable package static var CAST3_MAC_GENERAL: UInt64 { 0x314 }
-    @inlinable package static var CAST5_MAC_GENERAL: UInt64 { 0x324 }
-    @inlinable package static var RC5_ECB: UInt64 { 0x331 }
-    @inlinable package static var RC5_MAC: UInt64 { 0x333 }
-    @inlinable package static var RC5_MAC_GENERAL: UInt64 { 0x334 }
-    @inlinable package static var IDEA_MAC_GENERAL: UInt64 { 0x344 }
     @inlinable package static var GENERIC_SECRET_KEY_GEN: UInt64 { 0x350 }
     @inlinable package static var CONCATENATE_BASE_AND_KEY: UInt64 { 0x360 }
-    @inlinable package static var CONCATENATE_BASE_AND_DATA: UInt64 { 0x362 }
-    @inlinable package static var CONCATENATE_DATA_AND_BASE: UInt64 { 0x363 }
     @inlinable package static var XOR_BASE_AND_DATA: UInt64 { 0x364 }
     @inlinable package static var EXTRACT_KEY_FROM_KEY: UInt64 { 0x365 }
-    @inlinable package static var SSL3_MASTER_KEY_DERIVE: UInt64 { 0x371 }
-    @inlinable package static var SSL3_MASTER_KEY_DERIVE_DH: UInt64 { 0x373 }
-    @inlinable package static var TLS_MASTER_KEY_DERIVE: UInt64 { 0x375 }
-    @inlinable package static var TLS_PRF: UInt64 { 0x378 }
-    @inlinable package static var PBE_MD2_DES_CBC: UInt64 { 0x3A0 }
-    @inlinable package static var PBE_SHA1_RC2_40_CBC: UInt64 { 0x3AB }
     @inlinable package static var SP800_108_COUNTER_KDF: UInt64 { 0x3AC }
     @inlinable package static var SP800_108_FEEDBACK_KDF: UInt64 { 0x3AD }
     @inlinable package static var SP800_108_DOUBLE_PIPELINE_KDF: UInt64 { 0x3AE }
-    @inlinable package static var PKCS5_PBKD2: UInt64 { 0x3B0 }
-    @inlinable package static var KEY_WRAP_SET_OAEP: UInt64 { 0x401 }
-    @inlinable package static var CMS_SIG: UInt64 { 0x500 }
-    @inlinable package static var KIP_MAC: UInt64 { 0x512 }
-    @inlinable package static var CAMELLIA_CBC: UInt64 { 0x552 }
-    @inlinable package static var CAMELLIA_MAC: UInt64 { 0x553 }
-    @inlinable package static var CAMELLIA_MAC_GENERAL: UInt64 { 0x554 }
-    @inlinable package static var CAMELLIA_CBC_PAD: UInt64 { 0x555 }
-    @inlinable package static var ARIA_CBC: UInt64 { 0x562 }
-    @inlinable package static var ARIA_MAC: UInt64 { 0x563 }
-    @inlinable package static var ARIA_MAC_GENERAL: UInt64 { 0x564 }
-    @inlinable package static var ARIA_CBC_PAD: UInt64 { 0x565 }
-    @inlinable package static var SEED_CBC: UInt64 { 0x652 }
-    @inlinable package static var SEED_MAC: UInt64 { 0x653 }
-    @inlinable package static var SEED_MAC_GENERAL: UInt64 { 0x654 }
-    @inlinable package static var SEED_CBC_PAD: UInt64 { 0x655 }
-    @inlinable package static var KEA_KEY_DERIVE: UInt64 { 0x1011 }
     @inlinable package static var EC_KEY_PAIR_GEN: UInt64 { 0x1040 }
     @inlinable package static var ECDSA: UInt64 { 0x1041 }
     @inlinable package static var ECDSA_SHA224: UInt64 { 0x1043 }
@@ -155,12 +100,9 @@ package enum CKM: PKCS11Names {
     @inlinable package static var ECDSA_SHA512: UInt64 { 0x1046 }
     @inlinable package static var ECDH1_DERIVE: UInt64 { 0x1050 }
     @inlinable package static var ECDH1_COFACTOR_DERIVE: UInt64 { 0x1051 }
-    @inlinable package static var ECMQV_DERIVE: UInt64 { 0x1052 }
-    @inlinable package static var ECDH_AES_KEY_WRAP: UInt64 { 0x1053 }
     @inlinable package static var RSA_AES_KEY_WRAP: UInt64 { 0x1054 }
     @inlinable package static var EC_EDWARDS_KEY_PAIR_GEN: UInt64 { 0x1055 }
     @inlinable package static var EDDSA: UInt64 { 0x1057 }
-    @inlinable package static var AES_XTS: UInt64 { 0x1071 }
     @inlinable package static var AES_KEY_GEN: UInt64 { 0x1080 }
     @inlinable package static var AES_ECB: UInt64 { 0x1081 }
     @inlinable package static var AES_CBC: UInt64 { 0x1082 }
@@ -170,32 +112,21 @@ package enum CKM: PKCS11Names {
     @inlinable package static var AES_CTR: UInt64 { 0x1086 }
     @inlinable package static var AES_GCM: UInt64 { 0x1087 }
     @inlinable package static var AES_CCM: UInt64 { 0x1088 }
-    @inlinable package static var AES_CTS: UInt64 { 0x1089 }
     @inlinable package static var AES_CMAC: UInt64 { 0x108A }
     @inlinable package static var AES_CMAC_GENERAL: UInt64 { 0x108B }
     @inlinable package static var AES_GMAC: UInt64 { 0x108E }
-    @inlinable package static var BLOWFISH_KEY_GEN: UInt64 { 0x1090 }
-    @inlinable package static var DES_ECB_ENCRYPT_DATA: UInt64 { 0x1100 }
-    @inlinable package static var DES_CBC_ENCRYPT_DATA: UInt64 { 0x1101 }
     @inlinable package static var DES3_ECB_ENCRYPT_DATA: UInt64 { 0x1102 }
     @inlinable package static var DES3_CBC_ENCRYPT_DATA: UInt64 { 0x1103 }
     @inlinable package static var AES_ECB_ENCRYPT_DATA: UInt64 { 0x1104 }
     @inlinable package static var AES_CBC_ENCRYPT_DATA: UInt64 { 0x1105 }
-    @inlinable package static var GOSTR3410_KEY_WRAP: UInt64 { 0x1203 }
-    @inlinable package static var GOSTR3410_DERIVE: UInt64 { 0x1204 }
     @inlinable package static var CHACHA20: UInt64 { 0x1226 }
     @inlinable package static var DSA_PARAMETER_GEN: UInt64 { 0x2000 }
     @inlinable package static var DSA_FIPS_G_GEN: UInt64 { 0x2005 }
     @inlinable package static var AES_OFB: UInt64 { 0x2104 }
-    @inlinable package static var AES_CFB1: UInt64 { 0x2108 }
     @inlinable package static var AES_KEY_WRAP: UInt64 { 0x2109 }
     @inlinable package static var AES_KEY_WRAP_PAD: UInt64 { 0x210A }
     @inlinable package static var AES_KEY_WRAP_KWP: UInt64 { 0x210B }
     @inlinable package static var AES_KEY_WRAP_PKCS7: UInt64 { 0x210C }
-    @inlinable package static var RSA_PKCS_TPM_1_1: UInt64 { 0x4001 }
-    @inlinable package static var RSA_PKCS_OAEP_TPM_1_1: UInt64 { 0x4002 }
-    @inlinable package static var SALSA20: UInt64 { 0x4020 }
-    @inlinable package static var HKDF_KEY_GEN: UInt64 { 0x402C }
 
     /// Thales Luna.
     package enum Luna {

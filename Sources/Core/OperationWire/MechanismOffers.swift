@@ -1,7 +1,8 @@
 import ClusterModel
 
-/// Which of the mechanisms that HSMs list are offered to applications. It does not depend on which HSMs are in
-/// service, so the meaning of a number does not change in an outage.
+// The offers do not depend on which HSMs are in service, so the meaning of a number does not change in an outage.
+
+/// Which of the mechanisms that HSMs list are offered to applications.
 package struct MechanismOffers: Sendable {
     package struct Endpoint: Sendable {
         /// Nil if unknown.

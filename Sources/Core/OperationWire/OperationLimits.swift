@@ -24,7 +24,7 @@ package enum OperationLimits {
     /// The most numbers, and the most byte strings, in a parameter.
     package static let parameterValues = 256
     /// The most key handles in a parameter.
-    package static let parameterKeys = 4
+    package static let parameterKeys = ParameterLayout.keyLimit
     /// The most bytes of a CKA_ID.
     package static let identifierBytes = 1_024
     /// The most bytes of a user's name.

@@ -19,8 +19,8 @@ package enum Limits {
     package static let attributeBytes = 65_536
     /// The most bytes that one operation (wrap, encrypt, decrypt, sign, digest) returns beyond its input.
     package static let outputBytes = 65_536
-    /// The buffer for an output whose size nothing bounds. SLH-DSA's longest signature has 49,856 bytes. The number fits
-    /// into 16 bits, in case a module passes it on in a field of that size.
+    /// The buffer for an output whose size nothing bounds. SLH-DSA's longest signature has 49,856 bytes. The number
+    /// fits into 16 bits, in case a module passes it on in a field of that size.
     static let offeredBytes = 65_520
     /// The most bytes that a multi-part cipher returns in one step: authenticated decryption holds everything back.
     package static let heldBackBytes = 16 << 20

@@ -250,11 +250,17 @@ def test_a_declaration_replaces_the_built_in_meaning(cluster):
             code, key = session.module.call("C_DeriveKey", session.handle, luna(HID, b"1"), base, template, Words())
             return code == OK and session.encrypt(key) == theirs
 
+        held, expected = derive_checked(session, "issuer", ISSUER, HID)
         options = ["--name", "CKM_ACME_COUNTER", "--vendor", "libacme.so", "--layout", layout]
         report = cluster.json("mechanisms", "declare", "0x80000A02", *options)
         assert {one["type"]: one["endpoints"] for one in report["unlisted"]}["0x80000A02"] == ["hsm-a", "hsm-b"]
         wait_for("the declaration", is_theirs)
         assert all(is_theirs() for _ in range(10))
+        # A key from before keeps its value, and is not derived again by the other vendor's HSM.
+        assert [session.encrypt(held) for _ in range(10)] == [expected] * 10
+        with routes_cut(cluster, cluster.routes_to("hsm-a") + cluster.routes_to("hsm-b"), silent=False):
+            assert outcome(session.encrypt, held) in ("DEVICE_ERROR", "KEY_HANDLE_INVALID")
+        cluster.settle()
         assert not definitions(cluster.json("mechanisms", "remove", "0x80000A02"))[LUNA]["declared"]
     cluster.settle()
     # Other tests expect that hsm-c has never received this number.

@@ -32,6 +32,7 @@ private struct LayoutParser {
     private static let inlineBytes = 1_024
 
     var rest: ArraySlice<UInt8>
+    var keyCount = 0
 
     mutating func layout() throws(LayoutProblem) -> ParameterLayout {
         if take("none") { return .noParameter }
@@ -79,7 +80,13 @@ private struct LayoutParser {
             ("ulong", .number), ("pointer", .pointer), ("output", .output), ("length", .length),
             ("bits", .bits), ("key", .key), ("zero", .zero), ("null", .null),
         ]
-        for (word, field) in simple where take(word) { return field }
+        for (word, field) in simple where take(word) {
+            if field == .key { keyCount += 1 }
+            guard keyCount <= ParameterLayout.keyLimit else {
+                throw LayoutProblem(description: "it has more than \(ParameterLayout.keyLimit) keys")
+            }
+            return field
+        }
         if take("byte") {
             guard take("(") else { return .byte }
             let count = try count(upTo: Self.inlineBytes)

@@ -76,6 +76,8 @@ package struct ParameterLayout: Hashable, Sendable {
     /// The most bytes behind one pointer.
     package static let stringBytes = 65_536
 
+    /// The most key handles in a parameter.
+    package static let keyLimit = 4
     /// The CKF_ flags of the functions that return outputs, and of their inverses, which only read them.
     package static let functionsWithOutputs = CKF.ENCRYPT | CKF.DECRYPT | CKF.WRAP | CKF.UNWRAP
 
@@ -89,7 +91,7 @@ package struct ParameterLayout: Hashable, Sendable {
     package var isOptional = false
     /// The mechanism takes no parameter, so anything that does not fit is ignored. Applications leave it unset.
     package var ignoresOthers = false
-    /// Identifies a declared layout, so that a token host notices a provider that has read by an earlier one.
+    /// Identifies the definition of a vendor mechanism, so that a call made under an earlier one is noticed.
     package var digest: UInt64 = 0
 
     package static var noParameter: Self { Self(isOptional: true, ignoresOthers: true) }

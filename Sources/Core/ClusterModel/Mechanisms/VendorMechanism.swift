@@ -58,7 +58,12 @@ package struct VendorMechanism: Hashable, Sendable, Codable {
     package func applies(to vendor: String?) -> Bool { vendor.map { vendors.contains($0) } ?? false }
 
     /// Nil if the text is invalid, as that of a later version may be.
-    package var parameterLayout: ParameterLayout? { try? ParameterLayout(text: layout) }
+    package var parameterLayout: ParameterLayout? {
+        guard var parsed = try? ParameterLayout(text: layout) else { return nil }
+        // The same fields mean something else under another name or vendor.
+        parsed.digest ^= FNV1a.hash(([name] + vendors).flatMap { [UInt8]($0.utf8) + [0] })
+        return parsed
+    }
 
     /// Why it cannot be declared; nil if it can.
     package var problem: String? {

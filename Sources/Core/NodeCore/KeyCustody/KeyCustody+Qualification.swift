@@ -29,7 +29,7 @@ extension KeyCustody {
     }
 
     /// Trials from before an upgrade did not cover the key types that it has added. The catalog does not say which
-    /// release ran them, so each leader repeats them once for an HSM that lists such a type and lacks it in its profile.
+    /// release ran them, so each leader repeats them once for an HSM whose profile lacks a type that it lists.
     private func listsUntriedKeyType(_ name: EndpointName) -> Bool {
         ApplicationKey.Kind.allCases.contains { kind in
             kind.commandVersion != nil && !catalog.profile(of: name).keyTypes.contains(kind.keyType)

@@ -13,7 +13,8 @@ struct Mechanisms: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show which HSMs serve each vendor mechanism, and why the others do not.",
-            discussion: "Example:\n  hsmcluster mechanisms list")
+            discussion: "HSMs that are out of service are included.\n\nExample:\n  hsmcluster mechanisms list"
+        )
 
         @OptionGroup var options: GlobalOptions
 
@@ -40,7 +41,8 @@ struct Mechanisms: AsyncParsableCommand {
                   byte, byte(N)   a CK_BYTE or CK_BBOOL, or an array of N
                   key             a CK_OBJECT_HANDLE; only session keys are accepted
                   pointer         a pointer to bytes that the HSM reads
-                  output          the same, but the HSM may write; to encrypt or wrap
+                  output          the same, but the HSM may write in C_Encrypt or C_WrapKey,
+                                  not in C_EncryptInit; the mechanism cannot sign or derive
                   struct(FIELDS)  a pointer to a structure
                   array(FIELDS)   a pointer to several structures
                   choice(4(ulong), 5)
@@ -76,10 +78,10 @@ struct Mechanisms: AsyncParsableCommand {
         func validate() throws { _ = try Mechanisms.checked(body.mechanism) }
 
         func run() async throws {
-            let id = request.idOrNew
+            let (type, id) = (try Mechanisms.checked(body.mechanism).type, request.idOrNew)
             try await options.perform { client throws(ManagementClientError) in
-                Mechanisms.show(
-                    try await client.call(API.declareMechanism, body: body, requestID: id), options)
+                let list = try await client.call(API.declareMechanism, body: body, requestID: id)
+                Mechanisms.confirm("Declared", type, list, options)
             }
         }
     }
@@ -101,7 +103,8 @@ struct Mechanisms: AsyncParsableCommand {
             }
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
-                Mechanisms.show(try await client.call(API.removeMechanism, type, requestID: id), options)
+                let list = try await client.call(API.removeMechanism, type, requestID: id)
+                Mechanisms.confirm("Removed the declaration of", type, list, options)
             }
         }
     }
@@ -112,6 +115,18 @@ struct Mechanisms: AsyncParsableCommand {
         } catch {
             throw ValidationError("\(error.detail) \(error.whatToDo)")
         }
+    }
+
+    private static func confirm(
+        _ change: String, _ type: UInt64, _ list: VendorMechanismList, _ options: GlobalOptions
+    ) {
+        if options.output == .json { return Output.json(list) }
+        let number = VendorMechanism.text(of: type)
+        let endpoints = list.mechanisms.first { $0.type == number }?.endpoints.map(\.rawValue) ?? []
+        print(
+            "\(change) \(number). It is listed for \(endpoints.isEmpty ? "no HSM" : endpoints.joined(separator: ", "))."
+        )
+        for warning in list.warnings where warning.contains(number) { Terminal.note("warning: \(warning).") }
     }
 
     private static func show(_ list: VendorMechanismList, _ options: GlobalOptions) {

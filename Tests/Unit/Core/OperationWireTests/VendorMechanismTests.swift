@@ -37,6 +37,12 @@ import Testing
         #expect(offers.mechanisms == [nil, []])
     }
 
+    @Test func anotherVendorOrNameIsAnotherDefinition() {
+        var (renamed, moved) = (Self.declared, Self.declared)
+        (renamed.name, moved.vendors) = ("THIRD", ["x"])
+        #expect(Set([Self.declared, renamed, moved].compactMap { $0.parameterLayout?.digest }).count == 3)
+    }
+
     @Test func builtInDefinitionsAreValid() {
         #expect(VendorMechanism.builtIn.compactMap(\.problem) == [])
         #expect(Set(VendorMechanism.builtIn.map(\.type)).count == VendorMechanism.builtIn.count)
@@ -77,6 +83,7 @@ import Testing
         "", "pointer", "length", "ulong,", "ulong ulong", "ulongs", "byte", "bytes(0)", "bytes(8-4)",
         "bytes(65537)", "none, ulong", "struct()", "struct(struct(struct(ulong)))", "bits, array(ulong)",
         "choice(1), length", "ulong, choice(1, 1), length", "ulong, choice(1(key)), length", "ülong",
+        "key, key, key, struct(key, key)",
     ])
     func invalidTextIsRejected(text: String) {
         #expect(throws: LayoutProblem.self) { try ParameterLayout(text: text) }

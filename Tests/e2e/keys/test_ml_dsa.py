@@ -210,14 +210,23 @@ def test_keys_use_only_the_hsms_that_have_ml_dsa(new_cluster):
             answer = cluster.call("/v1/keys/verify", body | {"signature": signature.hex()})
             assert answer == (200, {"valid": True})
         temporary = session.generate("temporary", 1, token=False)
-        for number in range(3):
-            kept = session("C_CopyObject", temporary[1], {"TOKEN": True, "LABEL": b"kept %d" % number}, Words())
-            assert tokens.verifies(session.value(temporary[0]), session.sign(kept))
         for name in HSMS[1:]:
             with routes_cut(cluster, cluster.routes_to(name), silent=False):
                 for half, key in (public, private), temporary:
                     assert tokens.verifies(session.value(half), session.sign(key)), name
             cluster.settle()
+
+
+@pytest.mark.long
+def test_session_key_becomes_a_token_key_although_an_hsm_lacks_ml_dsa(new_cluster):
+    tokens = Model({"hsm-b": "1", "hsm-c": "1"})
+    cluster = start(new_cluster, tokens, key=False)
+    with cluster.application(kind=Application) as session:
+        public, private = session.generate("temporary", 1, token=False)
+        # Each call may choose another HSM.
+        for number in range(8):
+            kept = session("C_CopyObject", private, {"TOKEN": True, "LABEL": b"kept %d" % number}, Words())
+            assert tokens.verifies(session.value(public), session.sign(kept))
 
 
 @pytest.mark.long

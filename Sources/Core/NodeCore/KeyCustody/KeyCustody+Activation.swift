@@ -80,7 +80,7 @@ extension KeyCustody {
     private func exportRefusal(of key: ManagedKey) -> StepFailure? {
         let started = catalog.presentEndpoints.compactMap {
             copies[CopyKey(operation: key.operation, endpoint: $0)]
-        }
+        }.filter { $0.identity == key.generated?.identity }
         let isRefused = started.allSatisfy {
             !$0.isUnderWay && $0.failedStage == .exporting && $0.failure?.failure.isFinal == true
         }

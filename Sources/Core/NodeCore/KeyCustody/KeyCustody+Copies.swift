@@ -38,6 +38,8 @@ extension KeyCustody {
         let copyKey = CopyKey(operation: key.operation, endpoint: target)
         var copy = copies[copyKey] ?? Copy()
         guard !copy.isUnderWay else { return }
+        // An attempt can fail once more while its discard is in the log. That says nothing about the next one.
+        if copy.identity != generated.identity { copy = Copy() }
         if let failure = copy.failure, moment.now < failure.retryAt { return }
         guard hasRoomForCopy(on: target), key.state != .pending || !copy.isBlockedByTarget else { return }
         func begin(_ stage: Copy.Stage, _ request: EndpointRequest, isExtractable: Bool) {

@@ -48,6 +48,8 @@ struct KeyUse {
     /// Nil unless another HSM may carry out the request that has caused this reply.
     func localRefusal(in reply: OperationReply, with keys: [KeySource]) -> LocalRefusal? {
         guard reply.origin == .module, !reply.isInferred else { return nil }
+        // A mechanism is listed with the functions of all HSMs, and not each has C_SignRecover, for example.
+        if reply.returnValue == CKR.FUNCTION_NOT_SUPPORTED { return .policy }
         let isAboutTemplate = permission == CKA.DERIVE && Self.templateCodes.contains(reply.returnValue)
         if isAboutTemplate, derivesReadableKey { return .policy }
         guard isAboutTemplate || Classification.policyValues.contains(reply.returnValue),

@@ -3,13 +3,14 @@
 import hmac
 import json
 import os
+import random
 import sys
 
 import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap, aes_key_wrap_with_padding
 
 from e2e.pkcs11 import table
-from e2e.pkcs11.materials import TOKEN_KINDS
+from e2e.pkcs11.materials import TOKEN_KINDS, pair_values
 from e2e.pkcs11.recipes import SESSION_DERIVATIONS, recipe
 from e2e.pkcs11.reference import enable_single_des, reference_token
 from e2e.pkcs11.tokens import REJECTED, UNLISTED, calls, matching
@@ -87,7 +88,7 @@ def replace_second_hsm_with_nss(cluster, configuration):
 
 @pytest.mark.short
 @pytest.mark.cluster(change=replace_second_hsm_with_nss, **SETTINGS)
-def test_padded_key_wrap_has_one_format_in_a_mixed_cluster(cluster):
+def test_mixed_cluster_hides_the_differences_of_its_hsms(cluster):
     slot, outer, inner = cluster.add_partition(PARTITION), os.urandom(32), os.urandom(32)
     how, wanted = Mechanism("AES_KEY_WRAP_PAD"), aes_key_wrap_with_padding(outer, inner)
     cluster.settle()
@@ -102,6 +103,10 @@ def test_padded_key_wrap_has_one_format_in_a_mixed_cluster(cluster):
                 assert session("C_WrapKey", how, wrapping, key, Buffer(64)) == wanted
                 copy = session("C_UnwrapKey", how, wrapping, wanted, AES | {"ENCRYPT": True}, Words())
                 assert session.encrypt(copy) == session.encrypt(key)
+            # Both list CKM_RSA_PKCS, but only NSS has C_SignRecover.
+            values = pair_values(random.Random(1), "RSA")[1] | {"SIGN": True, "SIGN_RECOVER": True}
+            signer = session.create("", CLASS="CKO_PRIVATE_KEY", KEY_TYPE="CKK_RSA", TOKEN=False, **values)
+            assert session.use("SignRecover", "RSA_PKCS", signer) == session.use("Sign", "RSA_PKCS", signer)
             # SoftHSM cannot be the source of such a key, so it has to be generated on NSS.
             session("C_GenerateKey", Mechanism("GENERIC_SECRET_KEY_GEN"), {"TOKEN": True, "VALUE_LEN": 250}, Words())
 

@@ -11,7 +11,7 @@ import pytest
 VARIABLES = {"HSMCLUSTER_TEST_PARTITION": "work"}
 END_TO_END = [
     "failover/test_node_health.py",
-    "pkcs11",
+    "pkcs11/test_differential.py",
     "protection/test_key_protection.py",
     "routing",
     "vendors/test_hsm_differences.py",

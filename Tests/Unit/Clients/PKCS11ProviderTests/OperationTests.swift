@@ -225,7 +225,7 @@ extension ProviderTests {
             #expect(encrypt(0x1081, key: 77) == CKR_KEY_HANDLE_INVALID)
             #expect(encrypt(0x1081, key: 2) == CKR_KEY_FUNCTION_NOT_PERMITTED)
             // A structure with pointers that is not known has no meaning in another process.
-            #expect(encrypt(0x251, [1, 2, 3]) == CKR_MECHANISM_PARAM_INVALID)
+            #expect(encrypt(0x3E0, [1, 2, 3]) == CKR_MECHANISM_PARAM_INVALID)
             #expect(cFindObjects(application.session, nil, 1, nil) == CKR_ARGUMENTS_BAD)
             #expect(cFindObjectsFinal(application.session) == CKR_OPERATION_NOT_INITIALIZED)
             #expect(cSignInit(99, nil, 1) == CKR_SESSION_HANDLE_INVALID)

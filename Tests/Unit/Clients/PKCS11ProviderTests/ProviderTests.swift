@@ -105,6 +105,9 @@ extension ProviderTests {
             var info = CK_MECHANISM_INFO()
             #expect(cGetMechanismInfo(TestSlot.id, 0x108A, &info) == CKR_OK)
             #expect(cGetMechanismInfo(TestSlot.id, 0x999, &info) == CKR_MECHANISM_INVALID)
+            // The HSM has this TLS derivation, but its parameter has no layout.
+            #expect(!types.contains(0x3E0))
+            #expect(cGetMechanismInfo(TestSlot.id, 0x3E0, &info) == CKR_MECHANISM_INVALID)
         }
 
         @Test func newerClientsFindTheFunctionsByInterface() throws {

@@ -3,6 +3,7 @@
 import pytest
 
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
+from e2e.keys.ml_dsa import Model
 
 LABEL = "<b>tls</b> & more"
 
@@ -33,4 +34,24 @@ def test_a_key_is_generated_found_and_destroyed(browser, cluster, token):
     page.sees(f"Destroyed {LABEL}.")
     page.click("Close")
     page.sees("No keys.")
+    assert page.complaints == [], page.complaints
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, key=False, faults=True, **Model().settings())
+def test_an_ml_dsa_key_is_generated_and_shows_its_public_key(browser, cluster, token):
+    page = browser.open(cluster.url(1) + "/")
+    sign_in(page, token)
+    view(page, "Keys")
+    page.click("Generate key")
+    page.fill("Label", "ca")
+    page.choose("Type", "mldsa87")
+    page.click("Generate", "dialog button")
+    page.sees("Generated ca")
+    page.click("Close")
+    key = cluster.json("keys", "show", "ca")
+    assert key["type"] == "mldsa87"
+    page.click("Details")
+    shown = "return document.querySelector('dialog textarea')?.value === args[0]"
+    page.until("the public key", shown, key["publicKey"])
     assert page.complaints == [], page.complaints

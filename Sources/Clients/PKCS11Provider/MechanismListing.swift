@@ -52,7 +52,7 @@ extension DirectoryView {
     func listedMechanism(_ type: UInt64) -> MechanismDescription? {
         guard var mechanism = mechanism(type), let layout = layouts.layout(of: type) else { return nil }
         let offered = mechanism.flags
-        mechanism.flags &= ~(Self.unsupportedFlags | (MechanismTable.row(type)?.withheldFlags ?? 0))
+        mechanism.flags &= ~Self.unsupportedFlags
         if VendorMechanism.numbers.contains(type), layout.hasOutputs {
             mechanism.flags &= ~Self.functionFlags | ParameterLayout.functionsWithOutputs
         }

@@ -9,16 +9,11 @@ package enum MechanismTable {
         package let name: String
         /// Nil if the mechanism is not supported.
         package let layout: ParameterLayout?
-        /// The CKF_ flags of the functions that cannot succeed through the cluster.
-        package let withheldFlags: UInt64
 
-        fileprivate init(
-            _ type: UInt64, _ name: String, _ layout: ParameterLayout?, without flags: UInt64 = 0
-        ) {
+        fileprivate init(_ type: UInt64, _ name: String, _ layout: ParameterLayout?) {
             self.type = type
             self.name = name
             self.layout = layout
-            withheldFlags = flags
         }
     }
 

@@ -60,6 +60,7 @@ static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 
 #include "VendorRules.h"
 #include "MemoryToken.h"
+#include "KeyUse.h"
 #include "GMAC.h"
 #include "MLDSA.h"
 #include "ShuffledSearches.h"

@@ -52,11 +52,8 @@ static CK_RV gmac_C_SignInit(S, MECHANISM, KEY) {
         || given.ulTagBits > 128 || given.ulTagBits % 8 != 0) {
         return CKR_MECHANISM_PARAM_INVALID;
     }
-    CK_BBOOL may_sign = CK_FALSE;
-    CK_ATTRIBUTE query = {CKA_SIGN, &may_sign, sizeof may_sign};
-    CK_RV result = without_gmac.C_GetAttributeValue(session, key, &query, 1);
-    if (result != CKR_OK) return result == CKR_OBJECT_HANDLE_INVALID ? CKR_KEY_HANDLE_INVALID : result;
-    if (!may_sign) return CKR_KEY_FUNCTION_NOT_PERMITTED;
+    CK_RV result = require_use(&without_gmac, session, key, CKA_SIGN);
+    if (result != CKR_OK) return result;
     operation = malloc(sizeof *operation);
     if (operation == NULL) return CKR_HOST_MEMORY;
     *operation = (gmac_t){.session = session, .key = key, .iv_length = given.ulIvLen, .tag_bits = given.ulTagBits};

@@ -132,11 +132,8 @@ static CK_RV kdf_C_DeriveKey(S, MECHANISM, KEY, TEMPLATE, CK_OBJECT_HANDLE *deri
     if (mechanism->pParameter == NULL || mechanism->ulParameterLen != kdf->parameter_length) {
         return CKR_MECHANISM_PARAM_INVALID;
     }
-    CK_BBOOL may_derive = CK_FALSE;
-    CK_ATTRIBUTE query = {CKA_DERIVE, &may_derive, sizeof may_derive};
-    CK_RV result = without_kdfs.C_GetAttributeValue(session, key, &query, 1);
-    if (result != CKR_OK) return result == CKR_OBJECT_HANDLE_INVALID ? CKR_KEY_HANDLE_INVALID : result;
-    if (!may_derive) return CKR_KEY_FUNCTION_NOT_PERMITTED;
+    CK_RV result = require_use(&without_kdfs, session, key, CKA_DERIVE);
+    if (result != CKR_OK) return result;
 
     CK_ATTRIBUTE whole[MOST_ATTRIBUTES];
     CK_ULONG length = 0, kept = 0;

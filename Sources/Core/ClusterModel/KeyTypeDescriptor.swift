@@ -32,7 +32,7 @@ package final class KeyTypeDescriptor: Sendable {
         self.introduced = introduced
     }
 
-    /// The first release that accepts such keys. Older nodes reject them, and their log entries must replay that way.
+    /// Determines the command version that such keys need. A log entry of a lower version replays as rejected.
     package enum Introduction: Sendable {
         case beforePartitions, withPartitions, withMechanismTable
     }

@@ -137,7 +137,7 @@ extension CatalogCommand {
     package static let newestVersion: UInt64 = 16
     /// The version that has added confirmed revocation, restricted witnesses and sealed replication.
     package static let revocationVersion: UInt64 = 15
-    /// The version that has added ML-DSA keys, declared mechanisms and published partitions.
+    /// The version that ML-DSA keys, declared mechanisms and users bound to a local account need.
     package static let mechanismVersion: UInt64 = 16
 
     /// The first version that can carry the command out. 6 is that of the first release: no node is older.

@@ -36,7 +36,7 @@ extension Directory {
         restoreVendorMechanisms(from: newer, at: positions)
     }
 
-    /// The older catalog may lack a declaration, or have one that was changed since.
+    /// A catalog that is catching up after a restart may lack a declaration, or have an outdated one.
     private mutating func restoreVendorMechanisms(from newer: Directory, at positions: [Int?]) {
         guard let definitions = newer.vendorMechanisms, definitions != vendorMechanisms else { return }
         vendorMechanisms = definitions

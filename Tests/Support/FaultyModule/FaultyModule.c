@@ -14,6 +14,7 @@
 //   FAULTY_MODULE_REUSES_HANDLES  when set, sessions and objects get the lowest free number; `shared` also gives
 //                          free numbers to the objects of other processes
 //   FAULTY_MODULE_SHUFFLES_SEARCHES  when set, search results come in random order and in short pages
+//   FAULTY_MODULE_INSTANT  when set, the benchmark's ECDSA signatures take no time, and no other setting applies
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -68,6 +69,7 @@ static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 #include "Corruption.h"
 #include "VendorMechanisms.h"
 #include "GeneratedIV.h"
+#include "InstantSignatures.h"
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
 
@@ -567,6 +569,13 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     CK_FUNCTION_LIST *found = NULL;
     if (get == NULL || get(&found) != CKR_OK || found == NULL) return CKR_GENERAL_ERROR;
     real = *found;
+    // Rules are bypassed, because they cost a lock and a stat(2) per call.
+    if (getenv("FAULTY_MODULE_INSTANT") != NULL) {
+        sign_instantly(&real);
+        real.C_GetFunctionList = C_GetFunctionList;
+        *list = &real;
+        return CKR_OK;
+    }
     if (getenv("FAULTY_MODULE_IN_MEMORY") != NULL) keep_objects_in_memory(&real);
     const char *ml_dsa = getenv("FAULTY_MODULE_ML_DSA");
     if (ml_dsa != NULL) add_ml_dsa(&real, strcmp(ml_dsa, "hedged") == 0);

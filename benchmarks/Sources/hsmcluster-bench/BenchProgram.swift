@@ -17,6 +17,7 @@ struct BenchProgram: AsyncParsableCommand {
                     SuiteCommand.self, CheckCommand.self, HSMsCommand.self, FailoverBench.self,
                     ProviderBench.self,
                     CredentialBench.self, AskCommand.self, LoadWorker.self, MakeKey.self, LoginsCommand.self,
+                    DescribeCommand.self,
                 ])
         ])
 }

@@ -34,7 +34,7 @@ struct BenchReport: Codable {
             let cpu = (try? String(contentsOfFile: "/proc/cpuinfo", encoding: .utf8)) ?? ""
             let model = cpu.split(separator: "\n").first { $0.hasPrefix("model name") }
                 .flatMap { $0.split(separator: ":").last }
-            let time = processorTime()
+            let time = MachineTime()
             return Machine(
                 processors: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
                 model: model.map { $0.trimmingCharacters(in: .whitespaces) } ?? "unknown",
@@ -45,16 +45,8 @@ struct BenchReport: Codable {
         /// Notes how the machine was until now.
         mutating func end() {
             loadAfter = Self.load()
-            let now = Self.processorTime()
+            let now = MachineTime()
             stolen = (now.stolen - stolen) / max(1, now.wanted - wanted) * 100
-        }
-
-        /// Since the machine's start, in ticks: what was stolen, and all but idle time (proc(5)).
-        private static func processorTime() -> (stolen: Double, wanted: Double) {
-            let text = (try? String(contentsOfFile: "/proc/stat", encoding: .utf8)) ?? ""
-            let fields = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().map { Double($0) ?? 0 }
-            guard fields.count > 7 else { return (0, 0) }
-            return (fields[7], fields[0...7].reduce(0, +) - fields[3] - fields[4])
         }
 
         static func load() -> Double {
@@ -72,6 +64,13 @@ struct BenchReport: Codable {
         var tables: [Table] = []
         var ratios: [Ratio] = []
         var plots: [Plot] = []
+
+        /// The tables, followed by one for the ratios that have no goal.
+        var allTables: [Table] {
+            let rows = ratios.filter { $0.goal == nil }.map { [$0.name, figure($0.value), $0.rangeText] }
+            return tables
+                + (rows.isEmpty ? [] : [Table(columns: ["metric", "measured", "all rounds"], rows: rows)])
+        }
     }
 
     struct Table: Codable {
@@ -79,20 +78,22 @@ struct BenchReport: Codable {
         var rows: [[String]] = []
     }
 
-    /// One figure relative to another one of the same run, or an absolute one that has a goal.
+    /// One figure relative to another one of the same run, or an absolute one.
     struct Ratio: Codable {
         /// Stable: thresholds name it.
         var name: String
         var value: Double
         /// The smallest and the largest of all rounds; nil for one measurement.
         var range: [Double]?
-        var goal: Double
-        /// The goal is a bound from above.
+        var goal: Double?
+        /// Lower is better, so a goal or threshold is an upper bound.
         var isMost: Bool = false
 
-        var isReached: Bool { isMost ? value <= goal : value >= goal }
+        var isReached: Bool { goal.map { isMost ? value <= $0 : value >= $0 } ?? true }
+        var goalText: String { goal.map { "\(isMost ? "≤" : "≥") \(figure($0))" } ?? "" }
+        var rangeText: String { range?.map(figure).joined(separator: " to ") ?? "" }
 
-        init(_ name: String, of rounds: [Double], goal: Double, isMost: Bool = false) {
+        init(_ name: String, of rounds: [Double], goal: Double? = nil, isMost: Bool = false) {
             let sorted = rounds.filter(\.isFinite).sorted()
             self.name = name
             value = sorted.isEmpty ? 0 : sorted[sorted.count / 2].rounded(toPlaces: 3)
@@ -109,6 +110,8 @@ struct BenchReport: Codable {
             var name: String
             var points: [[Double]]
             var isDots = false
+            /// The x value of a point to circle.
+            var circled: Double?
         }
         /// A vertical line with a word.
         struct Mark: Codable {
@@ -121,9 +124,12 @@ struct BenchReport: Codable {
         var isLogarithmic = false
         var series: [Series]
         var marks: [Mark] = []
+        /// If set, the x axis is logarithmic with these ticks, and the plot takes a third of the page width.
+        var steps: [Double]?
     }
 
     var ratios: [Ratio] { sections.flatMap(\.ratios) }
+    var goals: [Ratio] { ratios.filter { $0.goal != nil } }
 }
 
 /// A number for people: three digits that mean something, and a dash for what could not be measured.
@@ -137,6 +143,8 @@ func figure(_ value: Double) -> String {
     }
 }
 
+func threadCount(_ count: Int) -> String { count == 1 ? "1 thread" : "\(count) threads" }
+
 func median(_ values: [Double]) -> Double {
     let sorted = values.sorted()
     return sorted.isEmpty ? 0 : sorted[sorted.count / 2]
@@ -145,5 +153,6 @@ func median(_ values: [Double]) -> Double {
 /// The median of several rounds, with the lowest and the highest.
 func figureWithRange(_ values: [Double]) -> String {
     guard let lowest = values.min(), let highest = values.max() else { return "–" }
+    if values.count == 1 { return figure(lowest) }
     return "\(figure(median(values))) (\(figure(lowest)) to \(figure(highest)))"
 }

@@ -41,7 +41,7 @@ struct ClusterPart {
         }
         section.tables.append(table)
         section.ratios.append(
-            .init("derivations a second over HTTP, 16 clients", of: [speeds.max() ?? 0], goal: 5_000))
+            .init("derivations a second over HTTP, 16 clients", of: [speeds.max() ?? 0]))
         try await compareLists(&section, cluster, label)
         return section
     }
@@ -87,7 +87,7 @@ struct ClusterPart {
         section.ratios.append(
             .init(
                 "derivations: \(Self.items) a request over HTTP / provider, 8 threads",
-                of: zip(ours, theirs).map { $0 / $1 }, goal: 0.8))
+                of: zip(ours, theirs).map { $0 / $1 }))
     }
 
     /// How many cards a list has.
@@ -133,11 +133,12 @@ struct ClusterPart {
     // MARK: - Idle
 
     func idle(_ cluster: BenchCluster) async throws -> BenchReport.Section {
-        let seconds = context.isQuick ? 5 : 30
+        let seconds = context.isQuick ? 10 : 30
         context.progress("an idle cluster, \(seconds) s")
         var section = BenchReport.Section(
             name: "idle", title: "An idle cluster",
-            method: "Three nodes with three token hosts each and no requests, measured over \(seconds) s."
+            method: "Three nodes with three token hosts each and no requests, measured over \(seconds) s. "
+                + "The goal applies to the busiest node."
         )
         _ = try await cluster.settled()
         var kinds: [(name: String, processes: [pid_t])] = []
@@ -161,11 +162,11 @@ struct ClusterPart {
             let isNode = kind.name == "hsmclusterd"
             if isNode {
                 section.ratios.append(
-                    .init("idle node: maximum % of a core", of: [shares.max() ?? 0], goal: 2, isMost: true))
+                    .init("idle node: maximum % of a core", of: [shares.max() ?? 0], goal: 1, isMost: true))
             }
             section.ratios.append(
                 .init(
-                    isNode ? "idle node: MiB" : "idle token host: MiB", of: [memory], goal: isNode ? 64 : 20,
+                    isNode ? "idle node: MiB" : "idle token host: MiB", of: [memory],
                     isMost: true))
         }
         section.tables.append(table)

@@ -3,7 +3,6 @@ import ClusterModel
 import Foundation
 import Glibc
 import ManagementModel
-import Synchronization
 
 // The benchmark for an existing installation. It needs nothing but the two PKCS#11 modules, and uses only keys that it
 // has generated itself.
@@ -13,7 +12,8 @@ struct CompareCommand: AsyncParsableCommand {
         commandName: "compare", abstract: "Compare an HSM used directly with the cluster.",
         discussion: """
             Generates temporary token keys on both sides, measures them in alternating rounds, destroys the keys and \
-            writes an HTML report. The load competes with other applications. The provider reads provider.conf, or \
+            writes an HTML report that charts throughput and latency against the number of threads. \
+            The load competes with other applications. The provider reads provider.conf, or \
             the file named by HSMCLUSTER_PROVIDER_CONF. The exit code is 1 if anything could not be measured or removed.
             """)
 
@@ -25,24 +25,22 @@ struct CompareCommand: AsyncParsableCommand {
     var pinFile: String?
     @Option(help: "The path of the cluster's PKCS#11 provider. (default: the installed one)")
     var provider: String?
-    @Option(help: "The cluster's token, if it has several partitions, as a PKCS#11 URI.")
+    @Option(help: "The cluster's partition as a PKCS#11 URI. (default: the one that accepts the PIN)")
     var clusterToken: String?
     @Option(help: "A file with 'user:password' of an application user who may generate keys.")
     var clusterPinFile: String?
     @Option(parsing: .upToNextOption, help: "The operations to measure, separated by spaces.")
     var operations: [KeyOperation] = [.rsa2048, .p256, .cmac, .derive]
     @Option(parsing: .upToNextOption, help: "The thread counts to measure, 1 to 1024, separated by spaces.")
-    var threads: [Int] = [1, 8]
+    var threads: [Int] = [1, 2, 4, 8, 16, 32, 64]
     @Option(help: "The number of rounds, 1 to 100.")
-    var rounds: Int = 5
+    var rounds: Int = 3
     @Option(help: "The duration of each measurement in seconds, 0.1 to 3600.")
-    var seconds: Double = 1.5
+    var seconds: Double = 1
     @Option(help: "The file for the HTML report.")
     var html: String = "hsmcluster-benchmark.html"
     @Option(help: "The format of standard output: table or json.")
     var output: DriveCommand.Output = .table
-
-    private static let isInterrupted = Atomic<Bool>(false)
 
     func validate() throws {
         guard threads.allSatisfy((1...1_024).contains) else {
@@ -55,81 +53,70 @@ struct CompareCommand: AsyncParsableCommand {
 
     func run() async throws {
         let prefix = String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)
-        let sides: [DrivenModule] = [
+        let direct = try ComparedToken(
             DrivenModule(
                 name: "HSM", module: module, environment: [:], pinFile: pinFile, token: token,
-                labelPrefix: prefix + "-direct-"),
+                labelPrefix: prefix + "-direct-"), isCluster: false)
+        let cluster = try ComparedToken(
             DrivenModule(
                 name: "cluster", module: try provider ?? Self.installedProvider(), environment: [:],
-                pinFile: clusterPinFile, token: clusterToken, labelPrefix: prefix + "-cluster-"),
-        ]
-        // A wrong PIN ends the run after one attempt.
-        for side in sides { try side.run("logins", []) }
-        for number in [SIGINT, SIGTERM, SIGHUP] {
-            signal(number) { _ in CompareCommand.isInterrupted.store(true, ordering: .relaxed) }
-        }
+                pinFile: clusterPinFile, token: clusterToken, labelPrefix: prefix + "-cluster-",
+                driveOptions: DrivenModule.remoteWarmUp), isCluster: true)
+        Interruption.catchSignals()
         // A token URI may contain a PIN, so the report does not repeat the arguments.
         var report = BenchReport(
             date: Date.now.formatted(.iso8601), commandLine: "hsmcluster-bench compare", machine: .present(),
             versions: ["HSMCluster": SoftwareVersion.current])
-        var result = Comparison()
-        for operation in operations {
-            do { try await measure(operation, sides, into: &result) } catch {
-                let isOver = Self.isInterrupted.load(ordering: .relaxed)
-                result.problems.append(
-                    isOver ? "interrupted" : "\(operation.rawValue) was not measured: \(error)")
-                if isOver || "\(error)".contains("CKR_PIN_") { break }
-            }
-        }
-        for side in sides { removeKeys(side, &result) }
-        report.sections = [result.section(module: module, rounds: rounds, seconds: seconds)]
-        if result.problems.contains(where: { $0.contains("CKR_USER_NOT_LOGGED_IN") }) {
-            result.problems.append("a login is required; give both --pin-file and --cluster-pin-file")
-        }
-        for problem in result.problems { progress(problem) }
+        var result = Comparison(hsm: direct.token, cluster: cluster.token)
+        await measure(direct, cluster, into: &result)
+        result.problems += [direct, cluster].compactMap { $0.removeKeys() }
+        for problem in result.problems { printProgress(problem) }
         if output == .json { print(try BenchJSON.text(result)) }
         // An earlier report is worth more than an empty one.
         guard !result.rows.isEmpty else { throw ExitCode.failure }
-        if output == .table { print(result.table.lines.joined(separator: "\n")) }
+        if output == .table { print(result.text) }
+        report.sections = result.sections(rounds: rounds, seconds: seconds)
         try Data(report.html.utf8).write(to: URL(filePath: html))
-        progress("The report is in \(html).")
+        printProgress("The report is in \(html).")
         guard result.problems.isEmpty else { throw ExitCode.failure }
     }
 
-    private func measure(_ operation: KeyOperation, _ sides: [DrivenModule], into result: inout Comparison)
-        async throws
+    private func measure(_ direct: ComparedToken, _ cluster: ComparedToken, into result: inout Comparison)
+        async
     {
-        for side in sides { progress(try side.run("make-keys", ["--operation", operation.rawValue])) }
-        for count in threads {
-            progress("measuring \(operation.rawValue), threads: \(count)")
-            var row = Comparison.Row(operation: operation, threads: count)
-            func round(_ side: DrivenModule) async throws -> LatencySummary {
-                if Self.isInterrupted.load(ordering: .relaxed) { throw CancellationError() }
-                return try await side.drive(operation.rawValue, seconds: seconds, ["--threads", "\(count)"])
-                    .summary
+        let counts = Set(threads).sorted()
+        let operations = operations.reduce(into: [KeyOperation]()) { if !$0.contains($1) { $0.append($1) } }
+        let steps = operations.count * counts.count * rounds
+        var durations: [Double] = []
+        for (index, operation) in operations.enumerated() {
+            var step = index * counts.count * rounds
+            var load = operation.rawValue
+            var rows: [Comparison.Row] = []
+            defer { result.add(rows) }
+            do {
+                for side in [cluster, direct] { try side.makeKey(for: operation) }
+                for count in counts {
+                    load = "\(operation.rawValue) with \(threadCount(count))"
+                    var row = Comparison.Row(operation: operation, threads: count)
+                    for round in 1...rounds {
+                        let left = Int(
+                            (max(median(durations), 2 * seconds + 1) * Double(steps - step)).rounded())
+                        step += 1
+                        printProgress("[\(step)/\(steps)] \(load), round \(round); about \(left) s left")
+                        let start = MonotonicClock.now
+                        row.add(
+                            direct: try await direct.measure(operation, threads: count, seconds: seconds),
+                            cluster: try await cluster.measure(operation, threads: count, seconds: seconds))
+                        durations.append((MonotonicClock.now - start) / 1_000)
+                    }
+                    rows.append(row)
+                }
+            } catch {
+                if Interruption.isRequested { return result.problems.append("interrupted") }
+                result.problems.append("\(load) was not measured: \(error)")
+                if direct.isPINRejected || cluster.isPINRejected { return }
             }
-            for _ in 0..<rounds {
-                row.direct.append(try await round(sides[0]))
-                row.cluster.append(try await round(sides[1]))
-            }
-            result.rows.append(row)
         }
-    }
-
-    private func removeKeys(_ side: DrivenModule, _ result: inout Comparison) {
-        let remedy =
-            "run 'hsmcluster-bench remove-keys --module \(side.module) --label-prefix \(side.labelPrefix ?? "")' "
-            + "with the --token and --pin-file of the \(side.name)"
-        guard !result.problems.contains(where: { $0.contains("CKR_PIN_") }) else {
-            return result.problems.append("the keys were not removed; \(remedy)")
-        }
-        do { progress(try side.run("remove-keys", [])) } catch {
-            result.problems.append("the keys were not removed (\(error)); \(remedy)")
-        }
-    }
-
-    private func progress(_ text: String) {
-        if !text.isEmpty { FileHandle.standardError.write(Data("\(text)\n".utf8)) }
     }
 
     private static func installedProvider() throws -> String {

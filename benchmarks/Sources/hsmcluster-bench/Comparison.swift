@@ -1,6 +1,5 @@
-// Ratios are computed within each round, so that background load affects both sides alike.
+// The results of `compare`, as its JSON output has them.
 
-/// The results of `compare`.
 struct Comparison: Encodable {
     struct Row: Encodable {
         var operation: KeyOperation
@@ -8,34 +7,36 @@ struct Comparison: Encodable {
         /// One entry for each round.
         var direct: [LatencySummary] = []
         var cluster: [LatencySummary] = []
+        var transports: [Transport] = []
+
+        mutating func add(direct: LatencyRecord, cluster: LatencyRecord) {
+            self.direct.append(direct.summary)
+            self.cluster.append(cluster.summary)
+            transports = Transport.allCases.filter((transports + (cluster.transports ?? [])).contains)
+        }
     }
 
-    var rows: [Row] = []
+    struct OperationSaturation: Encodable {
+        var operation: KeyOperation
+        var direct: Saturation
+        var cluster: Saturation
+    }
+
+    var hsm: TokenDescription
+    var cluster: TokenDescription
+    private(set) var transports: [Transport] = []
+    private(set) var saturation: [OperationSaturation] = []
+    private(set) var rows: [Row] = []
     var problems: [String] = []
 
-    var table: BenchReport.Table {
-        BenchReport.Table(
-            columns: [
-                "operation", "threads", "HSM ops/s", "cluster ops/s", "cluster / HSM", "HSM p99 ms",
-                "cluster p99 ms",
-            ],
-            rows: rows.map { row in
-                let (direct, cluster) = (row.direct.map(\.perSecond), row.cluster.map(\.perSecond))
-                return [
-                    row.operation.rawValue, "\(row.threads)", figure(median(direct)), figure(median(cluster)),
-                    figureWithRange(zip(cluster, direct).map(/)), figure(median(row.direct.map(\.p99))),
-                    figure(median(row.cluster.map(\.p99))),
-                ]
-            })
-    }
-
-    func section(module: String, rounds: Int, seconds: Double) -> BenchReport.Section {
-        BenchReport.Section(
-            name: "compare", title: "The cluster compared with one HSM",
-            method:
-                "Medians of \(rounds) alternating rounds of \(figure(seconds)) s, with the range of the ratio. "
-                + "The HSM was called through \(module).",
-            tables: [table]
-                + (problems.isEmpty ? [] : [.init(columns: ["problem"], rows: problems.map { [$0] })]))
+    /// Adds the rows of one operation, in ascending order of threads.
+    mutating func add(_ new: [Row]) {
+        func point(_ side: KeyPath<Row, [LatencySummary]>) -> Saturation? {
+            Saturation(new.map { ($0.threads, median($0[keyPath: side].map(\.perSecond))) })
+        }
+        guard let direct = point(\.direct), let cluster = point(\.cluster) else { return }
+        rows += new
+        transports = Transport.allCases.filter(rows.flatMap(\.transports).contains)
+        saturation.append(OperationSaturation(operation: new[0].operation, direct: direct, cluster: cluster))
     }
 }

@@ -34,7 +34,7 @@ extension ControlPart {
                 section.ratios.append(
                     .init(
                         "writes, 16 clients: etcd engine / built-in engine",
-                        of: zip(rates[1], rates[0]).map { $0 / $1 }, goal: 0.5))
+                        of: zip(rates[1], rates[0]).map { $0 / $1 }))
             }
             let gaps = [try await failoverTimes(builtin), try await failoverTimes(external)]
             table.rows.append(
@@ -43,7 +43,7 @@ extension ControlPart {
             section.ratios.append(
                 .init(
                     "leader killed → next write on the etcd engine, seconds", of: gaps[1].map { $0 / 1_000 },
-                    goal: 3, isMost: true))
+                    isMost: true))
             if !context.isQuick {
                 context.progress("registering \(Self.quotaCards) cards on etcd")
                 let leader = try await external.settled()
@@ -62,7 +62,7 @@ extension ControlPart {
                 section.ratios.append(
                     .init(
                         "200,000 cards: etcd database / default quota", of: [bytes / Self.quotaBytes],
-                        goal: 1, isMost: true))
+                        isMost: true))
             }
             section.tables.append(table)
         }

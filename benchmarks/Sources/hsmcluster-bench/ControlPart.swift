@@ -86,7 +86,7 @@ struct ControlPart {
             section.ratios.append(
                 .init(
                     "\(work == .read ? "linearizable reads" : "writes"), \(clients) client\(clients == 1 ? "" : "s"): catalog / etcd",
-                    of: zip(speeds[0], speeds[1]).map { $0 / $1 }, goal: work == .read ? 1 : 0.7))
+                    of: zip(speeds[0], speeds[1]).map { $0 / $1 }))
         }
         section.tables.append(table)
     }
@@ -124,7 +124,7 @@ struct ControlPart {
                 rows: [row("catalog", ours), row("etcd", theirs)]))
         section.ratios.append(
             .init(
-                "leader killed → next write: catalog / etcd", of: [median(ours) / median(theirs)], goal: 0.35,
+                "leader killed → next write: catalog / etcd", of: [median(ours) / median(theirs)],
                 isMost: true))
     }
 

@@ -4,65 +4,10 @@
 // up).
 
 import ArgumentParser
-import ChildProcess
 import Foundation
 import Glibc
 import PKCS11
 import Synchronization
-
-/// Which token, and as whom.
-struct ModuleOptions: ParsableArguments {
-    @Option(help: "The PKCS#11 module, with its full path.")
-    var module: String
-    @Option(
-        help: "A PKCS#11 URI that chooses the token, where there are several, such as 'pkcs11:token=hsm-a'.")
-    var token: String?
-    @Option(help: "A file whose first line is the PIN; for the cluster's provider 'user:password'.")
-    var pinFile: String?
-    @Option(help: "Text that precedes the labels of the benchmark's keys.")
-    var labelPrefix: String = ""
-
-    func openToken() throws -> Token {
-        let loaded = try Module(path: module)
-        if let token { return try loaded.token(matching: try TokenSelector(uri: token)) }
-        let tokens = try loaded.slots(withToken: true).map(\.token).filter {
-            try $0.info().flags.contains(.isInitialized)
-        }
-        guard let first = tokens.first else {
-            throw BenchError(
-                description: "the module has no token; check that the HSM or cluster is reachable")
-        }
-        guard tokens.count == 1 else {
-            throw BenchError(description: "the module has \(tokens.count) tokens; choose one with --token")
-        }
-        return first
-    }
-
-    /// A misread PIN would cost one of the HSM's login attempts.
-    private static func readPIN(_ path: String) throws -> [UInt8] {
-        guard let file = FileHandle(forReadingAtPath: path), let data = try? file.read(upToCount: 4_096)
-        else {
-            throw BenchError(
-                description: "cannot read a PIN from \(path): it is missing, unreadable or empty")
-        }
-        guard !data.contains(0) else {
-            throw BenchError(description: "\(path) is not UTF-8 text; save it as UTF-8")
-        }
-        return Array(data.trimmingPrefix([0xEF, 0xBB, 0xBF]).prefix { $0 != 0x0A && $0 != 0x0D })
-    }
-
-    /// Logs in when there is a PIN. The session keeps the login up.
-    func logIn(_ token: Token, readWrite: Bool = false) throws -> Session {
-        var session = try token.openSession(readWrite: readWrite)
-        guard let pinFile else { return session }
-        var bytes = try Self.readPIN(pinFile)
-        guard let pin = SecretBytes(moving: &bytes) else {
-            throw BenchError(description: "\(pinFile) contains no PIN")
-        }
-        try token.logIn(as: .user, pin: pin, through: &session)
-        return session
-    }
-}
 
 struct DriveCommand: AsyncParsableCommand {
     enum Output: String, ExpressibleByArgument { case table, json }
@@ -90,6 +35,8 @@ struct DriveCommand: AsyncParsableCommand {
     var seconds = 10.0
     @Option(help: "The duration of the warm-up in seconds.")
     var warmUp = 1.0
+    @Option(help: "Calls per process before the timed warm-up, for at most 3 s, or 60 s with --processes.")
+    var warmUpCalls = 0
     @Option(
         help: "Total calls per second, at random times (open loop); default: as many as possible."
     )
@@ -103,6 +50,9 @@ struct DriveCommand: AsyncParsableCommand {
     /// The folder in which the processes of one measurement agree on its start.
     @Option(help: .private)
     var barrier: String?
+    /// Reads the key's identity after each operation, as a token host does.
+    @Flag(help: .private)
+    var verifyHandles = false
 
     func validate() throws {
         let rules: [(holds: Bool, text: String)] = [
@@ -111,6 +61,7 @@ struct DriveCommand: AsyncParsableCommand {
             ((0...100_000).contains(sessions), "--sessions must be from 0 to 100000."),
             ((0.01...86_400).contains(seconds), "--seconds must be from 0.01 to 86400."),
             ((0...3_600).contains(warmUp), "--warm-up must be from 0 to 3600."),
+            (warmUpCalls >= 0, "--warm-up-calls must not be negative."),
             ((rate ?? 1) > 0, "--rate must be greater than 0."),
             (!trace || record != nil, "--trace needs --record."),
         ]
@@ -119,6 +70,9 @@ struct DriveCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if self.record == nil, isatty(STDERR_FILENO) == 1 {
+            printProgress("measuring \(operation) for \(seconds) s after a warm-up of \(warmUp) s")
+        }
         let record = processes == 1 ? try measure() : try inProcesses()
         if let path = self.record {
             return try JSONEncoder().encode(record).write(to: URL(filePath: path), options: .atomic)
@@ -129,7 +83,8 @@ struct DriveCommand: AsyncParsableCommand {
             print(LatencySummary.tableHead)
             print(record.summary.row("\(operation), \(processes) × \(threads) threads"))
             for (failure, count) in record.failures.sorted(by: { $0.key < $1.key }) {
-                print("\nfailed \(count) times: \(failure)")
+                let text = Remedy.appended(to: failure, isCluster: record.transports != nil)
+                print("\nfailed \(count) times: \(text.printable)")
             }
         }
         guard record.failed + record.wrong == 0 else { throw ExitCode.failure }
@@ -139,29 +94,16 @@ struct DriveCommand: AsyncParsableCommand {
         var arguments = Array(CommandLine.arguments.dropFirst())
         arguments += ["--processes", "1"]
         if let rate { arguments += ["--rate", "\(rate / Double(processes))"] }
-        var total = LatencyRecord()
-        // One attempt, in case the PIN is wrong.
-        _ = try options.logIn(try options.openToken())
-        let folder = try TemporaryFolder()
-        defer { folder.remove() }
-        let barrier = try StartBarrier(in: folder.path)
-        barrier.close()
-        let children = try (0..<processes).map { number in
-            let path = "\(folder.path)/\(number)"
-            let child = try ChildProcess(
-                BenchPrograms.own(), arguments + ["--record", path, "--barrier", folder.path])
-            while barrier.arrivals <= number, child.isRunning { usleep(1_000) }
-            return (child, path)
+        do {
+            // One attempt, in case the PIN is wrong.
+            let token = try options.openToken()
+            _ = try options.logIn(token)
+            // Otherwise each process would search for the partition again.
+            if try token.info().isPartition { arguments += ["--token", "pkcs11:slot-id=\(token.slotID)"] }
         }
-        try barrier.open(startingAt: ThreadLoad.now() + Int64((warmUp + Double(processes) / 200) * 1e9))
-        for (child, path) in children {
-            let status = child.wait()
-            guard let data = FileManager.default.contents(atPath: path) else {
-                throw BenchError(description: "a process exited without results (\(status))")
-            }
-            total.add(try JSONDecoder().decode(LatencyRecord.self, from: data))
-        }
-        return total
+        let clients = try ClientProcesses(count: processes, arguments: arguments)
+        try clients.run(warmUp: warmUp)
+        return try clients.results()
     }
 
     /// What all threads share.
@@ -169,10 +111,17 @@ struct DriveCommand: AsyncParsableCommand {
         let total = Mutex(LatencyRecord())
         let ready = Atomic<Int>(0)
         let running = Atomic<Int>(0)
+        let warmUpCalls = Atomic<Int>(0)
         /// When measuring begins, in nanoseconds of the monotonic clock; 0 until all threads are ready.
         let begin = Atomic<Int64>(0)
         /// The first result of each operation, with which all others are compared.
         private let first = Mutex<[KeyOperation: [UInt8]]>([:])
+
+        /// Returns `begin`. Threads ask before each call until it is set.
+        func countWarmUpCall() -> Int64 {
+            warmUpCalls.add(1, ordering: .relaxed)
+            return begin.load(ordering: .acquiring)
+        }
 
         func expected(_ operation: KeyOperation, _ result: [UInt8]) -> [UInt8] {
             first.withLock { first in
@@ -189,17 +138,18 @@ struct DriveCommand: AsyncParsableCommand {
     }
 
     private func measure() throws -> LatencyRecord {
-        let token = try options.openToken()
+        let token = try options.openToken(verifiesHandles: verifyHandles)
+        let isCluster = try token.info().isPartition
         var held = [Held(try options.logIn(token))]
         for _ in 0..<sessions { held.append(Held(try token.openSession(readWrite: false))) }
-        let start = try barrier.map { try StartBarrier(in: $0).wait() }
+        try wait(at: .loggedIn)
         let shared = Shared()
         shared.running.store(threads, ordering: .relaxed)
         for _ in 0..<threads {
             let load = ThreadLoad(
                 operations: operation, key: key, labelPrefix: options.labelPrefix,
                 interval: rate.map { Double(threads) * 1e9 / $0 },
-                nanoseconds: Int64(seconds * 1e9), keepsDots: trace)
+                nanoseconds: Int64(seconds * 1e9), keepsDots: trace, verifiesHandles: verifyHandles)
             Thread.detachNewThread {
                 let record = Self.run(load, token, shared)
                 shared.total.withLock { $0.add(record) }
@@ -207,13 +157,40 @@ struct DriveCommand: AsyncParsableCommand {
             }
         }
         while shared.ready.load(ordering: .acquiring) < threads { usleep(5_000) }
-        shared.begin.store(start ?? ThreadLoad.now() + Int64(warmUp * 1e9), ordering: .releasing)
-        Thread.sleep(forTimeInterval: seconds)
-        while shared.running.load(ordering: .acquiring) > 0 { usleep(100_000) }
+        awaitWarmUpCalls(shared)
+        let start = try wait(at: .warmedUp) ?? ThreadLoad.now() + Int64(warmUp * 1e9)
+        shared.begin.store(start, ordering: .releasing)
+        // With many processes, reading /proc during the measurement would affect it.
+        if barrier == nil { ThreadLoad.sleep(until: start) }
+        let (observer, time) = (isCluster ? TransportObserver() : nil, MachineTime())
+        let end = start + Int64(seconds * 1e9)
+        while ThreadLoad.now() < end, shared.running.load(ordering: .acquiring) > 0 {
+            ThreadLoad.sleep(until: min(end, ThreadLoad.now() + 1_000_000_000))
+        }
+        let busyProcessors = barrier == nil ? MachineTime().busyProcessors(since: time) : nil
+        while shared.running.load(ordering: .acquiring) > 0 { usleep(barrier == nil ? 10_000 : 100_000) }
         // Disconnecting would delay the last calls of the other processes.
-        if barrier != nil { usleep(300_000) }
+        try wait(at: .finished)
+        var record = shared.total.withLock { $0 }
+        record.busyProcessors = busyProcessors
+        record.transports = observer?.transports(calls: record.count, seconds: seconds)
         withExtendedLifetime(held) {}
-        return shared.total.withLock { $0 }
+        return record
+    }
+
+    /// Returns nil at once if this is the only process.
+    @discardableResult private func wait(at stage: ProcessBarrier.Stage) throws -> Int64? {
+        try barrier.map { try ProcessBarrier(stage, in: $0).wait() }
+    }
+
+    private func awaitWarmUpCalls(_ shared: Shared) {
+        // On a slow HSM, the calls would take minutes, and the cost of a connection does not matter.
+        let deadline = ThreadLoad.now() + (barrier == nil ? 3 : 60) * 1_000_000_000
+        while ThreadLoad.now() < deadline, shared.warmUpCalls.load(ordering: .relaxed) < warmUpCalls,
+            shared.running.load(ordering: .acquiring) > 0
+        {
+            usleep(50_000)
+        }
     }
 
     private static func run(_ load: ThreadLoad, _ token: Token, _ shared: Shared) -> LatencyRecord {
@@ -231,8 +208,14 @@ struct DriveCommand: AsyncParsableCommand {
                     $0[.objectClass] = kind.keyClass
                     $0[.label] = label
                 }
-                guard let key = try session.findObjects(matching: wanted, limit: 1).first else {
-                    record.failures["no key is labelled '\(label)'; run 'make-keys' first"] = 1
+                let found =
+                    load.verifiesHandles
+                    ? try session.findTokenObjects(matching: wanted, limit: 1)
+                    : try session.findObjects(matching: wanted, limit: 1)
+                guard let key = found.first else {
+                    let remedy =
+                        (try? session.info())?.loggedIn == nil ? "give --pin-file" : "run 'make-keys' first"
+                    record.failures["no key is labelled '\(label)'; \(remedy)"] = 1
                     return record
                 }
                 keys[kind] = key
@@ -241,7 +224,7 @@ struct DriveCommand: AsyncParsableCommand {
             }
             shared.ready.add(1, ordering: .releasing)
             isReady = true
-            load.run(&record, begin: { shared.begin.load(ordering: .acquiring) }) {
+            load.run(&record, begin: shared.countWarmUpCall) {
                 kind throws(PKCS11Error) in
                 let result = try kind.perform(&session, keys[kind])
                 return expected[kind].map { $0 == result } ?? true
@@ -263,6 +246,7 @@ struct ThreadLoad: Sendable {
     var interval: Double?
     var nanoseconds: Int64
     var keepsDots = false
+    var verifiesHandles = false
 
     /// Nanoseconds of the monotonic clock, which all processes share.
     static func now() -> Int64 {
@@ -301,11 +285,13 @@ struct ThreadLoad: Sendable {
                 record.failures["\(operation.rawValue): \(error)", default: 0] += 1
             }
         }
-        let spent = max(Self.now() - start, nanoseconds)
+        // In a closed loop, each counted call marks a completion within the interval. Adding the time of the last
+        // call would understate the rate when latency is high. In an open loop, the backlog takes extra time.
+        let spent = interval == nil ? nanoseconds : max(Self.now() - start, nanoseconds)
         record.perSecond = Double(record.count) * 1e9 / Double(spent)
     }
 
-    private static func sleep(until due: Int64) {
+    static func sleep(until due: Int64) {
         guard due > now() else { return }
         var time = timespec(tv_sec: Int(due / 1_000_000_000), tv_nsec: Int(due % 1_000_000_000))
         while clock_nanosleep(CLOCK_MONOTONIC, Int32(TIMER_ABSTIME), &time, nil) == EINTR {}

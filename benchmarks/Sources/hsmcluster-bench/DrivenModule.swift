@@ -13,6 +13,12 @@ struct DrivenModule {
     var key: String?
     var token: String?
     var labelPrefix: String?
+    /// Further options of `drive`.
+    var driveOptions: [String] = ["--warm-up", "0.2"]
+
+    /// The provider opens a connection to a token host after about 32 calls on its route, and changes between equal
+    /// routes every 100 ms. Slow processes therefore need a number of calls, and fast ones need time.
+    static let remoteWarmUp: [String] = ["--warm-up-calls", "150", "--warm-up", "0.5"]
 
     private var arguments: [String] {
         [("--module", module), ("--token", token), ("--pin-file", pinFile), ("--label-prefix", labelPrefix)]
@@ -25,61 +31,63 @@ struct DrivenModule {
         let (status, output) = try ChildProcess.run(
             BenchPrograms.own(), [command] + arguments + options,
             environment: ChildProcess.environment(adding: environment), ownGroup: true)
-        let text = output.trimmingCharacters(in: .whitespacesAndNewlines)
-        guard status == 0 else {
-            throw BenchError(description: "\(name): \(text.replacingOccurrences(of: "Error: ", with: ""))")
-        }
-        return text
+        guard status == 0 else { throw failure(output, status: status) }
+        return output.trimmingCharacters(in: .whitespacesAndNewlines)
     }
 
-    /// Runs `body` while this many processes are logged in and do nothing.
-    func withIdleClients<Value>(_ count: Int, _ body: () throws -> Value) throws -> Value {
+    private func failure(_ output: String, status: Int32) -> BenchError {
+        let text = output.trimmingCharacters(in: .whitespacesAndNewlines).replacing("Error: ", with: "")
+        return BenchError(
+            description: "\(name): \(text.isEmpty ? "the process exited with \(status)" : text)")
+    }
+
+    /// Logs in once and identifies the token.
+    func describe() throws -> TokenDescription {
         let folder = try TemporaryFolder()
-        let barrier = try StartBarrier(in: folder.path)
-        barrier.close()
-        var clients: [ChildProcess] = []
-        defer {
-            for client in clients { client.send(SIGTERM) }
-            for client in clients { client.wait() }
-            withExtendedLifetime(barrier) { folder.remove() }
-        }
-        for _ in 0..<count {
-            let client = try ChildProcess(
-                BenchPrograms.own(),
-                ["drive"] + arguments + ["--operation", "random", "--barrier", folder.path],
-                environment: ChildProcess.environment(adding: environment))
-            clients.append(client)
-            while barrier.arrivals < clients.count {
-                guard client.isRunning else { throw BenchError(description: "a client could not log in") }
-                usleep(1_000)
-            }
-        }
-        return try body()
+        defer { folder.remove() }
+        let path = folder.path + "/token"
+        try run("describe", ["--json", path])
+        return try JSONDecoder().decode(TokenDescription.self, from: Data(contentsOf: URL(filePath: path)))
+    }
+
+    /// Starts processes that are logged in and idle until they are run.
+    func clients(_ count: Int, _ mix: String, seconds: Double) throws -> ClientProcesses {
+        try ClientProcesses(
+            count: count,
+            arguments: ["drive"] + arguments + driveOptions + [
+                "--operation", mix, "--seconds", "\(seconds)",
+            ],
+            environment: environment)
     }
 
     /// Measures an operation or a mix. Throws if any call fails or returns a wrong result.
     func drive(
-        _ mix: String, seconds: Double, _ options: [String], whileRunning body: () async throws -> Void = {}
+        _ mix: String, seconds: Double, _ options: [String],
+        whileRunning body: (ChildProcess) async throws -> Void
     ) async throws -> LatencyRecord {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
-        let path = folder.path + "/record"
+        let (path, log) = (folder.path + "/record", folder.path + "/log")
         var options =
-            options + ["--operation", mix, "--seconds", "\(seconds)", "--warm-up", "0.2", "--record", path]
+            options + driveOptions + ["--operation", mix, "--seconds", "\(seconds)", "--record", path]
         if let key { options += ["--key", key] }
         let process = try ChildProcess(
             BenchPrograms.own(), ["drive"] + arguments + options,
-            environment: ChildProcess.environment(adding: environment))
-        try await body()
-        process.wait()
+            environment: ChildProcess.environment(adding: environment),
+            output: .file(log), errorOutput: .file(log))
+        try await body(process)
+        let status = process.wait()
+        let output = String(decoding: FileManager.default.contents(atPath: log) ?? Data(), as: UTF8.self)
         guard let data = FileManager.default.contents(atPath: path) else {
-            throw BenchError(description: "\(name) could not be measured with \(mix)")
+            throw failure(output, status: status)
         }
+        printProgress(output)
         let record = try JSONDecoder().decode(LatencyRecord.self, from: data)
         guard record.failed + record.wrong == 0 else {
             let problems: [String] =
                 record.failures.keys.sorted() + (record.wrong > 0 ? ["wrong results"] : [])
-            throw BenchError(description: "\(name), \(mix): \(problems.joined(separator: "; "))")
+            let text = "\(name): \(problems.joined(separator: "; "))"
+            throw BenchError(description: Remedy.appended(to: text, isCluster: record.transports != nil))
         }
         return record
     }

@@ -90,6 +90,7 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
 
     /// One block, and DigestInfo (RFC 8017 §9.2) of a digest that is all ones.
     static let block = [UInt8](repeating: 0x5A, count: 16)
+    /// The fault module recognizes this value (InstantSignatures.h).
     private static let digest = [UInt8](repeating: 0xA5, count: 32)
     private static let digestInfo: [UInt8] =
         [

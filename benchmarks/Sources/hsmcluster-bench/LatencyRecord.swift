@@ -13,6 +13,10 @@ struct LatencyRecord: Codable, Sendable {
     var wrong = 0
     /// Successful calls a second.
     var perSecond = 0.0
+    /// How the calls reached the cluster; nil if the module is not its provider.
+    var transports: [Transport]?
+    /// The mean number of busy processors on the whole machine; nil for a load of several processes.
+    var busyProcessors: Double?
 
     /// When calls ended and how long they took, in milliseconds (of the monotonic clock); only where it is asked for.
     var dots: [[Double]]?
@@ -32,6 +36,9 @@ struct LatencyRecord: Codable, Sendable {
         histogram.add(other.histogram)
         failures.merge(other.failures) { $0 + $1 }
         wrong += other.wrong
+        if let more = other.transports {
+            transports = Transport.allCases.filter(((transports ?? []) + more).contains)
+        }
         perSecond += other.perSecond
         if let more = other.dots { dots = (dots ?? []) + more }
     }

@@ -1,6 +1,7 @@
 // The keys that `drive` uses, as token objects. Through the cluster's provider this makes keys of the cluster.
 
 import ArgumentParser
+import Glibc
 import PKCS11
 
 struct MakeKeys: ParsableCommand {
@@ -16,7 +17,10 @@ struct MakeKeys: ParsableCommand {
         let holder = SessionHolder(try options.logIn(token, readWrite: true))
         for one in operation?.kinds ?? KeyOperation.allCases {
             guard let kind = one.keyKind else { continue }
-            try Self.provide(kind, one, options.labelPrefix + one.keyLabel, holder)
+            let label = options.labelPrefix + one.keyLabel
+            do { try Self.provide(kind, one, label, holder) } catch {
+                throw token.failure("cannot generate \(label)", error)
+            }
         }
     }
 
@@ -35,6 +39,7 @@ struct MakeKeys: ParsableCommand {
         do throws(PKCS11Error) {
             try make(kind, label, &holder.session)
             print("generated \(label)")
+            fflush(nil)
         } catch {
             guard error.returnValue == .mechanismInvalid else { throw error }
             print("skipped \(label): the token cannot generate keys of this type")

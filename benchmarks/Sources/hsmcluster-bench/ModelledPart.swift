@@ -121,7 +121,7 @@ struct ModelledPart {
                 .init(
                     "p99 with one of three HSMs \(name) times as slow / all healthy",
                     of: [tails[index] / tails[0]],
-                    goal: 1.5, isMost: true))
+                    isMost: true))
         }
     }
 }

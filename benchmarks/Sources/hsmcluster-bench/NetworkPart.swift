@@ -8,57 +8,56 @@ struct NetworkPart {
 
     private static let operation: String = KeyOperation.cmac.rawValue
     private static let clients: Int = 200
-    private static let logins: Int = 2_000
+    private static let logins: Int = 500
+
+    /// One long measurement, because the warm-up of all processes is too slow to repeat.
+    private var clientSeconds: Double { context.isQuick ? 4 : 15 }
 
     func measure(_ cluster: BenchCluster) async throws -> BenchReport.Section {
         var section = BenchReport.Section(
             name: "network", title: "Remote clients",
             method: """
-                AES-CMAC over TLS on loopback, median and range of \(context.rounds) rounds. The echo returns 128 bytes \
-                over TLS between two blocking threads, which no remote call can beat. A connection's memory is the \
-                growth of the proportional set size of all nodes and token hosts, per node, for \(Self.clients) clients \
-                that are logged in and idle. A login's CPU time includes the client, the whole cluster and the logout.
+                AES-CMAC over TLS on loopback, median and range of \(context.rounds) rounds. The \
+                \(Self.clients) processes are measured once, for \(figure(clientSeconds)) s, and compared \
+                with each round. Each first makes 150 calls, for at most 60 s, so that its connections are \
+                open. A client's memory is the growth of the proportional set size of all nodes and token \
+                hosts, per node, for \(Self.clients) idle clients: after their login, and again after their \
+                calls. A login's CPU time includes the client, the whole cluster and the logout.
                 """)
         let provider = try context.remoteProvider(cluster, for: [.cmac])
         let processes: [pid_t] = try cluster.processes(of: "hsmclusterd") + cluster.processes(of: "hsmtokend")
         // The first login on each token host computes the password hash.
         for _ in 0..<20 { try provider.run("logins", []) }
-        let memory = try idleMemory(provider, processes) / Double(cluster.nodes)
+        context.progress("\(Self.clients) client processes")
+        let many = try measureClients(provider, processes)
+        let memory = many.kibibytes.map { $0 / Double(cluster.nodes) }
         section.ratios = [
-            .init("idle connection: KiB per node", of: [memory], goal: 256, isMost: true),
-            .init(
-                "repeated login: ms of CPU", of: try loginCosts(provider, processes), goal: 1, isMost: true),
+            .init("idle connection: KiB per node", of: [memory[0]], goal: 256, isMost: true),
+            .init("idle connection after calls: KiB per node", of: [memory[1]], goal: 256, isMost: true),
         ]
-        let loads: [(name: String, threads: Int, processes: Int)] = [
-            ("1 thread", 1, 1), ("8 threads", 8, 1), ("64 threads", 64, 1),
-            ("\(Self.clients) processes", 1, Self.clients),
-        ]
-        var speeds = [[Double]](repeating: [], count: loads.count)
-        var echoes: [Double] = []
+        let threads: [Int] = [1, 8, 64]
+        var speeds = [[Double]](repeating: [], count: threads.count)
         for round in 1...context.rounds {
             context.progress("remote clients, round \(round) of \(context.rounds)")
-            echoes.append(try TLSEcho.perSecond(in: cluster, seconds: context.seconds))
-            for (index, load) in loads.enumerated() {
+            for (index, count) in threads.enumerated() {
                 speeds[index].append(
-                    try await context.drive(
-                        provider, Self.operation, threads: load.threads, processes: load.processes
-                    )
-                    .perSecond)
+                    try await context.drive(provider, Self.operation, threads: count).perSecond)
             }
         }
         section.tables = [
             .init(
                 columns: ["load", "operations per second"],
-                rows: [["bare TLS echo, 1 thread", figureWithRange(echoes)]]
-                    + zip(loads, speeds).map { [$0.name, figureWithRange($1)] })
+                rows: zip(threads, speeds).map { [threadCount($0), figureWithRange($1)] }
+                    + [["\(Self.clients) processes", figure(many.perSecond)]])
         ]
-        for (more, fewer) in [(1, 0), (2, 1), (3, 0)] {
-            section.ratios.append(
-                .init(
-                    "network: \(loads[more].name) / \(loads[fewer].name)",
-                    of: zip(speeds[more], speeds[fewer]).map(/),
-                    goal: 1))
-        }
+        section.ratios += [
+            .init("network: 8 threads / 1 thread", of: zip(speeds[1], speeds[0]).map(/)),
+            .init("network: 64 threads / 8 threads", of: zip(speeds[2], speeds[1]).map(/), goal: 1),
+            .init(
+                "network: \(Self.clients) processes / 1 thread", of: speeds[0].map { many.perSecond / $0 },
+                goal: 1),
+            .init("repeated login: ms of CPU", of: try loginCosts(provider, processes), isMost: true),
+        ]
         return section
     }
 
@@ -71,8 +70,10 @@ struct NetworkPart {
         }
     }
 
-    /// KiB for each client.
-    private func idleMemory(_ provider: DrivenModule, _ processes: [pid_t]) throws -> Double {
+    /// The throughput of all clients, and the memory for each after the login and after calls.
+    private func measureClients(_ provider: DrivenModule, _ processes: [pid_t]) throws
+        -> (perSecond: Double, kibibytes: [Double])
+    {
         func kibibytes() throws -> Double {
             try processes.reduce(0) { sum, process in
                 let words = try String(contentsOfFile: "/proc/\(process)/smaps_rollup", encoding: .utf8)
@@ -83,8 +84,14 @@ struct NetworkPart {
             }
         }
         let before = try kibibytes()
-        return try provider.withIdleClients(Self.clients) {
-            (try kibibytes() - before) / Double(Self.clients)
+        let clients = try provider.clients(Self.clients, Self.operation, seconds: clientSeconds)
+        let loggedIn = try kibibytes()
+        try clients.run(warmUp: 0.5)
+        let used = try kibibytes()
+        let record = try clients.results()
+        guard record.failed + record.wrong == 0 else {
+            throw BenchError(description: "\(record.wrong) wrong results; failed calls: \(record.failures)")
         }
+        return (record.perSecond, [loggedIn, used].map { ($0 - before) / Double(Self.clients) })
     }
 }

@@ -44,15 +44,11 @@ struct RemoteCapacityPart {
     private func model(in directory: String) throws {
         try Data("latency 1\ncapacity \(Self.capacity) 4\n".utf8).write(
             to: URL(filePath: directory + "/model"))
-        for node in 1...3 {
-            let file = URL(filePath: "\(directory)/node-\(node)/node.yaml")
-            let text = try String(contentsOf: file, encoding: .utf8)
-                .replacing(/module: .*/, with: "module: \(context.programs.faultyModule)")
-                .replacing(/SOFTHSM2_CONF: \.\.\/([^\/]+)/) { match in
-                    "FAULTY_MODULE_TARGET: \(context.programs.softHSM), FAULTY_MODULE_CONTROL: \(directory)/model, "
-                        + "FAULTY_MODULE_SHARED: \(directory)/\(match.1)/device, \(match.0)"
-                }
-            try Data(text.utf8).write(to: file)
+        try context.useFaultModule(in: directory) { hsm in
+            [
+                "FAULTY_MODULE_CONTROL": "\(directory)/model",
+                "FAULTY_MODULE_SHARED": "\(directory)/\(hsm)/device",
+            ]
         }
     }
 }

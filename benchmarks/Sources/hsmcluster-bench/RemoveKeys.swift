@@ -10,18 +10,26 @@ struct RemoveKeys: ParsableCommand {
     @OptionGroup var options: ModuleOptions
 
     func run() throws {
-        var session = try options.logIn(try options.openToken(), readWrite: true)
+        let token = try options.openToken()
+        var session = try options.logIn(token, readWrite: true)
+        var failure: BenchError?
         var hasFound = false
         for label in Set(KeyOperation.allCases.map { options.labelPrefix + $0.keyLabel }).sorted() {
             let wanted = Template {
                 $0[.label] = label
                 $0[.id] = Array(label.utf8)
             }
-            let found = try session.findObjects(matching: wanted, limit: 2)
-            for object in found { try session.destroyObject(object) }
-            if !found.isEmpty { print("destroyed \(label)") }
-            hasFound = hasFound || !found.isEmpty
+            do {
+                let found = try session.findObjects(matching: wanted, limit: 2)
+                for object in found { try session.destroyObject(object) }
+                if !found.isEmpty { print("destroyed \(label)") }
+                hasFound = hasFound || !found.isEmpty
+            } catch {
+                // The remaining keys may still be removable.
+                failure = failure ?? token.failure("cannot destroy \(label)", error)
+            }
         }
+        if let failure { throw failure }
         guard !hasFound else { return }
         print(
             "no benchmark keys have the label prefix '\(options.labelPrefix)'"

@@ -17,21 +17,18 @@ extension BenchReport {
                 + versions.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
                 + ".", "",
         ]
-        if !ratios.isEmpty { lines += ["## Goals", ""] + Self.goals(ratios) + [""] }
+        if !goals.isEmpty { lines += ["## Goals", ""] + goalLines + [""] }
         for section in sections {
             lines += ["## \(section.title)", "", section.method, ""]
-            for table in section.tables { lines += table.lines + [""] }
+            for table in section.allTables { lines += table.lines + [""] }
         }
         return lines.joined(separator: "\n")
     }
 
-    static func goals(_ ratios: [Ratio]) -> [String] {
+    var goalLines: [String] {
         ["| metric | measured | all rounds | goal | |", "|---|---|---|---|---|"]
-            + ratios.map { ratio in
-                let range = ratio.range.map { "\(figure($0[0])) to \(figure($0[1]))" } ?? ""
-                let goal = "\(ratio.isMost ? "≤" : "≥") \(figure(ratio.goal))"
-                return
-                    "| \(ratio.name) | \(figure(ratio.value)) | \(range) | \(goal) | "
+            + goals.map { ratio in
+                "| \(ratio.name) | \(figure(ratio.value)) | \(ratio.rangeText) | \(ratio.goalText) | "
                     + "\(ratio.isReached ? "reached" : "**missed**") |"
             }
     }
@@ -39,7 +36,9 @@ extension BenchReport {
 
 extension BenchReport.Table {
     var lines: [String] {
-        ["| " + columns.joined(separator: " | ") + " |", "|" + columns.map { _ in "---|" }.joined()]
-            + rows.map { "| " + $0.joined(separator: " | ") + " |" }
+        func line(_ cells: [String]) -> String {
+            "| " + cells.map(\.markdownEscaped).joined(separator: " | ") + " |"
+        }
+        return [line(columns), "|" + columns.map { _ in "---|" }.joined()] + rows.map(line)
     }
 }

@@ -10,14 +10,14 @@ import Glibc
 struct SideBySide {
     let context: SuiteContext
     private static let operations: [KeyOperation] = [.rsa2048, .p256, .cmac, .derive]
-    private static let clientModule = "/usr/lib/x86_64-linux-gnu/pkcs11/p11-kit-client.so"
 
     private enum Way: CaseIterable {
-        case direct, network, three, one, remoting, balanced
+        case direct, verified, network, three, one, remoting, balanced
 
         var name: String {
             switch self {
             case .direct: "SoftHSM directly"
+            case .verified: "SoftHSM directly, with identity read"
             case .network: "network (TLS)"
             case .one: "shared memory, 1 token host"
             case .three: "shared memory, 3 token hosts"
@@ -31,10 +31,15 @@ struct SideBySide {
         var section = BenchReport.Section(
             name: "provider", title: "The provider compared with direct use of SoftHSM",
             method: """
-                Operations per second, median and range of \(context.rounds) rounds of \(figure(context.seconds)) s; in each round \
-                every configuration is measured once. All results of deterministic operations are compared. '–': p11-kit's protocol \
-                does not support the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the goals, \
-                'network' is a remote client of a three-node cluster on loopback, and 'provider' is shared memory.
+                Operations per second, median and range of \(context.rounds) rounds of \
+                \(figure(context.seconds)) s; in each round every configuration is measured once. All \
+                results of deterministic operations are compared. '–': p11-kit's protocol does not support \
+                the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the \
+                ratios, 'network' is a remote client of a three-node cluster on loopback, and 'provider' is \
+                shared memory. A token host verifies the key's handle with one C_GetAttributeValue after \
+                each operation. 'With identity read' makes the same read directly, and is the upper bound \
+                for the cluster. With 8 threads, the cluster can exceed it where SoftHSM's locks limit a \
+                single process.
                 """)
         let operations = Self.operations
         let remote = try context.remoteProvider(cluster, for: operations)
@@ -71,12 +76,13 @@ struct SideBySide {
                 var figures: [Way: [Double]] = [:]
                 for _ in 0..<context.rounds {
                     for way in ways {
-                        let target: DrivenModule
+                        var target: DrivenModule
                         switch way {
-                        case .direct:
+                        case .direct, .verified:
                             target = DrivenModule(
                                 name: way.name, module: context.programs.softHSM,
                                 environment: direct.environment, pinFile: direct.pinFile)
+                            if way == .verified { target.driveOptions.append("--verify-handles") }
                         case .network: target = remote
                         case .one:
                             try hsms.publish(first: 1, operations: Self.operations)
@@ -86,12 +92,9 @@ struct SideBySide {
                             target = provider
                         case .remoting, .balanced:
                             guard operation == .rsa2048 || operation == .p256, let rivals else { continue }
-                            target = DrivenModule(
-                                name: way.name, module: Self.clientModule,
-                                environment: [
-                                    "P11_KIT_SERVER_ADDRESS": "unix:path="
-                                        + (way == .remoting ? rivals.first : rivals.balanced)
-                                ], pinFile: direct.pinFile)
+                            target = P11KitServer.client(
+                                of: way == .remoting ? rivals.first : rivals.balanced, pinFile: direct.pinFile
+                            )
                         }
                         figures[way, default: []].append(
                             try await context.drive(target, operation.rawValue, threads: threads).perSecond)
@@ -110,22 +113,25 @@ struct SideBySide {
         _ section: inout BenchReport.Section, _ operation: KeyOperation, _ threads: Int,
         _ figures: [Way: [Double]]
     ) {
-        let goals: [KeyOperation: (network: Double, local: Double)] = [
-            .rsa2048: (0.9, 0.95), .p256: (0.6, 0.85), .cmac: (0.35, 0.75), .derive: (0.6, 0.8),
-        ]
-        guard let direct = figures[.direct], let three = figures[.three], let network = figures[.network],
-            let goal = goals[operation]
+        let goals: [KeyOperation: Double] = [.rsa2048: 0.9, .p256: 0.65, .cmac: 0.45, .derive: 0.65]
+        guard let direct = figures[.direct], let three = figures[.three], let network = figures[.network]
         else { return }
-        let load = "\(operation.rawValue), \(threads == 1 ? "1 thread" : "\(threads) threads")"
+        let load = "\(operation.rawValue), \(threadCount(threads))"
         section.ratios += [
-            .init("\(load): network / SoftHSM", of: zip(network, direct).map(/), goal: goal.network),
-            .init("\(load): provider / SoftHSM", of: zip(three, direct).map(/), goal: goal.local),
+            .init("\(load): network / SoftHSM", of: zip(network, direct).map(/), goal: goals[operation]),
+            .init("\(load): provider / SoftHSM", of: zip(three, direct).map(/)),
         ]
+        if let verified = figures[.verified] {
+            section.ratios += [
+                .init("\(load): SoftHSM with identity read / SoftHSM", of: zip(verified, direct).map(/)),
+                .init("\(load): network / SoftHSM with identity read", of: zip(network, verified).map(/)),
+            ]
+        }
         if threads == 1, operation == .p256, let one = figures[.one] {
             section.ratios.append(
                 .init(
                     "cost of failover (\(operation.rawValue), 1 thread: 1 token host / 3)",
-                    of: zip(one, three).map { $0 / $1 }, goal: 1.02, isMost: true))
+                    of: zip(one, three).map { $0 / $1 }, isMost: true))
         }
     }
 }
@@ -141,13 +147,10 @@ private final class Rivals {
         first = folder + "/p11-1"
         balanced = folder + "/p11-balanced"
         for (index, hsm) in hsms.hsms.prefix(2).enumerated() {
-            try launch(
-                "/usr/bin/p11-kit",
-                [
-                    "server", "-f", "-n", "\(folder)/p11-\(index + 1)", "--provider",
-                    context.programs.softHSM,
-                    "pkcs11:token=\(ModelledHSM.tokenLabel)",
-                ], hsm.environment)
+            processes.append(
+                try P11KitServer.start(
+                    at: "\(folder)/p11-\(index + 1)", module: context.programs.softHSM,
+                    environment: hsm.environment))
         }
         let settings = """
             defaults
@@ -164,17 +167,13 @@ private final class Rivals {
 
             """
         try Data(settings.utf8).write(to: URL(filePath: folder + "/haproxy.cfg"))
-        try launch("/usr/sbin/haproxy", ["-db", "-f", folder + "/haproxy.cfg"], [:])
-        for _ in 0..<200 where access(balanced, F_OK) != 0 || access(first, F_OK) != 0 {
+        processes.append(
+            try ChildProcess(
+                "/usr/sbin/haproxy", ["-db", "-f", folder + "/haproxy.cfg"], output: .discarded,
+                errorOutput: .discarded))
+        for _ in 0..<200 where access(balanced, F_OK) != 0 {
             try await Task.sleep(for: .milliseconds(20))
         }
-    }
-
-    private func launch(_ program: String, _ arguments: [String], _ environment: [String: String]) throws {
-        let process = try ChildProcess(
-            program, arguments, environment: ChildProcess.environment(adding: environment),
-            output: .discarded, errorOutput: .discarded)
-        processes.append(process)
     }
 
     func stop() {

@@ -10,7 +10,7 @@ import NIOPosix
 
 struct SuiteCommand: AsyncParsableCommand {
     enum Part: String, ExpressibleByArgument, CaseIterable {
-        case provider, network, capacity, latency, scaling, control, derive, engine, idle
+        case path, provider, network, capacity, latency, scaling, control, derive, engine, idle
         /// Needs a running cluster.
         var needsCluster: Bool { [.provider, .network, .control, .derive, .engine, .idle].contains(self) }
     }
@@ -63,6 +63,7 @@ struct SuiteCommand: AsyncParsableCommand {
         for part in Part.allCases where only.contains(part) && !part.needsCluster {
             await report.add(part) {
                 switch part {
+                case .path: try await PathPart(context: context).measure(basePort: basePort)
                 case .capacity: try await RemoteCapacityPart(context: context).measure(basePort: basePort)
                 case .latency: try await LatencyPart(context: context).measure()
                 default: try await ModelledPart(context: context).measure()
@@ -122,7 +123,7 @@ struct SuiteCommand: AsyncParsableCommand {
         if let html { try Data(report.html.utf8).write(to: URL(filePath: html)) }
         guard let markdown else { return print(report.markdown) }
         try Data(report.markdown.utf8).write(to: URL(filePath: markdown))
-        print(BenchReport.goals(report.ratios).joined(separator: "\n"))
+        print(report.goalLines.joined(separator: "\n"))
     }
 }
 

@@ -19,7 +19,7 @@ struct SuiteContext {
     var rounds: Int { scope == .full ? 7 : 3 }
     var isQuick: Bool { scope != .full }
 
-    func progress(_ text: String) { FileHandle.standardError.write(Data("\(text)\n".utf8)) }
+    func progress(_ text: String) { printProgress(text) }
 
     /// Drives a module from a process of its own.
     func drive(
@@ -29,7 +29,8 @@ struct SuiteContext {
         var options: [String] = ["--threads", "\(threads)", "--processes", "\(processes)"]
         if let rate { options += ["--rate", "\(rate)"] }
         if trace { options.append("--trace") }
-        return try await target.drive(mix, seconds: seconds ?? self.seconds, options, whileRunning: body)
+        return try await target.drive(mix, seconds: seconds ?? self.seconds, options) { _ in try await body()
+        }
     }
 
     /// Runs `body` with a new local cluster.
@@ -55,12 +56,27 @@ struct SuiteContext {
         return try await body(try BenchCluster(directory: directory, repository: repository))
     }
 
+    /// Puts the fault module in front of the HSMs of a cluster that has not started yet.
+    /// - Parameter variables: Returns the module's environment for the HSM with the given name.
+    func useFaultModule(in directory: String, variables: (Substring) -> [String: String]) throws {
+        for node in 1...3 {
+            let file = URL(filePath: "\(directory)/node-\(node)/node.yaml")
+            let text = try String(contentsOf: file, encoding: .utf8)
+                .replacing(/module: .*/, with: "module: \(programs.faultyModule)")
+                .replacing(/SOFTHSM2_CONF: \.\.\/([^\/]+)/) { match in
+                    variables(match.1).map { "\($0.key): \"\($0.value)\", " }.joined()
+                        + "FAULTY_MODULE_TARGET: \(programs.softHSM), \(match.0)"
+                }
+            try Data(text.utf8).write(to: file)
+        }
+    }
+
     /// The provider as configured on another machine, with keys for these operations.
     func remoteProvider(_ cluster: BenchCluster, for operations: [KeyOperation]) throws -> DrivenModule {
         let provider = DrivenModule(
             name: "network", module: programs.provider,
             environment: ["HSMCLUSTER_PROVIDER_CONF": cluster.directory + "/client/provider-remote.conf"],
-            pinFile: cluster.directory + "/secrets/application.pin")
+            pinFile: cluster.directory + "/secrets/application.pin", driveOptions: DrivenModule.remoteWarmUp)
         try provider.run("make-keys", ["--operation", operations.map(\.rawValue).joined(separator: ",")])
         return provider
     }

@@ -6,7 +6,7 @@ import TransportSecurity
 // The cost of one TLS round trip on this machine, with nothing behind it.
 
 enum TLSEcho {
-    static func perSecond(in cluster: BenchCluster, seconds: Double) throws -> Double {
+    static func measure(in cluster: BenchCluster, seconds: Double) throws -> LatencyRecord {
         let access = cluster.access(startingAt: 1)
         let context = try TLSContext(
             identity: TransportIdentity(
@@ -24,6 +24,7 @@ enum TLSEcho {
             to: "https://127.0.0.1:\(SystemCalls.localPort(of: listener))", access)
         let message = [UInt8](repeating: 0, count: 128)
         let end = ThreadLoad.now() + Int64(seconds * 1e9)
+        let time = MachineTime()
         var count = 0.0
         while ThreadLoad.now() < end {
             try client.send(message)
@@ -31,7 +32,10 @@ enum TLSEcho {
             client.consume(message.count)
             count += 1
         }
-        return count / seconds
+        var record = LatencyRecord()
+        record.perSecond = count / seconds
+        record.busyProcessors = MachineTime().busyProcessors(since: time)
+        return record
     }
 
     /// Throws when the client disconnects.

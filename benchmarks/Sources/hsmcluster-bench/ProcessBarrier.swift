@@ -4,11 +4,14 @@ import Glibc
 // The rates of several processes can be added only if all of them measured the same interval.
 
 /// A locked file to which each waiting process appends one byte, and the parent finally the start time.
-struct StartBarrier {
+struct ProcessBarrier {
+    enum Stage: String { case loggedIn, warmedUp, finished }
+
     private let file: FileHandle
 
-    init(in folder: String) throws {
-        let descriptor = Glibc.open(folder + "/barrier", O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+    init(_ stage: Stage, in folder: String) throws {
+        let descriptor = Glibc.open(
+            folder + "/" + stage.rawValue, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw BenchError(description: "cannot create a file in \(folder)") }
         file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
     }
@@ -17,13 +20,13 @@ struct StartBarrier {
 
     func close() { flock(file.fileDescriptor, LOCK_EX) }
 
-    func open(startingAt start: Int64) throws {
+    func open(startingAt start: Int64 = ThreadLoad.now()) throws {
         try file.write(contentsOf: Data("\(start)".utf8))
         flock(file.fileDescriptor, LOCK_UN)
     }
 
     /// Returns the start time, in nanoseconds of the monotonic clock.
-    func wait() throws -> Int64 {
+    @discardableResult func wait() throws -> Int64 {
         try file.write(contentsOf: Data("0".utf8))
         flock(file.fileDescriptor, LOCK_SH)
         try file.seek(toOffset: 0)

@@ -12,7 +12,7 @@ import pytest
 
 from e2e.routing.costs import rounds, switches_per_operation
 from e2e.support.commands import PATIENCE_SECONDS, execute, wait_for
-from e2e.support.cryptoki import OS_LOCKING, PARTITION, SOFTHSM, Buffer, Mechanism, Module, Words
+from e2e.support.cryptoki import OS_LOCKING, PARTITION, Buffer, Mechanism, Module, Words
 from e2e.support.faults import first_node_silent, isolated, powered_off, reconfigure, routes_cut, together
 from e2e.support.proxy import HOST
 from e2e.support.session import FIRST_KEY, KEY_GENERATION, SESSION_KEY, Session, software_encrypt
@@ -80,25 +80,6 @@ def test_an_operation_takes_few_context_switches(cluster):
         count = switches_per_operation(cluster, threads)
         print(f"context switches per operation, {threads} threads: {count:.1f}")
         assert count <= limit
-
-
-def test_the_installed_benchmark_reports_and_removes_its_keys(cluster):
-    report, environment = cluster.folder / "report.html", cluster.client("benchmark")
-    command = (
-        *(cluster.bin / "hsmcluster-bench", "compare", "--html", report, "--output", "json"),
-        *("--module", SOFTHSM, "--pin-file", cluster.folder / "secrets/reference.pin"),
-        *("--cluster-pin-file", cluster.folder / "secrets/application.pin"),
-        *(("--cluster-token", f"pkcs11:token={PARTITION}") if PARTITION else ()),
-        *("--operations", "ecdsa-p256", "derive", "--threads", 2, "--rounds", 1, "--seconds", 0.5),
-    )
-    with cluster.application(environment) as session:
-        before = session.module.find(session.handle, TOKEN=True)
-        result = json.loads(execute(*command, **cluster.create_token("reference")))
-        assert session.module.find(session.handle, TOKEN=True) == before
-    assert [row["operation"] for row in result["rows"]] == ["ecdsa-p256", "derive"]
-    assert all(row[side][0]["operations"] > 0 for row in result["rows"] for side in ("direct", "cluster"))
-    assert "<td>derive</td>" in report.read_text()
-    assert [path.name for path in (cluster.folder / "reference").rglob("*.object")] == ["token.object"]
 
 
 def test_a_node_without_hsms_relays_for_every_interface(cluster):

@@ -172,6 +172,7 @@ private struct Contest {
     private var threshold = Int64.max
     private var quickest = Int64.max
     private var lightest = Double.infinity
+    private var lightestOwn = Double.infinity
     private var longestOut = Int64.max
 
     init(now: Int64, maximumDelay: Int64) {
@@ -200,11 +201,14 @@ private struct Contest {
         let expected = expected(score)
         guard expected <= maximumDelay, expected / 3 * 2 <= threshold else { return }
         let load = Double(score.outstanding) / Double(score.weight)
+        // A host reports only the operations that it is executing, so all saturated hosts report the same number.
+        let own = Double(score.own) / Double(score.weight)
         // Among those that are out, the one that failed last is the least likely to be well.
-        if (score.outSince, load) < (longestOut, lightest) {
-            (longestOut, lightest, winners, weight) = (score.outSince, load, EndpointSet(), 0)
+        if (score.outSince, load, own) < (longestOut, lightest, lightestOwn) {
+            (longestOut, lightest, lightestOwn) = (score.outSince, load, own)
+            (winners, weight) = (EndpointSet(), 0)
         }
-        guard load == lightest, score.outSince == longestOut else { return }
+        guard (score.outSince, load, own) == (longestOut, lightest, lightestOwn) else { return }
         winners.insert(position)
         weight += score.weight
     }

@@ -61,6 +61,16 @@ import Testing
         for _ in 0..<10 { #expect(choice() == 1) }
     }
 
+    @Test func callsSpreadEvenlyOverSaturatedHosts() {
+        let router = Router(endpoints: (0..<2).map { RouterEndpoint(name: "hsm-\($0)") })
+        for position in 0..<2 { router.setCondition(isReady: true, outstanding: 8, at: position) }
+        for _ in 0..<8 {
+            var call = router.begin(at: Self.at(1))
+            _ = router.next(&call, at: Self.at(1))
+        }
+        #expect([router.outstanding(at: 0), router.outstanding(at: 1)] == [4, 4])
+    }
+
     @Test func aRouterThatInheritsKnowsWhoIsOut() {
         let old = Router(endpoints: (0..<3).map { RouterEndpoint(name: "hsm-\($0)") })
         old.observed(.notDelivered, on: 1, sentAt: Self.at(1), at: Self.at(1))

@@ -42,7 +42,8 @@ extension Node {
         linkedPeers.contains(peer) && monitor.silence(of: peer) < settings.routeReportPeriod * 3 / 2
     }
 
-    private var hasLeader: Bool { isLeader || log.leader.map(isReachable(peer:)) == true }
+    // A reference to the method would copy the whole node.
+    private var hasLeader: Bool { isLeader || log.leader.map { isReachable(peer: $0) } == true }
 
     mutating func checkHealth() {
         monitor.tick(settings.tick, hasLeader: hasLeader, applied: appliedIndex.rawValue)

@@ -63,7 +63,7 @@ extension Node {
 
     var standing: RequestDesk.Standing {
         RequestDesk.Standing(
-            isLeader: isLeader, leader: log.leader, isLedByWitness: log.leader.map(isWitness) == true,
+            isLeader: isLeader, leader: log.leader, isLedByWitness: log.leader.map { isWitness($0) } == true,
             links: linkedPeers, isRemoved: isRemoved,
             isStorageImpeded: log.isImpeded, reachableVoters: reachableVoters, voters: voters.count,
             quorum: log.quorum(of: voters.count), outage: log.condition.outage,

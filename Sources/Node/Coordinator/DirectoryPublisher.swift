@@ -36,9 +36,9 @@ final class DirectoryPublisher: @unchecked Sendable {
                 node.catalog.keyIndex.cursor, node.catalog.objects, node.catalog.endpoints
             )
             served = node.servedEndpoints
-            mechanisms = node.allEndpointNames.map(node.mechanisms(of:))
+            mechanisms = node.allEndpointNames.map { node.mechanisms(of: $0) }
             declaredMechanisms = node.catalog.declaredMechanisms
-            configuredVendors = node.allEndpointNames.map(node.configuredVendors(of:))
+            configuredVendors = node.allEndpointNames.map { node.configuredVendors(of: $0) }
             topology = RouteTopology(node)
             partitions = node.catalog.partitions
         }

@@ -40,13 +40,16 @@ final class NodeLoop: @unchecked Sendable {
     /// an idle node is to cost next to nothing. Set before `start`.
     var onLook: (@Sendable (Node, _ isTimeForDuties: Bool) -> Void)?
     private var linkLog = LinkLog()
-    private var ticks: UInt64 = 0
+    private var wakeUps: UInt64 = 0
+    private var pacer: TickPacer
+    /// The period of `timer`, in ticks.
+    private var timerTicks = 0
     /// The line of history that the other nodes are told of.
     private var toldLineage: UInt64?
     /// Writes down that the cluster goes on without this node's state. Set before `start`.
     var onOvertaken: (@Sendable () -> Void)?
     private var appliedAtLook: LogIndex?
-    private static let ticksBetweenDuties: UInt64 = 4
+    private static let wakeUpsBetweenDuties: UInt64 = 4
     /// Whom `runHere` has to send something when it is done; nil while it does not run.
     private var unflushed: [NodeID]?
     /// How many requests of clients are under way. Read from other threads.
@@ -88,6 +91,7 @@ final class NodeLoop: @unchecked Sendable {
         self.node = node
         self.serviceGuard = serviceGuard
         self.etcd = etcd
+        pacer = TickPacer(heartbeatTicks: node.settings.heartbeatTicks)
         self.access = access
         self.audit = audit
         access.publish(node.catalog)
@@ -109,15 +113,17 @@ final class NodeLoop: @unchecked Sendable {
         publishCondition()
         roleObserver = onRole
         let timer = DispatchSource.makeTimerSource(queue: queue)
-        let tick = Int(node.settings.tick.wholeMilliseconds)
-        timer.schedule(
-            deadline: .now() + .milliseconds(tick), repeating: .milliseconds(tick), leeway: .milliseconds(2))
+        self.timer = timer
+        scheduleTicks()
         lastTick.store(Clock.moment.now.nanoseconds, ordering: .relaxed)
         timer.setEventHandler { [weak self] in
             self?.lastTick.store(Clock.moment.now.nanoseconds, ordering: .relaxed)
             guard let self else { return }
-            ticks += 1
-            take(.tick)
+            wakeUps += 1
+            if !waiting.isEmpty || !routedCalls.isEmpty || toldCondition?.isHealthy != true {
+                pacer.noteActivity()
+            }
+            for _ in 0..<pacer.wake() { take(.tick) }
             isWitness.store(node.isWitness, ordering: .relaxed)
             if node.lineage != toldLineage, let transport = self.outside?.transport {
                 updatePeers(of: transport)
@@ -127,14 +133,20 @@ final class NodeLoop: @unchecked Sendable {
                 serviceGuard.consultQuorum(through: self, latestWithdrawal: node.withdrawals.latest)
             }
             publishCondition()
-            let isTimeForDuties = ticks % Self.ticksBetweenDuties == 0
+            let isTimeForDuties = wakeUps % Self.wakeUpsBetweenDuties == 0
             guard isTimeForDuties || node.appliedIndex != appliedAtLook else { return }
             appliedAtLook = node.appliedIndex
             onLook?(node, isTimeForDuties)
         }
         timer.activate()
-        self.timer = timer
         etcd.check(self)
+    }
+
+    private func scheduleTicks() {
+        guard let timer, timerTicks != pacer.interval else { return }
+        timerTicks = pacer.interval
+        let period = DispatchTimeInterval.milliseconds(timerTicks * Int(node.settings.tick.wholeMilliseconds))
+        timer.schedule(deadline: .now() + period, repeating: period, leeway: .milliseconds(2))
     }
 
     /// Takes no further part in the cluster; clients are told why. After a failure, the node also stops serving unless
@@ -179,6 +191,8 @@ final class NodeLoop: @unchecked Sendable {
         var effects = NodeEffects()
         node.step(event, at: Clock.moment, into: &effects)
         if case .snapshotInstalled = event { access.publish(node.catalog) }
+        pacer.note(event, effects)
+        scheduleTicks()
         carryOut(effects)
     }
 

@@ -6,7 +6,7 @@ internal import Synchronization
 
 // The library has no thread of its own, so what a background thread would do is done in passing, by one
 // caller at a time and without waiting: look at the hosts' health pages, go on connecting, send probes to
-// endpoints that were ejected and take their answers. A caller loses microseconds by it, some thousand times
+// endpoints that were ejected and take their answers. A caller loses microseconds by it, a thousand times
 // a second for all together.
 
 extension Library {

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import Failover
 internal import OperationWire
 internal import Synchronization
@@ -6,7 +7,8 @@ internal import Synchronization
 // Sign, verify, encrypt, decrypt and digest (PKCS#11 v2.40 §5.8 to §5.12). C_…Init costs nothing: it is sent together
 // with the data. Pieces of a signature or a digest are kept and sent as one operation, up to
 // `ProviderLimits.pieceBytes`. Beyond that, the provider hashes them if it can (Prehashing.swift). Otherwise, and for
-// encryption in pieces, the operation runs as a stream on one endpoint (Streams.swift).
+// encryption in pieces, the operation runs as a stream on one endpoint (Streams.swift). Pieces that give no output
+// are still sent in batches.
 
 extension DataFunction {
     /// The flag that a key needs.
@@ -248,6 +250,7 @@ extension Library {
             operation.isMultipart = true
             do throws(Refusal) {
                 operation.prehash = nil
+                try self.sendBatch(of: &operation, &state, session)
                 _ = try self.advanceStream(&operation, by: .key(source), &state, session)
                 state.operations[.digest] = operation
             } catch {
@@ -268,7 +271,29 @@ extension Library {
             }
             try beginPrehash(&operation, &state, session)
         }
-        _ = try advanceHashing(&operation, by: .update(piece), &state, session)
+        // Pieces are not split, because some tokens accept only whole blocks.
+        if operation.batch.count + piece.count > ProviderLimits.pieceBytes {
+            try sendBatch(of: &operation, &state, session)
+        }
+        operation.batch.appendSecret(piece)
+        if operation.stream == nil || operation.batch.count == ProviderLimits.pieceBytes
+            || network.now().nanoseconds >= operation.batchDueAt
+        {
+            try sendBatch(of: &operation, &state, session)
+        }
+    }
+
+    private func sendBatch(
+        of operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
+    )
+        throws(Refusal)
+    {
+        guard !operation.batch.isEmpty else { return }
+        var batch: [UInt8] = []
+        swap(&batch, &operation.batch)
+        defer { batch.wipe() }
+        _ = try advanceHashing(&operation, by: .update(batch), &state, session)
+        operation.batchDueAt = network.now().nanoseconds + ProviderLimits.batchNanoseconds
     }
 
     /// C_SignFinal, C_DigestFinal, C_EncryptFinal and C_DecryptFinal.
@@ -315,6 +340,7 @@ extension Library {
         if let input = operation.bufferedInput {
             return try oneMessage(operation, input, signature: signature, &state, session)
         }
+        try sendBatch(of: &operation, &state, session)
         return try advanceHashing(&operation, by: .end(signature: signature), &state, session)
     }
 

@@ -59,6 +59,8 @@ enum ProviderLimits {
     static let sessionObjects = 65_536
     /// The largest piece of a stream. A signature or digest with no more input than this is sent as one request.
     static let pieceBytes = 262_144
+    /// The age at which a batch is sent with the next piece, so that a stopping node sees that the stream is in use.
+    static let batchNanoseconds: Int64 = 500_000_000
     /// The most input of one stream that is kept, so that the stream can be replayed on another endpoint.
     static let replayBytes = 32 << 20
     /// The same for all streams of a slot together.
@@ -74,7 +76,7 @@ enum ProviderLimits {
     /// The most bytes of the configuration file.
     static let configurationBytes = 65_536
     /// How often somebody looks after the endpoints, in nanoseconds.
-    static let attendNanoseconds: Int64 = 200_000
+    static let attendNanoseconds: Int64 = 1_000_000
     /// How long a call that has nobody to wait for sleeps before it looks again, in nanoseconds.
     static let lookNanoseconds: Int64 = 2_000_000
     /// When a call begins to prepare for a failover.

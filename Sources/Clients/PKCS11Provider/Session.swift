@@ -67,6 +67,9 @@ struct ActiveOperation {
     /// The provider's own hash of a long input; see Prehashing.swift.
     var prehash: Prehash?
     var stream: Stream?
+    /// Input of a signature or digest that goes into its stream's next step, and when that step is due at the latest.
+    var batch: [UInt8] = []
+    var batchDueAt: Int64 = 0
     var pending: PendingOutput?
     /// How much of a cipher's input the HSM has taken without returning output for it.
     var heldBackBytes = 0

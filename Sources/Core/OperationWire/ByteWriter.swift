@@ -62,6 +62,18 @@ extension [UInt8] {
         }
     }
 
+    /// Appends without leaving a copy of the earlier bytes in freed memory.
+    package mutating func appendSecret(_ bytes: [UInt8]) {
+        if count + bytes.count > capacity {
+            var larger: [UInt8] = []
+            larger.reserveCapacity(2 * count + bytes.count)
+            larger.append(contentsOf: self)
+            wipe()
+            self = larger
+        }
+        append(contentsOf: bytes)
+    }
+
     // Calls within a function that is not optimized stay, whatever they do; the loop itself must be optimized, since
     // one that is not costs more than encoding a message.
     @inline(never) @_optimize(none)

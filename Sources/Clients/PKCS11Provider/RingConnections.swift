@@ -25,11 +25,11 @@ final class RingConnections: Sendable {
 
 /// One connection, for all threads.
 final class RingConnection: HostRoute {
-    private let ring: Mutex<StandingRing>
+    private let ring: UnfairMutex<StandingRing>
     private let failovers = Atomic<UInt64>(0)
     private let seenPolicyIndex = Atomic<UInt64>(.max)
 
-    init(path: String) { ring = Mutex(StandingRing(path: path)) }
+    init(path: String) { ring = UnfairMutex(StandingRing(path: path)) }
 
     /// That of the host at the last `condition` or `look`; `.max` if it does not say.
     var policyIndex: UInt64 { seenPolicyIndex.load(ordering: .relaxed) }

@@ -31,6 +31,15 @@ internal import Glibc
         return try body(&value.pointee)
     }
 
+    /// Nil if another thread holds the lock.
+    package func withLockIfAvailable<Result>(_ body: (inout Value) -> Result) -> Result? {
+        guard pthread_mutex_trylock(mutex.assumingMemoryBound(to: pthread_mutex_t.self)) == 0 else {
+            return nil
+        }
+        defer { unlock() }
+        return body(&value.pointee)
+    }
+
     @usableFromInline func lock() { pthread_mutex_lock(mutex.assumingMemoryBound(to: pthread_mutex_t.self)) }
     @usableFromInline func unlock() {
         pthread_mutex_unlock(mutex.assumingMemoryBound(to: pthread_mutex_t.self))

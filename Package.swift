@@ -167,6 +167,10 @@ let package = Package(
             dependencies: ["ClusterModel", "OperationWire", "RingLink", "TransportSecurity"],
             path: "Sources/Links/ApplicationLink"),
         .target(
+            name: "DirectChannel",
+            dependencies: ["ApplicationLink", "OperationWire", "RingLink", "TransportSecurity"],
+            path: "Sources/Links/DirectChannel"),
+        .target(
             name: "TokenHostLink",
             dependencies: ["ClusterModel", "WireFormat", "CProcess"],
             path: "Sources/Links/TokenHostLink"),
@@ -190,7 +194,8 @@ let package = Package(
             name: "TokenHost",
             dependencies: [
                 "ClusterModel", "WireFormat", "Failover", "TokenHostLink", "PKCS11", "TokenOperations",
-                "CProcess", "OperationWire", "PasswordHash", "RingLink", "SoftwareVault",
+                "CProcess", "OperationWire", "PasswordHash", "RingLink", "SoftwareVault", "DirectChannel",
+                "TransportSecurity",
             ], path: "Sources/Token/TokenHost"),
         .target(
             name: "ApplicationGateway",
@@ -391,6 +396,7 @@ let package = Package(
             name: "ApplicationGatewayTests",
             dependencies: [
                 "ApplicationGateway", "ApplicationLink", "CertificateFixture", "ClusterModel",
+                "DirectChannel",
                 "OperationWire", "RingLink", "TransportSecurity", logging,
             ], path: "Tests/Unit/Node/ApplicationGatewayTests"),
         .testTarget(

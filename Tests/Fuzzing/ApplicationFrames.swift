@@ -75,6 +75,7 @@ enum ApplicationFramesTarget: FuzzTarget {
         ("ping", .ping),
         ("retain", .retain(endpoint: "hsm-a@2")), ("goodbye", .goodbye(isFinal: true)),
         ("rejected", .rejected(reason: "full")),
+        ("attach", .attach(node: 2, secret: Array(1...16), endpoint: "hsm-a")),
     ]
 
     static func seeds() throws -> [Seed] {

@@ -136,8 +136,8 @@ static inline int CSharedMemory_eventfd(void) { return eventfd(0, EFD_CLOEXEC | 
 static inline int CSharedMemory_pidfd(int32_t process) { return (int)syscall(SYS_pidfd_open, process, 0U); }
 
 // Every write to `descriptor` wakes one thread that waits.
-static inline int CSharedMemory_epoll_add(int set, int descriptor) {
-    struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.fd = descriptor};
+static inline int CSharedMemory_epoll_add(int set, int descriptor, uint64_t tag) {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.u64 = tag};
     return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
 }
 static inline int CSharedMemory_epoll_remove(int set, int descriptor) {
@@ -145,25 +145,20 @@ static inline int CSharedMemory_epoll_remove(int set, int descriptor) {
     return epoll_ctl(set, EPOLL_CTL_DEL, descriptor, &event);
 }
 static inline int CSharedMemory_epoll_make(void) { return epoll_create1(EPOLL_CLOEXEC); }
-// Waits for one ring; which one doesn't matter.
-static inline int CSharedMemory_epoll_wait(int set, int milliseconds) {
-    struct epoll_event event;
-    return epoll_wait(set, &event, 1, milliseconds);
-}
 
 // Adds a descriptor to a level-triggered set, or changes its events.
-static inline int CSharedMemory_epoll_watch(int set, int descriptor, int for_data, int for_room) {
+static inline int CSharedMemory_epoll_watch(int set, int descriptor, int for_data, int for_room, uint64_t tag) {
     struct epoll_event event = {
-        .events = (for_data ? EPOLLIN : 0) | (for_room ? EPOLLOUT : 0), .data.fd = descriptor};
+        .events = (for_data ? EPOLLIN : 0) | (for_room ? EPOLLOUT : 0), .data.u64 = tag};
     if (epoll_ctl(set, EPOLL_CTL_MOD, descriptor, &event) == 0) return 0;
     return epoll_ctl(set, EPOLL_CTL_ADD, descriptor, &event);
 }
 enum { CSharedMemory_most_ready = 128 };
-// Stores the ready descriptors of such a set and returns their number.
-static inline int CSharedMemory_epoll_ready(int set, int milliseconds, int *descriptors) {
+// Stores the tags of the ready descriptors and returns their number.
+static inline int CSharedMemory_epoll_ready(int set, int milliseconds, uint64_t *tags) {
     struct epoll_event events[CSharedMemory_most_ready];
     int count = epoll_wait(set, events, CSharedMemory_most_ready, milliseconds);
-    for (int i = 0; i < count; i++) descriptors[i] = events[i].data.fd;
+    for (int i = 0; i < count; i++) tags[i] = events[i].data.u64;
     return count < 0 ? 0 : count;
 }
 

@@ -10,6 +10,8 @@ package enum ApplicationLinkLimits {
     /// A node whose status has an entry with this name understands `identify`, `synchronize`, `ping`, `retain` and
     /// `goodbye`. Older nodes reject any other version number, and older providers ignore unknown entries.
     package static let extensions = "@extensions"
+    /// A node that accepts direct channels reports at least this as that entry's `outstanding`.
+    package static let channelLevel: UInt32 = 1
     /// The length of the random value that identifies an application across its connections.
     package static let secretBytes = 16
     /// The most bytes of a frame after its length: the largest message and what goes with it.
@@ -24,6 +26,11 @@ package enum ApplicationLinkLimits {
     package static let calls = 64
     /// How often a node says that it is alive while calls are under way, in nanoseconds.
     package static let heartbeatNanoseconds: Int64 = 100_000_000
+    /// How long a frame may take to arrive, and how long a client may leave its replies unread, in nanoseconds.
+    package static let frameNanoseconds: Int64 = 10_000_000_000
+    /// While more bytes wait to be sent to a client, none of its requests is read or started.
+    package static let unsentBytes = 256 << 10
+    package static let longestCallMilliseconds: UInt32 = 120_000
 }
 
 /// Why a node has no reply to a call.
@@ -76,6 +83,9 @@ package enum ApplicationFrame: Hashable, Sendable {
     case retain(endpoint: String)
     /// From the application: it disconnects. If that is final, retained objects are released as well.
     case goodbye(isFinal: Bool)
+    /// From the application, as the first record of a direct channel: pass this connection to a token host, for the
+    /// client with this secret. The token host responds with an empty status, which is also its heartbeat.
+    case attach(node: UInt64, secret: [UInt8], endpoint: String)
 
     /// From the node, instead of `welcome`: why the connection is rejected.
     case rejected(reason: String)
@@ -93,7 +103,7 @@ package enum ApplicationFrame: Hashable, Sendable {
     /// What a frame is, by its number on the wire.
     fileprivate enum Kind: UInt8 {
         case hello = 1
-        case call, cancel, failovers, identify, synchronize, ping, retain, goodbye
+        case call, cancel, failovers, identify, synchronize, ping, retain, goodbye, attach
         case welcome = 65
         case reply, failed, status, directory, rejected
     }
@@ -109,6 +119,7 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .ping: .ping
         case .retain: .retain
         case .goodbye: .goodbye
+        case .attach: .attach
         case .rejected: .rejected
         case .welcome: .welcome
         case .reply: .reply
@@ -136,9 +147,11 @@ package enum ApplicationFrame: Hashable, Sendable {
             try writer.writeName(endpoint)
             writer.write(request)
         case .cancel(let number), .synchronize(let number): writer.write(number)
-        case .identify(let secret):
-            guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
-            writer.write(secret)
+        case .identify(let secret): try writer.writeSecret(secret)
+        case .attach(let node, let secret, let endpoint):
+            writer.write(node)
+            try writer.writeSecret(secret)
+            try writer.writeName(endpoint)
         case .ping: break
         case .retain(let text), .rejected(let text): try writer.writeName(text)
         case .goodbye(let isFinal): writer.write(isFinal)
@@ -173,6 +186,22 @@ package enum ApplicationFrame: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Encodes a reply without allocating memory, for a signal handler. Returns its length; nil if it does not fit.
+    package static func encode(
+        reply: UnsafeRawBufferPointer, number: UInt64, into frame: UnsafeMutableRawBufferPointer
+    )
+        -> Int?
+    {
+        let count = 17 + reply.count
+        guard count <= frame.count else { return nil }
+        frame.storeBytes(of: UInt32(count - 4).littleEndian, as: UInt32.self)
+        frame[4] = Kind.reply.rawValue
+        frame.storeBytes(of: number.littleEndian, toByteOffset: 5, as: UInt64.self)
+        frame.storeBytes(of: UInt32(reply.count).littleEndian, toByteOffset: 13, as: UInt32.self)
+        UnsafeMutableRawBufferPointer(rebasing: frame[17...]).copyMemory(from: reply)
+        return count
+    }
+
     /// Reads a frame's kind and body, without its length.
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         guard bytes.count <= ApplicationLinkLimits.frameBytes else { throw .tooLarge }
@@ -188,10 +217,10 @@ package enum ApplicationFrame: Hashable, Sendable {
                 request: try reader.bytes(limit: OperationLimits.messageBytes))
         case .cancel: self = .cancel(number: try reader.uint64())
         case .failovers: self = .failovers(endpoint: try reader.name(), count: try reader.uint64())
-        case .identify:
-            let secret = try reader.bytes(limit: ApplicationLinkLimits.secretBytes)
-            guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
-            self = .identify(secret: secret)
+        case .identify: self = .identify(secret: try reader.secret())
+        case .attach:
+            self = .attach(
+                node: try reader.uint64(), secret: try reader.secret(), endpoint: try reader.name())
         case .synchronize: self = .synchronize(number: try reader.uint64())
         case .ping: self = .ping
         case .retain: self = .retain(endpoint: try reader.name())
@@ -248,6 +277,11 @@ package enum ApplicationFrame: Hashable, Sendable {
 }
 
 extension ByteWriter {
+    fileprivate mutating func writeSecret(_ secret: [UInt8]) throws(WireError) {
+        guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
+        write(secret)
+    }
+
     fileprivate mutating func writeName(_ name: String) throws(WireError) {
         guard name.utf8.count <= ApplicationLinkLimits.nameBytes else { throw .tooLarge }
         write(name)
@@ -255,6 +289,12 @@ extension ByteWriter {
 }
 
 extension ByteReader {
+    fileprivate mutating func secret() throws(WireError) -> [UInt8] {
+        let secret = try bytes(limit: ApplicationLinkLimits.secretBytes)
+        guard secret.count == ApplicationLinkLimits.secretBytes else { throw .wrongFormat }
+        return secret
+    }
+
     fileprivate mutating func name() throws(WireError) -> String {
         try text(limit: ApplicationLinkLimits.nameBytes)
     }

@@ -48,6 +48,8 @@ package struct ByteReader {
     /// Reads a length of four bytes and as many bytes of UTF-8.
     package mutating func text(limit: Int) throws(WireError) -> String {
         let raw = try bytes(limit: limit)
+        // Every call names its endpoint, and general validation is slow.
+        if raw.allSatisfy({ $0 < 0x80 }) { return String(decoding: raw, as: UTF8.self) }
         guard let text = String(validating: raw, as: UTF8.self) else { throw .notText }
         return text
     }

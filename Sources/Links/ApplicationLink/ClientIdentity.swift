@@ -4,7 +4,7 @@ import ClusterModel
 import Synchronization
 import TransportSecurity
 
-/// Who an application is to the nodes. Its files are read again for every connection, so that renewed ones need no
+/// Who an application is to the nodes. Its files are read again for every link, so that renewed ones need no
 /// restart.
 final class ClientIdentity: Sendable {
     /// Whom the certificate names.
@@ -19,6 +19,9 @@ final class ClientIdentity: Sendable {
         self.name = name
         self.context = Mutex(context)
     }
+
+    /// The result of the last `latestContext`.
+    var lastContext: TLSContext { context.withLock { $0 } }
 
     /// What the files say now; what they said last where that cannot be used. They may be half written, and an
     /// application may have given up the right to read them.

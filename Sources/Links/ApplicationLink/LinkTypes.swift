@@ -74,13 +74,21 @@ package enum NodeLinkLimits {
 final class LinkCall: Sendable {
     let number: UInt64
     let sentAt: Int64
+    /// Nil if it was sent to the gateway. Closing a channel ends its calls, so no open call has a reused address.
+    private let channel: ObjectIdentifier?
+    /// When a call on a channel is given up. The gateway does that for its own calls.
+    let expiry: Int64
     private let ended = Atomic<Bool>(false)
     private let answer = Mutex<LinkAnswer?>(nil)
 
-    init(number: UInt64, sentAt: Int64) {
+    init(number: UInt64, sentAt: Int64, on channel: LinkChannel?, expiry: Int64) {
+        self.channel = channel.map { ObjectIdentifier($0) }
+        self.expiry = expiry
         self.number = number
         self.sentAt = sentAt
     }
+
+    func isOn(_ other: LinkChannel?) -> Bool { channel == other.map { ObjectIdentifier($0) } }
 
     var isOver: Bool { ended.load(ordering: .acquiring) }
 

@@ -32,8 +32,22 @@ enum NodeDialer: Sendable {
             guard !candidates.isEmpty else { throw .addressUnresolvable(host: name.node.host) }
             address = candidates[attempt % candidates.count]
         }
+        return (try Self.connect(to: address), address)
+    }
+
+    /// Starts to connect a direct channel.
+    /// - Parameter reloadsIdentity: Reads the certificate again, which may have expired since the link was connected.
+    func channel(to address: SocketAddress, reloadsIdentity: Bool) throws(LinkFailure) -> SecureStream {
+        guard case .remote(_, let identity) = self else { throw .certificateMissing }
+        return try SecureStream(
+            socket: Self.connect(to: address),
+            context: reloadsIdentity ? identity.latestContext() : identity.lastContext,
+            role: .client, protocolName: TLSPolicy.channelProtocol)
+    }
+
+    private static func connect(to address: SocketAddress) throws(LinkFailure) -> Int32 {
         switch SystemCalls.beginConnect(to: address, options: Self.options) {
-        case .success(let socket): return (socket, address)
+        case .success(let socket): return socket
         case .failure(let problem): throw .connectFailed(errno: problem.number)
         }
     }

@@ -28,6 +28,16 @@ final class NodeLink: Sendable {
         var pause: Int64 = 0
         /// The node has announced `ApplicationLinkLimits.extensions`.
         var hasExtensions = false
+        var offersChannels = false
+        var channels: [LinkChannel] = []
+        /// By endpoint.
+        var demands: [String: ChannelDemand] = [:]
+        var channelsCheckedAt: Int64 = 0
+        /// When a ping was sent, until anything arrives from the node.
+        var pingedAt: Int64?
+        var callsSincePing = 0
+        /// The address that was dialed last.
+        var address: SocketAddress?
         /// The node's number, from its welcome.
         var node: UInt64?
         /// Since when the node has owed an answer, once that is suspiciously long. It outlasts abandoned calls.
@@ -38,6 +48,7 @@ final class NodeLink: Sendable {
         var calls: [LinkCall] = []
         var nextNumber: UInt64 = 1
         var waiters: [Waiter] = []
+        var spinning = SpinBudget()
         /// Threads to wake once the lock is released.
         var wakeUps: [WaitWord] = []
         /// The number of threads that were woken and have not run yet.
@@ -59,7 +70,7 @@ final class NodeLink: Sendable {
     }
 
     let dialer: NodeDialer
-    private let secret: [UInt8]
+    let secret: [UInt8]
     let state = UnfairMutex(State())
     private let epoch = Atomic<UInt64>(0)
     /// Frames are queued.
@@ -152,6 +163,7 @@ final class NodeLink: Sendable {
         state.dialedAt = now
         defer { state.turn += 1 }
         let (socket, address) = try dialer.connect(attempt: state.turn)
+        state.address = address
         state.phase = .connecting(socket, to: address, until: now + NodeLinkLimits.setupNanoseconds)
     }
 
@@ -194,6 +206,7 @@ final class NodeLink: Sendable {
     func takeFrames(_ stream: SecureStream, _ state: inout State, _ now: Int64) throws(LinkFailure) {
         state.heardAt = now
         state.silentSince = nil
+        state.pingedAt = nil
         state.wasIdle = false
         var rejection: String?
         do throws(WireError) {
@@ -207,7 +220,7 @@ final class NodeLink: Sendable {
     func checkSilence(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         if let since = state.silentSince {
             if now - since > NodeLinkLimits.lostNanoseconds { throw .connectionLost(errno: ETIMEDOUT) }
-        } else if let oldest = state.calls.first?.sentAt,
+        } else if let oldest = state.pingedAt ?? state.calls.first(where: { $0.isOn(nil) })?.sentAt,
             now - max(oldest, state.heardAt) > NodeLinkLimits.suspectNanoseconds
         {
             if state.wasIdle { throw .connectionLost(errno: ETIMEDOUT) }
@@ -229,7 +242,10 @@ final class NodeLink: Sendable {
     private func open(_ stream: SecureStream, _ state: inout State) {
         state.phase = .up(stream)
         state.lastFailure = nil
-        state.hasExtensions = state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.extensions }
+        let level = state.hosts.first { $0.status.endpoint == ApplicationLinkLimits.extensions }?.status
+            .outstanding
+        state.hasExtensions = level != nil
+        state.offersChannels = !dialer.isLocal && level ?? 0 >= ApplicationLinkLimits.channelLevel
         upFlag.store(true, ordering: .relaxed)
         if state.hasExtensions { queue(.identify(secret: secret), &state) }
     }
@@ -275,8 +291,11 @@ final class NodeLink: Sendable {
         state.incoming = []
     }
 
-    private func end(_ number: UInt64, _ answer: LinkAnswer, _ state: inout State) {
-        guard let position = state.calls.firstIndex(where: { $0.number == number }) else { return }
+    /// A token host can answer only the calls that were sent to it.
+    func end(_ number: UInt64, _ answer: LinkAnswer, from channel: LinkChannel? = nil, _ state: inout State) {
+        guard let position = state.calls.firstIndex(where: { $0.number == number && $0.isOn(channel) }) else {
+            return
+        }
         let call = state.calls.remove(at: position)
         call.end(answer)
         if let waiter = state.waiters.firstIndex(where: { $0.calls.contains { $0 === call } }) {
@@ -302,7 +321,10 @@ final class NodeLink: Sendable {
             }
         }
         if !state.isDoomed { state.phase = .down(since: now) }
+        for channel in state.channels { close(channel, &state) }
         for call in state.calls { call.end(.lost) }
+        state.demands = [:]
+        state.pingedAt = nil
         state.calls = []
         state.incoming = []
         state.hosts = []
@@ -327,13 +349,18 @@ final class NodeLink: Sendable {
     // MARK: - Calls
 
     /// Queues the frame that is built for the next call number. It is written by `flush`, `wait` or `step`.
-    func begin(_ makeFrame: (UInt64) -> ApplicationFrame) throws(LinkRefusal) -> LinkCall {
+    /// - Parameter endpoint: The token host whose channel may carry it.
+    func begin(
+        directlyTo endpoint: String? = nil, deadline: Int64 = 0, _ makeFrame: (UInt64) -> ApplicationFrame
+    ) throws(LinkRefusal) -> LinkCall {
         let result = state.withLock { state -> Result<LinkCall, LinkRefusal> in
-            guard let stream = state.stream else { return .failure(.unreachable) }
+            guard let gateway = state.stream else { return .failure(.unreachable) }
+            let now = RingClock.now()
+            let channel = endpoint.flatMap { self.channel(to: $0, &state, now) }
+            let stream = channel?.stream ?? gateway
             guard state.calls.count < ApplicationLinkLimits.calls,
                 stream.unsentBytes <= NodeLinkLimits.unsentBytes
             else { return .failure(.busy) }
-            let now = RingClock.now()
             let number = state.nextNumber
             state.nextNumber += 1
             var frame = makeFrame(number)
@@ -343,7 +370,8 @@ final class NodeLink: Sendable {
             if state.calls.isEmpty { state.wasIdle = now - state.heardAt > NodeLinkLimits.idleNanoseconds }
             stream.queue(bytes)
             hasOutput.store(true, ordering: .relaxed)
-            let call = LinkCall(number: number, sentAt: now)
+            let call = LinkCall(
+                number: number, sentAt: now, on: channel, expiry: deadline + Self.graceNanoseconds)
             state.calls.append(call)
             return .success(call)
         }
@@ -355,7 +383,7 @@ final class NodeLink: Sendable {
         state.withLock { state in
             guard let position = state.calls.firstIndex(where: { $0 === call }) else { return }
             state.calls.remove(at: position)
-            queue(.cancel(number: call.number), &state)
+            if call.isOn(nil) { queue(.cancel(number: call.number), &state) }
         }
         flush()
     }
@@ -366,7 +394,7 @@ final class NodeLink: Sendable {
         flush()
     }
 
-    private func queue(_ frame: ApplicationFrame, _ state: inout State) {
+    func queue(_ frame: ApplicationFrame, _ state: inout State) {
         guard let stream = state.stream, stream.unsentBytes <= NodeLinkLimits.unsentBytes,
             let bytes = try? frame.encode()
         else { return }

@@ -182,7 +182,11 @@ package final class NodeLinks: Sendable {
 
     private var newestLink: NodeLink? {
         let lineage = connectedLineage
-        return links.lazy.filter { !$0.precedes(lineage) }.max { $0.directoryEpoch < $1.directoryEpoch }
+        var (newest, epoch): (NodeLink?, UInt64) = (nil, 0)
+        for link in links where link.directoryEpoch > epoch && !link.precedes(lineage) {
+            (newest, epoch) = (link, link.directoryEpoch)
+        }
+        return newest
     }
 
     // MARK: - Routes
@@ -249,7 +253,10 @@ package final class NodeLinks: Sendable {
     ) throws(LinkRefusal) -> NodeCall {
         guard let path = path(to: route) else { throw .unreachable }
         let milliseconds = UInt32(clamping: max(1, (deadline - RingClock.now()) / 1_000_000))
-        let call = try path.link.begin { number in
+        // The gateway must see logins, to decide which peers may use them.
+        let needsGateway = path.isRelayed || OperationRequest.changesLogin(request)
+        let call = try path.link.begin(directlyTo: needsGateway ? nil : route.endpoint, deadline: deadline) {
+            number in
             .call(
                 number: number, deadlineMilliseconds: milliseconds, replyBytes: UInt32(clamping: replyBytes),
                 endpoint: path.name(of: route), request: request)

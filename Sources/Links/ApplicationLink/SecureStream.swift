@@ -17,18 +17,26 @@ package final class SecureStream {
     private var queued: [UInt8] = []
     /// Output that the socket did not accept.
     private var unsent: [UInt8] = []
+    /// The last `takeOutput` left ciphertext in the engine.
+    private var hasCiphertext = false
     private var isClosed = false
 
     /// Ciphertext that is taken in before the owner gets its turn again.
     private static let readBytes = 32 << 10
+    /// Most messages fit, and a larger buffer takes much longer to allocate.
+    private static let firstReadBytes = 992
+    /// The most ciphertext in one write: a piece of a multi-part operation fits.
+    private static let writeBytes = 320 << 10
     /// The largest output buffer that an idle stream keeps.
     private static let keptBytes = 4 << 10
 
     /// TLS on a connected socket, which belongs to the stream from now on, also when this throws.
-    package init(socket: Int32, context: TLSContext, role: TLSEngine.Role) throws(LinkFailure) {
+    package init(socket: Int32, context: TLSContext, role: TLSEngine.Role, protocolName: String? = nil)
+        throws(LinkFailure)
+    {
         self.socket = socket
         do throws(LinkFailure) {
-            engine = try TLSEngine(context: context, role: role)
+            engine = try TLSEngine(context: context, role: role, protocolName: protocolName)
         } catch {
             Glibc.close(socket)
             throw error
@@ -49,6 +57,8 @@ package final class SecureStream {
     package var isSecure: Bool { engine?.isHandshakeComplete ?? true }
     /// Bytes that wait until the socket takes them.
     package var unsentBytes: Int { queued.count + unsent.count + (engine?.pendingCiphertextBytes ?? 0) }
+    /// Like `unsentBytes > 0` for an established connection, without asking OpenSSL.
+    var hasOutput: Bool { !queued.isEmpty || !unsent.isEmpty || hasCiphertext }
     /// The socket did not accept all of the last write.
     var isBlocked: Bool { !unsent.isEmpty }
     /// Bytes of a frame that is not complete yet.
@@ -88,17 +98,7 @@ package final class SecureStream {
     package func next() throws(WireError) -> ApplicationFrame? { try parser.next() }
 
     /// Adds a frame to the next write.
-    package func queue(_ frame: [UInt8]) {
-        if queued.count + frame.count > queued.capacity {
-            // Growing in place would leave plaintext in freed memory.
-            var larger: [UInt8] = []
-            larger.reserveCapacity(max(Self.keptBytes / 2, 2 * queued.count + frame.count))
-            larger.append(contentsOf: queued)
-            queued.wipe()
-            queued = larger
-        }
-        queued.append(contentsOf: frame)
-    }
+    package func queue(_ frame: [UInt8]) { queued.appendSecret(frame) }
 
     /// Sends a frame, or keeps it until the socket takes it.
     package func send(_ frame: [UInt8]) throws(LinkFailure) {
@@ -116,10 +116,20 @@ package final class SecureStream {
     // MARK: - Steps for an owner that makes system calls outside its lock
 
     /// Nil if nothing has arrived.
-    static func read(from socket: Int32) throws(LinkFailure) -> [UInt8]? {
+    package static func read(from socket: Int32) throws(LinkFailure) -> [UInt8]? {
+        guard var input = try read(from: socket, limit: firstReadBytes) else { return nil }
+        // After a failure, the next read finds the end of the stream.
+        if input.count == firstReadBytes, var rest = try? read(from: socket, limit: readBytes) {
+            input.appendSecret(rest)
+            rest.wipe()
+        }
+        return input
+    }
+
+    private static func read(from socket: Int32, limit: Int) throws(LinkFailure) -> [UInt8]? {
         var (count, problem): (Int, Int32) = (0, 0)
-        let input = [UInt8](unsafeUninitializedCapacity: readBytes) { buffer, initialized in
-            count = recv(socket, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
+        let input = [UInt8](unsafeUninitializedCapacity: limit) { buffer, initialized in
+            count = recv(socket, buffer.baseAddress, limit, Int32(MSG_DONTWAIT))
             problem = errno
             initialized = max(0, count)
         }
@@ -156,7 +166,8 @@ package final class SecureStream {
                 queued.wipe()
                 queued.removeAll(keepingCapacity: queued.capacity <= Self.keptBytes)
             }
-            output = engine.takeCiphertext(upTo: Self.readBytes)
+            output = engine.takeCiphertext(upTo: Self.writeBytes)
+            hasCiphertext = output.count == Self.writeBytes && engine.pendingCiphertextBytes > 0
         } else {
             swap(&output, &queued)
         }
@@ -164,7 +175,7 @@ package final class SecureStream {
     }
 
     /// Returns the number of bytes that the socket accepted.
-    static func write(_ output: [UInt8], to socket: Int32) throws(LinkFailure) -> Int {
+    package static func write(_ output: [UInt8], to socket: Int32) throws(LinkFailure) -> Int {
         while true {
             let count = output.withUnsafeBytes {
                 Glibc.send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT))
@@ -181,6 +192,22 @@ package final class SecureStream {
         if engine == nil { output.wipe() }
         return unsent.isEmpty
     }
+
+    #if !hasFeature(Embedded)
+        /// The client wants this connection to be a direct channel.
+        package var isChannel: Bool { engine?.isChannel == true }
+
+        /// Lends the socket and its `TrafficKeys` for passing to another process, and closes without sending anything.
+        /// Does nothing if the connection cannot be exported.
+        package func export(_ pass: (_ socket: Int32, _ keys: [UInt8]) -> Void) {
+            guard !isClosed, unsentBytes == 0, var keys = engine?.exportKeys() else { return }
+            isClosed = true
+            pass(socket, keys)
+            keys.wipe()
+            parser.wipe()
+            Glibc.close(socket)
+        }
+    #endif
 
     /// Wakes whoever waits for the socket, without closing it under them.
     package func shutDown() { Glibc.shutdown(socket, Int32(SHUT_RDWR)) }

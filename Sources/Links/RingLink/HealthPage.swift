@@ -1,9 +1,8 @@
 internal import CSharedMemory
 internal import Glibc
 
-// A page that a host writes and every client may read at any time without asking: how the host is, and
-// whether one of its threads is looking at the rings right now. The page is sealed against writing by anyone
-// but the host, so a client can't tell lies in it to another one.
+// A page that a host writes and every client may read at any time without asking: how the host is. The page is sealed
+// against writing by anyone but the host, so a client can't tell lies in it to another one.
 
 /// What a host says of itself.
 package struct RingHealth: Hashable, Sendable {
@@ -38,8 +37,7 @@ package struct RingHealth: Hashable, Sendable {
 enum HealthLayout {
     static let bytes = 4_096
     static let magic: UInt64 = 0x3141_4548_434D_5348  // "HSMCHEA1"
-    /// 1 while a thread of the host looks at the rings, so that a new request needs no wake-up.
-    static let watching = 64
+    // The word at 64 must stay 0. Otherwise older clients would not signal their requests.
     static let state = 128
     static let outstanding = 132
     static let incarnation = 136
@@ -84,8 +82,6 @@ final class HealthPage: Sendable {
         else { return nil }
         self.memory = memory
     }
-
-    var isWatched: Bool { memory.load32(HealthLayout.watching) != 0 }
 
     /// What a call usually takes at the host, in nanoseconds; 0 when unknown.
     var service: Int64 { Int64(clamping: memory.load64(HealthLayout.service)) }

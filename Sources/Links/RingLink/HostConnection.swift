@@ -6,11 +6,19 @@ internal import Synchronization
 // its own account of the lanes: a lane that is being served can't be claimed again, and a length is read once
 // and checked.
 
-/// A request that was taken from a client's rings.
-struct ClaimedLane {
-    let connection: HostConnection
-    let lane: Int
-    let load: ClientGroup.Load
+/// A request that a worker has claimed.
+struct HostRequest {
+    enum Source {
+        case lane(Int)
+        case channel(any HostChannel, number: UInt64)
+    }
+
+    let source: Source
+    let deadline: Int64
+    /// Empty if the request is still in its lane.
+    var bytes: [UInt8] = []
+
+    var isInRing: Bool { if case .lane = source { true } else { false } }
 }
 
 /// What a client says of itself, for people to read. It may say anything.
@@ -58,7 +66,9 @@ final class HostConnection: Sendable {
     let bell: Int32
     private let socket: Int32
     private let busy = Atomic<UInt64>(0)
-    private let serving = Atomic<Int>(0)
+    private let attached = UnfairMutex<(any HostChannel)?>(nil)
+    /// The ring and the channel take turns.
+    private let prefersChannel = Atomic<Bool>(false)
     private let isFaulty = Atomic<Bool>(false)
     /// The lane from which the next request is looked for.
     private let turn = Atomic<UInt64>(0)
@@ -84,35 +94,67 @@ final class HostConnection: Sendable {
     func condemn() { isFaulty.store(true, ordering: .relaxed) }
     var isCondemned: Bool { isFaulty.load(ordering: .relaxed) }
 
-    /// True when there is something to claim.
-    func hasWork(limit: Int) -> Bool {
-        rings.load64(RingLayout.pending) != 0 && serving.load(ordering: .relaxed) < limit && !isCondemned
+    var channel: (any HostChannel)? { attached.withLock { $0 } }
+
+    func replaceChannel(with channel: (any HostChannel)?) {
+        attached.withLock { exchange(&$0, with: channel) }?.close()
     }
 
-    /// How many requests wait.
-    var pendingCount: Int { rings.load64(RingLayout.pending).nonzeroBitCount }
+    /// See `HostChannel.maintain`. Also releases a closed channel.
+    @discardableResult func maintainChannel() -> Bool {
+        guard let channel else { return false }
+        let isBusy = channel.maintain()
+        if channel.isClosed { attached.withLock { if $0 === channel { $0 = nil } } }
+        return isBusy
+    }
 
-    /// Takes one request, if there is one and the client has fewer than `limit` under way. Lanes are looked
-    /// at in turn: a client with more requests than the host can serve always has some in low lanes, since
-    /// those are free first.
-    func claim(limit: Int) -> Int? {
-        while hasWork(limit: limit) {
-            let pending = rings.load64(RingLayout.pending)
-            guard pending != 0 else { return nil }
-            let later = pending & (UInt64.max << turn.load(ordering: .relaxed))
-            let lane = (later != 0 ? later : pending).trailingZeroBitCount
-            let bit: UInt64 = 1 << UInt64(lane)
-            turn.store(UInt64(lane + 1) & 63, ordering: .relaxed)
-            guard rings.clearBits(RingLayout.pending, bit) & bit != 0 else { continue }
-            guard busy.bitwiseOr(bit, ordering: .acquiringAndReleasing).oldValue & bit == 0 else {
-                // A lane twice: no client of ours does that.
-                condemn()
-                return nil
-            }
-            serving.add(1, ordering: .relaxed)
-            return lane
+    /// Tells the client whether a new request is noticed without a signal.
+    func announce(isWatched: Bool) { rings.store32(RingLayout.watched, isWatched ? 1 : 0) }
+
+    /// How many requests wait.
+    var pendingCount: Int { isCondemned ? 0 : pendingLanes.nonzeroBitCount + (channel?.pendingCount ?? 0) }
+
+    private var pendingLanes: UInt64 { rings.load64(RingLayout.pending) }
+
+    /// Checks one word for a few microseconds; true as soon as a lane has a request.
+    func awaitLane() -> Bool {
+        let word = rings.word(RingLayout.pending)
+        for _ in 0..<128 {
+            if CSharedMemory_load64(word) != 0 { return true }
+            CSharedMemory_pause()
         }
-        return nil
+        return false
+    }
+
+    /// Takes one request. Called by one thread at a time.
+    func claim() -> HostRequest? {
+        guard !isCondemned else { return nil }
+        if pendingLanes == 0 || prefersChannel.logicalXor(true, ordering: .relaxed).oldValue,
+            let channel, let request = channel.claim()
+        {
+            return HostRequest(
+                source: .channel(channel, number: request.number), deadline: request.deadline,
+                bytes: request.bytes)
+        }
+        return claimLane().map { HostRequest(source: .lane($0), deadline: deadline($0)) }
+    }
+
+    /// Lanes take turns: a client with more requests than the host can serve always has some in low lanes, since those
+    /// are free first.
+    private func claimLane() -> Int? {
+        let pending = pendingLanes
+        guard pending != 0 else { return nil }
+        let later = pending & (UInt64.max << turn.load(ordering: .relaxed))
+        let lane = (later != 0 ? later : pending).trailingZeroBitCount
+        let bit: UInt64 = 1 << UInt64(lane)
+        turn.store(UInt64(lane + 1) & 63, ordering: .relaxed)
+        _ = rings.clearBits(RingLayout.pending, bit)
+        guard busy.bitwiseOr(bit, ordering: .acquiringAndReleasing).oldValue & bit == 0 else {
+            // A lane twice: no client of ours does that.
+            condemn()
+            return nil
+        }
+        return lane
     }
 
     /// Copies a claimed request into `scratch`, which holds the largest one. Nil when the length can't be
@@ -126,7 +168,7 @@ final class HostConnection: Sendable {
     }
 
     /// When the client stops waiting, in nanoseconds of `RingClock`. Whatever it says only concerns itself.
-    func deadline(_ lane: Int) -> Int64 {
+    private func deadline(_ lane: Int) -> Int64 {
         RingClock.own(Int64(bitPattern: rings.load64(RingLayout.header(lane) + RingLayout.deadline)))
     }
 
@@ -155,79 +197,13 @@ final class HostConnection: Sendable {
         rings.put(UnsafeRawBufferPointer(rebasing: bytes[0..<length]), at: RingLayout.reply(lane))
         rings.store32(header + RingLayout.replyStatus, status)
         rings.store32(header + RingLayout.replyLength, UInt32(length))
-        serving.subtract(1, ordering: .relaxed)
         busy.bitwiseAnd(~(1 << UInt64(lane)), ordering: .acquiringAndReleasing)
         let state = header + RingLayout.replyState
         if rings.exchange32(state, ReplyState.done) == ReplyState.sleeping {
             CSharedMemory_futex_wake(rings.word(state))
-        } else if !mayBatch || pendingCount == 0, rings.exchange32(RingLayout.wantsSignal, 0) != 0 {
+        } else if !mayBatch || pendingLanes == 0, rings.exchange32(RingLayout.wantsSignal, 0) != 0 {
             var signal: UInt8 = 0
             send(socket, &signal, 1, Int32(MSG_DONTWAIT | MSG_NOSIGNAL))
         }
-    }
-}
-
-/// All connections, and what the workers share.
-final class HostShared: Sendable {
-    struct Table {
-        var connections: [HostConnection] = []
-        var groups: [ClientGroup] = []
-        var nextNumber: UInt64 = 1
-    }
-
-    let page: HealthPage
-    /// An epoll(7) set of all bells.
-    let bells: Int32
-    /// A bell of the host's own.
-    let ownBell: Int32
-    let table = Mutex(Table())
-    /// Counts changes of the table.
-    let generation = Atomic<Int>(0)
-    /// Workers that sleep, or are about to.
-    let parked = Atomic<Int>(0)
-    /// Workers whose request has run for too long.
-    let stuck = Atomic<Int>(0)
-    let mustStop = Atomic<Bool>(false)
-    /// When the last request was served, in nanoseconds of `RingClock`.
-    let servedAt = Atomic<Int64>(0)
-    /// Whether the last request came soon after the one before.
-    let isBusy = Atomic<Bool>(false)
-
-    init(page: HealthPage, bells: Int32, ownBell: Int32) {
-        self.page = page
-        self.bells = bells
-        self.ownBell = ownBell
-    }
-
-    deinit {
-        close(bells)
-        close(ownBell)
-    }
-
-    /// Wakes one worker.
-    func wakeOne() {
-        var one: UInt64 = 1
-        _ = write(ownBell, &one, 8)
-    }
-
-    func add(_ connection: HostConnection) {
-        table.withLock { table in
-            table.connections.append(connection)
-            table.groups.add(connection, to: 0)
-        }
-        generation.add(1, ordering: .sequentiallyConsistent)
-        _ = CSharedMemory_epoll_add(bells, connection.bell)
-        // A request may have been there before the bell was in the set.
-        wakeOne()
-    }
-
-    func remove(_ connection: HostConnection) {
-        connection.condemn()
-        _ = CSharedMemory_epoll_remove(bells, connection.bell)
-        table.withLock { table in
-            table.connections.removeAll { $0 === connection }
-            table.groups.remove(connection)
-        }
-        generation.add(1, ordering: .sequentiallyConsistent)
     }
 }

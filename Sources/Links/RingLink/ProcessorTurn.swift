@@ -7,6 +7,9 @@ internal import Glibc
 package enum Processors {
     /// How many are in use.
     package static let count = max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
+
+    /// Lets another thread run, if one is waiting for this processor.
+    package static func yield() { sched_yield() }
 }
 
 /// Gives the processor away and notices whether anybody took it. For one thread that looks for something in a loop.

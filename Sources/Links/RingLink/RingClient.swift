@@ -132,14 +132,24 @@ package final class RingClient: Sendable {
         rings.store32(header + RingLayout.processor, UInt32(clamping: CSharedMemory_processor() + 1))
         rings.store64(header + RingLayout.deadline, UInt64(bitPattern: RingClock.shared(deadline)))
         rings.store32(header + RingLayout.replyState, ReplyState.awaited)
-        _ = rings.setBits(RingLayout.pending, 1 << UInt64(lane))
-        if isBatched { needsBell.store(true, ordering: .relaxed) } else if !page.isWatched { ring() }
+        // The host keeps serving a ring until it is empty, so only the first request needs a signal.
+        if rings.setBits(RingLayout.pending, 1 << UInt64(lane)) == 0 {
+            if isBatched { needsBell.store(true, ordering: .relaxed) } else if !isWatched { ring() }
+        }
         return RingCall(client: self, lane: lane)
     }
 
     /// Wakes the host once for all batched requests.
     package func submit() {
-        if needsBell.exchange(false, ordering: .relaxed), !page.isWatched { ring() }
+        if needsBell.exchange(false, ordering: .relaxed), !isWatched { ring() }
+    }
+
+    private var isWatched: Bool { rings.load32(RingLayout.watched) != 0 }
+
+    /// Has the host serve requests on a socket as this client's own. The descriptor remains the caller's to close.
+    /// - Returns: Nil if the host takes no socket.
+    package func openChannel(on descriptor: Int32, parameters: [UInt8], until end: Int64) -> ChannelLease? {
+        ChannelLease(passing: descriptor, parameters: parameters, over: socket, rings, until: end)
     }
 
     /// Asks the host to wake `set` after its next reply. Older hosts ignore this.
@@ -269,6 +279,9 @@ package final class RingClient: Sendable {
         // later.
         var slice = Self.firstSliceNanoseconds
         if expected < Self.worthNanoseconds { slice = max(slice, expected * Self.queue) }
+        // The replies of this process's other threads may come first.
+        let crowd = Int64(Self.waiting.load(ordering: .relaxed)) * Self.firstSliceNanoseconds
+        slice = max(slice, min(crowd, Self.sliceNanoseconds))
         while !isDone(lane) {
             let left = end - RingClock.now()
             guard left > 0 else { return false }
@@ -346,7 +359,6 @@ package final class RingClient: Sendable {
 package final class RingCall: PolledCall {
     private let client: RingClient
     private let lane: Int
-    let sentAt: Int64 = RingClock.now()
     private let isOpen = Atomic<Bool>(true)
 
     init(client: RingClient, lane: Int) {

@@ -43,6 +43,14 @@ enum RingLayout {
     static let ownWork = 140
     /// 1 while the client sleeps on its socket. The host clears it and sends one byte after a reply.
     static let wantsSignal = 384
+    /// 1 while the host notices a new request without a signal.
+    static let watched = 448
+    /// 1 if the host understands a `ChannelOffer`. Older hosts would close the connection.
+    static let acceptsChannel = 512
+    /// See `ChannelLease`. Times are those of CLOCK_MONOTONIC.
+    static let channelSerial = 520
+    static let channelValidUntil = 528
+    static let channelStreamStepAt = 536
     static let origin = 192
     static let originBytes = 128
     private static let headers = 4_096

@@ -3,7 +3,7 @@ internal import Glibc
 internal import Synchronization
 
 // The host's side: one thread sets connections up and notices their end, and never waits for a client or for
-// the service; the workers serve (see HostWorker).
+// the service; the workers serve (see HostWorker), and a supervisor thread does what busy workers leave undone.
 
 /// What a host is told.
 package struct RingServerSettings: Hashable, Sendable {
@@ -39,10 +39,14 @@ package final class RingServer: Sendable {
     private static let tickMilliseconds: Int32 = 500
     private static let drainNanoseconds: Int64 = 3_000_000_000
     private static let acceptPauseMicroseconds: UInt32 = 50_000
+    /// The supervisor's interval while requests are short, and otherwise.
+    private static let supervisorMicroseconds: (quick: UInt32, slow: UInt32) = (4_000, 20_000)
+    /// A request that has run this long is not a short one.
+    private static let stallNanoseconds: Int64 = 2_000_000
 
     private let settings: RingServerSettings
     private let service: any RingService
-    private let shared: HostShared
+    private let scheduler: HostScheduler
     private let pageDescriptor: Int32
     private let listener: Int32
     /// Wakes the setup thread.
@@ -61,14 +65,12 @@ package final class RingServer: Sendable {
             throw Self.failure("no memory for the health page")
         }
         pageDescriptor = descriptor
-        let bells = CSharedMemory_epoll_make()
-        let ownBell = CSharedMemory_eventfd()
         wake = CSharedMemory_eventfd()
-        shared = HostShared(page: page, bells: bells, ownBell: ownBell)
-        guard bells >= 0, ownBell >= 0, wake >= 0, CSharedMemory_epoll_add(bells, ownBell) == 0 else {
+        guard wake >= 0, let events = HostEvents() else {
             close(descriptor)
             throw Self.failure("no descriptors")
         }
+        scheduler = HostScheduler(page: page, events: events, workers: settings.workers)
         do throws(RingServerError) {
             listener = try Self.listen(settings)
         } catch {
@@ -87,9 +89,10 @@ package final class RingServer: Sendable {
     /// Starts the threads. Once.
     package func start() throws(RingServerError) {
         for _ in 0..<settings.workers { try startWorker() }
+        try startThread { [self] in supervise() }
         try startThread { [self] in
             var desk = SetupDesk()
-            while !shared.mustStop.load(ordering: .relaxed) { turn(&desk) }
+            while !scheduler.isStopping { turn(&desk) }
             // A client whose socket closes gives its calls up: they are finished first.
             let end = RingClock.now() + Self.drainNanoseconds
             while vitals().busy > 0, RingClock.now() < end { usleep(1_000) }
@@ -99,10 +102,9 @@ package final class RingServer: Sendable {
 
     /// Asks the threads to end, and removes the socket. Requests under way are finished.
     package func stop() {
-        shared.page.memory.store32(HealthLayout.state, RingHealth.State.stopping.rawValue)
-        guard !shared.mustStop.exchange(true, ordering: .sequentiallyConsistent) else { return }
+        scheduler.page.memory.store32(HealthLayout.state, RingHealth.State.stopping.rawValue)
+        guard scheduler.stop() else { return }
         unlink(settings.path)
-        shared.wakeOne()
         var one: UInt64 = 1
         _ = write(wake, &one, 8)
     }
@@ -125,25 +127,25 @@ package final class RingServer: Sendable {
 
     /// Tells the clients how the host is.
     package func announce(_ state: RingHealth.State) {
-        guard !shared.mustStop.load(ordering: .relaxed) else { return }
-        shared.page.memory.store32(HealthLayout.state, state.rawValue)
+        guard !scheduler.isStopping else { return }
+        scheduler.page.memory.store32(HealthLayout.state, state.rawValue)
     }
 
     /// Tells the clients how recent the host's key policy is.
     package func announce(policyIndex: UInt64) {
-        shared.page.memory.store64(HealthLayout.policyIndex, policyIndex &+ 1)
+        scheduler.page.memory.store64(HealthLayout.policyIndex, policyIndex &+ 1)
     }
 
     /// Tells the clients of a failure in the module (a CKR_ value).
-    package func announce(error: UInt64) { shared.page.memory.store64(HealthLayout.lastError, error) }
+    package func announce(error: UInt64) { scheduler.page.memory.store64(HealthLayout.lastError, error) }
 
     /// Counts a call that did not come over the rings.
     package func count(_ deed: RingDeed, nanoseconds: Int64) {
-        shared.page.count(deed, nanoseconds: nanoseconds)
+        scheduler.page.count(deed, nanoseconds: nanoseconds)
     }
 
     /// How many clients there are.
-    package var connectionCount: Int { shared.table.withLock { $0.connections.count } }
+    package var connectionCount: Int { scheduler.connectionCount }
 
     // MARK: - Threads
 
@@ -151,9 +153,20 @@ package final class RingServer: Sendable {
         let record = WorkerRecord()
         records.withLock { $0.append(record) }
         try startThread { [self] in
-            var worker = HostWorker(shared, service.makeWorker(), record, workers: settings.workers)
+            var worker = HostWorker(scheduler, service.makeWorker(), record)
             worker.run()
             records.withLock { $0.removeAll { $0 === record } }
+        }
+    }
+
+    private func supervise() {
+        while true {
+            scheduler.supervisorWord.reset()
+            // The calls that a stopping host finishes still need heartbeats.
+            if scheduler.isStopping, scheduler.connectionCount == 0 { return }
+            let isNeeded = scheduler.supervise(isStalled: vitals().longestNanoseconds > Self.stallNanoseconds)
+            if !isNeeded, !scheduler.isStopping { scheduler.supervisorWord.wait() }
+            usleep(scheduler.isQuick ? Self.supervisorMicroseconds.quick : Self.supervisorMicroseconds.slow)
         }
     }
 
@@ -180,7 +193,7 @@ package final class RingServer: Sendable {
             }
             return (records.count, stuck)
         }
-        if shared.stuck.exchange(stuck, ordering: .relaxed) < stuck { shared.wakeOne() }
+        scheduler.note(stuckWorkers: stuck)
         if stuck > 0, all - stuck < settings.workers, all < 2 * settings.workers { try? startWorker() }
     }
 
@@ -228,6 +241,7 @@ package final class RingServer: Sendable {
     /// What the setup thread alone knows.
     private struct SetupDesk {
         var guests: [Guest] = []
+        var lastNumber: UInt64 = 0
         /// How often clients that are gone had turned away.
         var earlierFailovers: UInt64 = 0
     }
@@ -248,8 +262,12 @@ package final class RingServer: Sendable {
             let isSpeaking = polls[2 + 2 * index].revents != 0
             let hasEnded = polls[3 + 2 * index].revents != 0
             if let connection = guest.connection {
-                // After the greeting a client has nothing to say.
-                if isSpeaking || hasEnded || connection.isCondemned { dismiss(guest, &desk) }
+                if hasEnded || connection.isCondemned
+                    || isSpeaking && !takeChannel(for: connection, from: guest)
+                {
+                    dismiss(guest, &desk)
+                }
+                connection.maintainChannel()
             } else if hasEnded || now - guest.since > RingLimits.setupNanoseconds {
                 dismiss(guest, &desk)
             } else if isSpeaking, !welcome(guest, &desk) {
@@ -258,7 +276,7 @@ package final class RingServer: Sendable {
         }
         if polls[1].revents != 0 { acceptAll(&desk) }
         let failovers = desk.guests.reduce(desk.earlierFailovers) { $0 &+ ($1.connection?.failovers ?? 0) }
-        shared.page.memory.store64(HealthLayout.failovers, failovers)
+        scheduler.page.memory.store64(HealthLayout.failovers, failovers)
         relieveStuck()
     }
 
@@ -311,27 +329,47 @@ package final class RingServer: Sendable {
             return false
         }
         rings.store64(0, RingLayout.magic)
-        let number = shared.table.withLock { table in
-            defer { table.nextNumber += 1 }
-            return table.nextNumber
-        }
+        rings.store32(RingLayout.acceptsChannel, 1)
+        desk.lastNumber += 1
+        let number = desk.lastNumber
         let connection = HostConnection(
             number: number, peer: guest.peer, rings: rings, bell: bell, socket: guest.socket)
         guest.connection = connection
         service.connected(
-            number, guest.peer, RingClientNotes(rings) { [shared] in shared.move(number, to: $0) })
-        shared.add(connection)
+            number, guest.peer, RingClientNotes(rings) { [scheduler] in scheduler.move(number, to: $0) })
+        guard scheduler.add(connection) else { return false }
         let answer = HostHello(.welcome).encoded
         let sent = CSharedMemory_send(
             guest.socket, answer, answer.count, [descriptor, pageDescriptor, bell], 3)
         return sent == answer.count
     }
 
+    /// False if the client has closed its socket, or has sent anything but a `ChannelOffer`.
+    private func takeChannel(for connection: HostConnection, from guest: Guest) -> Bool {
+        var offer = [UInt8](repeating: 0, count: ChannelOffer.bytes)
+        defer { explicit_bzero(&offer, ChannelOffer.bytes) }
+        var (descriptors, count): ([Int32], Int32) = ([-1, -1, -1], 0)
+        let received = CSharedMemory_receive(guest.socket, &offer, ChannelOffer.bytes, &descriptors, &count)
+        guard received == offer.count, count == 1 else {
+            for descriptor in descriptors.prefix(Int(count)) { close(descriptor) }
+            // A process at its limit of descriptors receives the message without one.
+            return received == offer.count && count == 0
+        }
+        offer.withUnsafeBytes { offer in
+            let socket = ChannelSocket(
+                descriptors[0], serial: offer.loadUnaligned(as: UInt64.self), of: connection, scheduler)
+            let parameters = UnsafeRawBufferPointer(rebasing: offer.suffix(ChannelOffer.parameterBytes))
+            connection.replaceChannel(
+                with: service.makeChannel(on: socket, parameters: parameters, from: guest.peer))
+        }
+        return true
+    }
+
     private func dismiss(_ guest: Guest, _ desk: inout SetupDesk) {
         desk.guests.removeAll { $0 === guest }
         guard let connection = guest.connection else { return }
         desk.earlierFailovers &+= connection.failovers
-        shared.remove(connection)
+        scheduler.remove(connection)
         service.disconnected(connection.number)
     }
 }

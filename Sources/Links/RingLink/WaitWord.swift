@@ -24,6 +24,11 @@ package final class WaitWord: @unchecked Sendable {
         if CSharedMemory_exchange32(word, 1) == 0 { CSharedMemory_futex_wake(word) }
     }
 
+    /// Sleeps until a wake-up.
+    func wait() {
+        while CSharedMemory_load32(word) == 0 { CSharedMemory_futex_wait(word, 0, 3_600_000_000_000) }
+    }
+
     /// Sleeps until a wake-up or `end` (nanoseconds of `RingClock`); may return early.
     package func sleep(until end: Int64) {
         let left = end - RingClock.now()

@@ -5,8 +5,9 @@
 import COpenSSL
 
 enum OpenSSLErrors {
-    /// Forgets what earlier calls of anyone on this thread left behind.
-    static func clear() { ERR_clear_error() }
+    /// Forgets what earlier calls of anyone on this thread left behind. Clearing an empty queue costs as much as
+    /// encrypting a short record.
+    static func clear() { if ERR_peek_error() != 0 { ERR_clear_error() } }
 
     /// The earliest error since `clear`, which is the cause of the later ones; 0 when there is none.
     static func first() -> UInt { UInt(ERR_peek_error()) }

@@ -21,6 +21,10 @@ package final class TLSEngine {
     /// the client's certificate.
     package private(set) var isHandshakeComplete = false
     package private(set) var isClosedByPeer = false
+    /// The traffic secrets of a connection that may be exported; see TrafficKeys.swift.
+    var secrets: (client: [UInt8], server: [UInt8]) = ([], [])
+    /// The output before the last step of the handshake, in which a server could already send a session ticket.
+    private var handshakeOutputBytes: UInt64 = 0
 
     private static let chunkBytes = 16 * 1024
 
@@ -44,7 +48,13 @@ package final class TLSEngine {
         SSL_set0_wbio(ssl, outgoing)
         switch role {
         case .client: SSL_set_connect_state(ssl)
-        case .server: SSL_set_accept_state(ssl)
+        case .server:
+            SSL_set_accept_state(ssl)
+            SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque())
+        }
+        if protocolName == TLSPolicy.channelProtocol {
+            // A channel is busy, so it keeps its buffers between records.
+            _ = SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, .init(SSL_MODE_RELEASE_BUFFERS), nil)
         }
         if let protocolName {
             let list = [UInt8(clamping: protocolName.utf8.count)] + protocolName.utf8
@@ -55,7 +65,19 @@ package final class TLSEngine {
     }
 
     // Frees both BIOs too: the SSL owns them since SSL_set0_rbio and SSL_set0_wbio.
-    deinit { SSL_free(ssl) }
+    deinit {
+        SSL_free(ssl)
+        wipeSecrets()
+    }
+
+    func wipeSecrets() {
+        secrets.client.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
+        secrets.server.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
+        secrets = ([], [])
+    }
+
+    /// Whether a server has used its traffic key.
+    var hasWrittenRecords: Bool { BIO_number_written(outgoing) != handshakeOutputBytes }
 
     /// Takes in ciphertext and moves the handshake on. Call with no bytes to begin as a client.
     /// - Throws: the failure that ends this connection; `takeCiphertext` may then still hold an alert.
@@ -66,6 +88,7 @@ package final class TLSEngine {
         }
         guard !isHandshakeComplete else { return }
         OpenSSLErrors.clear()
+        handshakeOutputBytes = BIO_number_written(outgoing)
         let result = SSL_do_handshake(ssl)
         if result == 1 {
             isHandshakeComplete = true
@@ -82,7 +105,9 @@ package final class TLSEngine {
         while !isClosedByPeer {
             OpenSSLErrors.clear()
             var result: Int32 = 0
-            var chunk = [UInt8](unsafeUninitializedCapacity: TLSEngine.chunkBytes) { buffer, count in
+            let expected = Int(BIO_ctrl_pending(incoming)) + Int(SSL_pending(ssl)) + 1
+            var chunk = [UInt8](unsafeUninitializedCapacity: min(expected, TLSEngine.chunkBytes)) {
+                buffer, count in
                 result = SSL_read(ssl, buffer.baseAddress, Int32(buffer.count))
                 count = max(0, Int(result))
             }

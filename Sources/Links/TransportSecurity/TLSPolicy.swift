@@ -18,6 +18,8 @@ package enum TLSPolicy {
     }
 
     package static let version = Version.tls13
+    /// The ALPN name (RFC 7301) of a connection that a node passes to a token host.
+    package static let channelProtocol = "hsmcluster-channel/1"
     /// The minimum for etcd, and for the API with `allowTLS12`.
     package static let legacyVersion = Version.tls12
     /// What the API offers with TLS 1.2: forward secrecy and authenticated encryption, as in TLS 1.3.

@@ -10,6 +10,7 @@ import TransportSecurity
 // The gateway carries calls that cannot use shared memory: from applications on other machines to this node's token
 // hosts, and from any caller to other nodes' token hosts. One thread accepts connections and does the TLS handshakes,
 // which unauthenticated peers can request. Another thread moves frames and never waits for a client.
+// A busy application bypasses that thread on direct channels (`GatewayChannels`).
 
 /// A node's gateway. The methods may be called from any thread.
 package final class ApplicationGateway: Sendable {
@@ -42,9 +43,7 @@ package final class ApplicationGateway: Sendable {
         let local = try Self.listen(on: address, named: path)
         // The same mode as the token hosts' sockets.
         chmod(path, 0o660)
-        door = GatewayDoor(settings, context, listener, local: local, logger) { [mailbox] in
-            mailbox.post(.accepted($0))
-        }
+        door = GatewayDoor(settings, context, listener, local: local, logger, admit: mailbox.post)
     }
 
     private static let backlog: Int32 = 1_024
@@ -57,9 +56,11 @@ package final class ApplicationGateway: Sendable {
     }
 
     private static func context(_ settings: GatewaySettings) throws(TransportSetupError) -> TLSContext {
-        try TLSContext(
+        let context = try TLSContext(
             identity: settings.identity,
             expected: CertificateName(clusterName: settings.clusterName, node: settings.node))
+        context.acceptChannels()
+        return context
     }
 
     /// Reads the identity's files anew. Later connections use them; those that stand stay.
@@ -96,8 +97,8 @@ package final class ApplicationGateway: Sendable {
         mailbox.post(.drain)
         let limits = settings.limits
         let end = RingClock.now() + limits.drainNanoseconds
-        while RingClock.now()
-            < min(end, mailbox.streamStepAt.load(ordering: .relaxed) + limits.drainIdleNanoseconds)
+        while running.load(ordering: .relaxed) > 0, RingClock.now() < end,
+            RingClock.now() - limits.drainIdleNanoseconds < mailbox.streamStepAt.load(ordering: .relaxed)
         {
             usleep(10_000)
         }
@@ -118,7 +119,15 @@ package final class ApplicationGateway: Sendable {
     package func directoryChanged() { mailbox.post(.directoryChanged) }
 
     /// Rejects these certificates from now on, and closes the connections that use them.
-    package func update(revoked: Set<CertificateID>) { mailbox.post(.revoked(revoked)) }
+    package func update(revoked: Set<CertificateID>) {
+        mailbox.pendingRevocations.add(1, ordering: .sequentiallyConsistent)
+        mailbox.post(.revoked(revoked))
+    }
+
+    /// No further request is served for a certificate that was passed to `update(revoked:)`.
+    package var hasEnforcedRevocations: Bool {
+        mailbox.pendingRevocations.load(ordering: .sequentiallyConsistent) == 0
+    }
 
     /// Tells all applications.
     package func update(_ condition: NodeCondition) { mailbox.post(.condition(condition)) }

@@ -21,6 +21,7 @@ final class GatewayConnection {
     let address: String
     let certificate: CertificateID?
     let calls: HostCalls
+    var channels = GatewayChannels()
     /// Why the connection is not served. It stays open until the client has read that.
     let rejection: String?
     private(set) var identity: GatewayClient
@@ -43,7 +44,7 @@ final class GatewayConnection {
     private var notifications = 0
     private var hasRetained = false
     private(set) var hasSaidGoodbye = false
-    private let since: Int64
+    let since: Int64
     private var heardAt: Int64
     private var partialSince: Int64?
     private var stuckSince: Int64?
@@ -121,7 +122,18 @@ final class GatewayConnection {
         try checkDeadlines(at: now)
     }
 
+    func attach(_ attachment: ChannelAttachment, at now: Int64) {
+        guard let ring = client?.ring(attachment.endpoint, state.directory).client else { return }
+        channels.attach(attachment, to: ring, at: now)
+    }
+
+    /// Whether the channel comes from the same process.
+    func owns(_ attachment: ChannelAttachment) -> Bool {
+        !isLocal && identity.name == attachment.connection.name && identity.secret == attachment.secret
+    }
+
     func end() {
+        channels.revokeAll()
         if let client { state.clients.detach(client, isFinal: hasSaidGoodbye) }
         for node in relayNodes {
             state.peers[node]?.send(RelayMessage(.goodbye(isFinal: hasSaidGoodbye), for: identity))
@@ -181,7 +193,7 @@ final class GatewayConnection {
                 client.note(failovers: count, from: route.endpoint, state.directory)
             }
         case .goodbye(let isFinal): hasSaidGoodbye = isFinal
-        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory: throw .wrongFormat
+        case .hello, .attach, .welcome, .rejected, .reply, .failed, .status, .directory: throw .wrongFormat
         }
     }
 

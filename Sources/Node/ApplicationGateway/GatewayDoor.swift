@@ -1,4 +1,5 @@
 import ApplicationLink
+import ClusterModel
 import Glibc
 import Logging
 import OperationWire
@@ -24,7 +25,7 @@ final class GatewayDoor: Sendable {
     private let listener: Int32
     private let localListener: Int32
     private let logger: Logger
-    private let admit: @Sendable (AcceptedConnection) -> Void
+    private let admit: @Sendable (GatewayEvent) -> Void
     private let pipe = WakePipe()
     private let mustStop = Atomic<Bool>(false)
 
@@ -38,7 +39,7 @@ final class GatewayDoor: Sendable {
 
     init(
         _ settings: GatewaySettings, _ context: TLSContext, _ listener: Int32, local: Int32, _ logger: Logger,
-        admit: @escaping @Sendable (AcceptedConnection) -> Void
+        admit: @escaping @Sendable (GatewayEvent) -> Void
     ) {
         self.settings = settings
         self.context = Mutex(context)
@@ -85,7 +86,15 @@ final class GatewayDoor: Sendable {
                     guard now < stranger.until else { throw .handshakeTimedOut }
                     if watched[3 + index].isReady, try goOn(stranger) { continue }
                     kept.append(stranger)
-                } catch { refuse(stranger.address, error) }
+                } catch {
+                    // An application that pauses or exits leaves the setup of its channels unfinished.
+                    let isAbandoned: Bool =
+                        switch error {
+                        case .closedByPeer, .connectionLost, .handshakeTimedOut: stranger.stream.isChannel
+                        default: false
+                        }
+                    if !isAbandoned { refuse(stranger.address, error) }
+                }
             }
             strangers = kept
             if watched[1].isReady { accept(into: &strangers, refuse) }
@@ -104,10 +113,11 @@ final class GatewayDoor: Sendable {
         let stream = SecureStream(unixSocket: socket)
         guard let peer = RingPeer(socket: socket) else { return }
         admit(
-            AcceptedConnection(
-                stream: stream, name: "user \(peer.user) on node \(settings.node)", address: "local",
-                privilege: peer.user == geteuid() || peer.user == 0 ? .serviceUser : .application,
-                isLocal: true, account: peer.accountName))
+            .accepted(
+                AcceptedConnection(
+                    stream: stream, name: "user \(peer.user) on node \(settings.node)", address: "local",
+                    privilege: peer.user == geteuid() || peer.user == 0 ? .serviceUser : .application,
+                    isLocal: true, account: peer.accountName)))
     }
 
     /// True when it was admitted.
@@ -115,7 +125,18 @@ final class GatewayDoor: Sendable {
         if try !stranger.stream.receive() { try stranger.stream.flush() }
         guard stranger.stream.isSecure else { return false }
         let name = try stranger.stream.peerName(in: settings.clusterName)
-        admit(AcceptedConnection(stream: stranger.stream, name: "\(name)", address: stranger.address))
+        let accepted = AcceptedConnection(stream: stranger.stream, name: "\(name)", address: stranger.address)
+        guard stranger.stream.isChannel else {
+            admit(.accepted(accepted))
+            return true
+        }
+        guard stranger.stream.partialBytes > 0 else { return false }
+        guard case .attach(let node, let secret, let endpoint)? = try? stranger.stream.next() else {
+            throw .helloMalformed
+        }
+        // A load balancer may have chosen another node than for the application's own connection.
+        guard node == settings.node.rawValue else { throw .closedByPeer }
+        admit(.attached(ChannelAttachment(connection: accepted, secret: secret, endpoint: endpoint)))
         return true
     }
 

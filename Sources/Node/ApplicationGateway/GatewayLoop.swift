@@ -66,8 +66,7 @@ final class GatewayLoop {
         if now - swept.at >= Self.sweepNanoseconds || swept.directory != state.directory.generation
             || swept.status != state.statusGeneration
         {
-            swept = (now, state.directory.generation, state.statusGeneration)
-            for connection in connections.values { serve(connection, isReadable: false, at: now) }
+            sweep(at: now)
         }
         let checksAll = now - activeCheckedAt >= HostCalls.checkNanoseconds
         if checksAll { activeCheckedAt = now }
@@ -78,11 +77,22 @@ final class GatewayLoop {
             connection.isListed = connection.isActive
             return !connection.isListed
         }
-        mailbox.streamStepAt.store(state.streamStepAt, ordering: .relaxed)
+        if state.isDraining {
+            let steps = connections.values.lazy.compactMap(\.channels.streamStepAt)
+            mailbox.streamStepAt.store(steps.reduce(state.streamStepAt, max), ordering: .relaxed)
+        }
         // One read serves all requests that arrived before it began.
         if !isSynchronizing, active.count(where: { $0.beginSynchronization() }) > 0 {
             isSynchronizing = true
             state.cluster.synchronize { [mailbox] in mailbox.post(.synchronized($0)) }
+        }
+    }
+
+    private func sweep(at now: Int64) {
+        swept = (now, state.directory.generation, state.statusGeneration)
+        for connection in connections.values {
+            serve(connection, isReadable: false, at: now)
+            connection.channels.renew(except: revoked, state.directory, at: now)
         }
     }
 
@@ -111,6 +121,7 @@ final class GatewayLoop {
     private func handle(_ event: GatewayEvent, at now: Int64) {
         switch event {
         case .accepted(let accepted): admit(accepted, at: now)
+        case .attached(let attachment): attach(attachment, at: now)
         case .linkChanged(let node, let isUp):
             state.peers.removeValue(forKey: node.rawValue)?.end()
             if isUp { state.peers[node.rawValue] = PeerRelay(node: node, state: state) }
@@ -134,8 +145,8 @@ final class GatewayLoop {
             state.advance(at: now)
             for connection in active { connection.endSynchronization(freshness) }
         case .revoked(let certificates):
-            revoked = certificates
-            swept.at = 0
+            if exchange(&revoked, with: certificates) != certificates { sweep(at: now) }
+            mailbox.pendingRevocations.subtract(1, ordering: .sequentiallyConsistent)
         case .drain: state.isDraining = true
         case .stop: isStopped = true
         }
@@ -198,13 +209,27 @@ final class GatewayLoop {
         activate(connection)
     }
 
-    private func rejection(of accepted: AcceptedConnection) -> String? {
-        let (limits, node) = (state.settings.limits, state.settings.node)
+    /// A channel is part of a connection that has been admitted, so the limits on connections do not count it.
+    private func attach(_ attachment: ChannelAttachment, at now: Int64) {
+        defer { attachment.connection.stream.close() }
+        guard denial(of: attachment.connection) == nil else { return }
+        // An older connection of the same process may be one whose end has not been noticed yet.
+        connections.values.filter { $0.owns(attachment) }.max { $0.since < $1.since }?.attach(
+            attachment, at: now)
+    }
+
+    private func denial(of accepted: AcceptedConnection) -> String? {
         if let reason = accepted.isLocal ? outage.local : outage.remote { return reason }
         if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
             state.cluster.noteRevoked(certificate, from: "\(accepted.address)")
             return "the certificate (\(certificate)) is revoked"
         }
+        return nil
+    }
+
+    private func rejection(of accepted: AcceptedConnection) -> String? {
+        let (limits, node) = (state.settings.limits, state.settings.node)
+        if let reason = denial(of: accepted) { return reason }
         if mailbox.connectionCount.load(ordering: .relaxed) >= limits.connections {
             return "node \(node) has reached its limit of \(limits.connections) application connections; "
                 + "raise limits.applicationConnections in node.yaml"

@@ -8,6 +8,7 @@ import Synchronization
 /// What other threads pass to the gateway's thread.
 enum GatewayEvent: Sendable {
     case accepted(AcceptedConnection)
+    case attached(ChannelAttachment)
     case linkChanged(NodeID, isUp: Bool)
     case message([UInt8], from: NodeID)
     /// A call of this node itself to another node's token host.
@@ -25,8 +26,10 @@ enum GatewayEvent: Sendable {
 final class GatewayMailbox: Sendable {
     let pipe = WakePipe()
     let connectionCount = Atomic<Int>(0)
-    /// See `GatewayState.streamStepAt`.
-    let streamStepAt = Atomic<Int64>(.min)
+    /// See `GatewayState.streamStepAt`; `.max` until the gateway is draining.
+    let streamStepAt = Atomic<Int64>(.max)
+    /// The `revoked` events that have not reached the direct channels yet.
+    let pendingRevocations = Atomic<Int>(0)
     let routes = Mutex<[ApplicationHostStatus]>([])
     private let events = Mutex<[GatewayEvent]>([])
 

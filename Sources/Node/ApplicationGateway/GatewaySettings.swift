@@ -1,5 +1,6 @@
 import ApplicationLink
 import ClusterModel
+import OperationWire
 import TransportSecurity
 
 // How a node serves applications of other machines, and how much each of them may cost it. The other side has a
@@ -17,11 +18,11 @@ package struct GatewayLimits: Hashable, Sendable {
     package var handshakeNanoseconds: Int64 = 5_000_000_000
     /// How long a frame may take from its first byte to its last, and how long one may not take what it is
     /// sent, in nanoseconds.
-    package var frameNanoseconds: Int64 = 10_000_000_000
+    package var frameNanoseconds = ApplicationLinkLimits.frameNanoseconds
     /// How long one may say nothing at all, in nanoseconds.
     package var idleNanoseconds: Int64 = 3_600_000_000_000
     /// While more bytes wait to be sent, nothing more is taken from a connection, nor answered to it.
-    package var unsentBytes = 256 << 10
+    package var unsentBytes = ApplicationLinkLimits.unsentBytes
     /// The most bytes of requests that wait for the connection to a token host.
     package var waitingBytes = 2 << 20
     /// The most bytes of requests and expected replies in flight to one peer. The peer link also carries consensus,
@@ -33,7 +34,7 @@ package struct GatewayLimits: Hashable, Sendable {
     package var drainNanoseconds: Int64 = 10_000_000_000
     package var drainIdleNanoseconds: Int64 = 2_000_000_000
     /// The longest that an operation may take, in milliseconds.
-    package var longestCallMilliseconds: UInt32 = 120_000
+    package var longestCallMilliseconds = ApplicationLinkLimits.longestCallMilliseconds
 
     package init() {}
 }

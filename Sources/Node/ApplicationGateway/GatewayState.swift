@@ -39,7 +39,8 @@ final class GatewayState {
 
     var statusFrame: ApplicationFrame {
         let marker = ApplicationHostStatus(
-            endpoint: ApplicationLinkLimits.extensions, isReady: false, outstanding: 0)
+            endpoint: ApplicationLinkLimits.extensions, isReady: false,
+            outstanding: ApplicationLinkLimits.channelLevel)
         let own = [marker] + condition.statuses
         return .status(own + routes.prefix(DirectoryLimits.endpoints - own.count))
     }

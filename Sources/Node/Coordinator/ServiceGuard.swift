@@ -30,6 +30,8 @@ final class ServiceGuard: @unchecked Sendable {
     /// A removal notice is not in the log. It is kept until a leader treats this node as a member again.
     private var wasRemoved = false
     private var lineage: UInt64?
+    /// The applied index when the gateway was last seen to have enforced all revoked certificates.
+    private var gatewayIndex: UInt64 = 0
     private var announced: ServiceOutage?
     /// What applications are told.
     private(set) var policy: NodeCondition.Policy?
@@ -86,8 +88,9 @@ final class ServiceGuard: @unchecked Sendable {
         announce(to: outside.gateway, node.settings)
 
         let hosts = outside.hosts.acknowledged
+        if outside.gateway.hasEnforcedRevocations { gatewayIndex = applied }
         node.confirmWithdrawals(
-            through: isCatchingUp ? 0 : min(hosts?.policyIndex ?? 0, applied),
+            through: isCatchingUp ? 0 : min(hosts?.policyIndex ?? 0, applied, gatewayIndex),
             hasStopped: wasRemoved && hosts?.isSuspended == true)
         let content = WithdrawalFile.Content(
             lineage: withdrawals.lineage, due: withdrawals.due,

@@ -4,6 +4,7 @@ import OperationWire
 import RingLink
 import Synchronization
 import TokenHostLink
+import TransportSecurity
 
 // A request that crashes the module would crash every token host that it fails over to. Its sender cannot tell a crash
 // from a lost link, so the dying process says which request it was: to the sender, who then limits its attempts, and
@@ -105,6 +106,7 @@ package enum CrashReporter {
         // Initializes both now, outside of the handler.
         guard !entries.isEmpty, !notice.isEmpty else { return }
         _ = path.storeIfNil(RecordPath(recordPath))
+        TrafficKeys.keepUsableDuringExit()
         var action = sigaction()
         action.sa_flags = SA_SIGINFO | SA_ONSTACK
         action.__sigaction_handler.sa_sigaction = { number, info, _ in

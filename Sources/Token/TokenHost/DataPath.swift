@@ -1,4 +1,5 @@
 import ClusterModel
+import DirectChannel
 import Glibc
 import OperationWire
 import RingLink
@@ -181,6 +182,14 @@ final class DataService: RingService {
         guard let gone = clients.remove(client) else { return }
         // Closing sessions calls the module, which may take its time; not on this thread.
         try? OwnedThread.start { gone.close() }
+    }
+
+    /// Only a node authenticates connections. Without users, a token host admits everybody, and so no remote client.
+    func makeChannel(on socket: ChannelSocket, parameters: UnsafeRawBufferPointer, from peer: RingPeer)
+        -> (any HostChannel)?
+    {
+        guard login.isRequired, nodes.look({ $0.values.contains(peer.process) }) else { return nil }
+        return DirectChannel(on: socket, keys: parameters)
     }
 
     func makeWorker() -> any RingWorker { GatedWorker(DataWorker(self), behind: gate) }

@@ -29,16 +29,8 @@ extension DataWorker {
     func lineage(of operation: OperationWire.Operation, _ client: DataClient, needsDigest: Bool = true)
         -> Lineage?
     {
-        let keys: [Lineage?] = operation.objects.map { reference in
-            guard case .clusterKey(_, let identifier) = reference else {
-                return client.owned(reference)?.lineage
-            }
-            let rules = service.policy?.current.keys[identifier] ?? []
-            return Lineage(
-                key: identifier, isMasterKey: rules.flag(CKA.masterKeyRule) || rules.flag(CKA.checkedRule),
-                digest: identifier)
-        }
-        let known = keys.compactMap(\.self)
+        let keys: [Lineage?] = operation.objects.map { keyLineage($0, client) }
+        let known = keys.compactMap { $0 }
         guard !keys.isEmpty else { return nil }
         var lineage =
             known.first(where: \.isMasterKey) ?? known.first ?? Lineage(key: [], isMasterKey: false)
@@ -50,6 +42,16 @@ extension DataWorker {
         default: break
         }
         return lineage
+    }
+
+    private func keyLineage(_ reference: ObjectReference, _ client: DataClient) -> Lineage? {
+        guard case .clusterKey(_, let identifier) = reference else {
+            return client.owned(reference)?.lineage
+        }
+        let rules = service.policy?.current.keys[identifier] ?? []
+        return Lineage(
+            key: identifier, isMasterKey: rules.flag(CKA.masterKeyRule) || rules.flag(CKA.checkedRule),
+            digest: identifier)
     }
 
     /// The lineage that the keys which an operation creates keep. Only secret keys from a master key have one.
@@ -66,8 +68,10 @@ extension DataWorker {
 
     /// The master key behind a request whose caller does not compare results; nil if that needs no action.
     func uncheckedKey(of request: OperationRequest, _ client: DataClient) -> [UInt8]? {
-        guard request.check == nil, (service.policy?.current.resultChecks?.masterKeys ?? .off) != .off,
-            let lineage = lineage(of: request.operation, client, needsDigest: false), lineage.isMasterKey,
+        guard request.check == nil,
+            request.operation.objects.contains(where: { keyLineage($0, client)?.isMasterKey == true }),
+            (service.policy?.current.resultChecks?.masterKeys ?? .off) != .off,
+            let lineage = lineage(of: request.operation, client, needsDigest: false),
             // The node counts its own.
             !client.isNode(among: service.nodes)
         else { return nil }

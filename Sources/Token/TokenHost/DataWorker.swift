@@ -41,8 +41,6 @@ final class DataWorker: RingWorker {
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
 
-    func rest() {}
-
     func willServe(in lane: RingLane) { self.lane = lane }
 
     func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool {

@@ -52,7 +52,6 @@ final class GatedWorker: RingWorker {
 
     var lastDeed: RingDeed? { hasRejected ? nil : worker.lastDeed }
 
-    func rest() { worker.rest() }
     func willServe(in lane: RingLane) { worker.willServe(in: lane) }
     func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool { worker.finishLater(makeAnswer) }
 

@@ -2,7 +2,6 @@
 
 import os
 import pwd
-from pathlib import Path
 
 import pytest
 
@@ -15,15 +14,6 @@ pytestmark = pytest.mark.cluster(shared=True, topology="attached")
 
 CERTIFICATE = {"CLASS": "CKO_CERTIFICATE", "CERTIFICATE_TYPE": 0, "VALUE": b"0\0"}
 NOTE = {"CLASS": "CKO_DATA", "PRIVATE": False}
-
-
-def with_certificate(cluster, name, **options):
-    """The environment of a TLS client with a new certificate."""
-    cluster.cli("certificates", "client", name, "--authority", "ca", "--to", f"client/{name}")
-    environment = cluster.client(name, **options)
-    path = Path(environment["HSMCLUSTER_PROVIDER_CONF"])
-    path.write_text(path.read_text().replace("client/application.", f"client/{name}."))
-    return environment
 
 
 def without_certificate(cluster):
@@ -88,7 +78,7 @@ def test_members_see_public_objects_for_as_long_as_they_belong(cluster, option):
 @pytest.mark.short
 def test_a_binding_admits_only_its_clients(cluster):
     slot, _ = fill(cluster, "bound")
-    clients = [without_certificate(cluster), cluster.client("member"), with_certificate(cluster, "stranger")]
+    clients = [without_certificate(cluster), cluster.client("member"), cluster.new_client("stranger")]
 
     def admitted():
         results = []
@@ -173,7 +163,7 @@ def test_clients_that_read_before_they_log_in(cluster, client):
 def test_a_revoked_certificate_receives_no_further_objects(cluster):
     slot, _ = fill(cluster, "revoked")
     cluster.json("users", "change", "revoked", "--certificate", "stolen")
-    environment = with_certificate(cluster, "stolen")
+    environment = cluster.new_client("stolen")
     with cluster.module(environment) as module:
         session = Session(module, slot)
         assert len(session.find("pair")) == 1
@@ -189,7 +179,7 @@ def test_membership_holds_through_a_relay_and_a_failover(cluster):
     cluster.json(
         "users", "change", "far", "--certificate", "application", "--local-account", pwd.getpwuid(os.geteuid()).pw_name
     )
-    stranger, visible = with_certificate(cluster, "outsider", nodes=[1]), ["note-far", "pair"]
+    stranger, visible = cluster.new_client("outsider", nodes=[1]), ["note-far", "pair"]
 
     with cluster.module() as module:
         session = Session(module, slot)

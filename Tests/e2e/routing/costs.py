@@ -1,11 +1,14 @@
-"""Counts what a remote operation costs: network round trips and context switches. Counts do not depend on speed."""
+"""Counts what a remote operation costs: network round trips, context switches and system calls."""
 
 import json
 import queue
 import re
 import resource
+import signal
+import subprocess
 import threading
 import time
+from collections import Counter
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -42,9 +45,40 @@ def rounds(cluster):
         thread.join()
 
 
+def assert_within(limits, measure):
+    """Timers add to the counts on a busy machine, so the lowest of several measurements is used."""
+    lowest = {}
+    for _ in range(8):
+        lowest = {name: min(count, lowest.get(name, count)) for name, count in measure().items()}
+        if all(lowest[name] <= limit for name, limit in limits.items()):
+            break
+    print(lowest)
+    assert {name: lowest[name] for name, limit in limits.items() if lowest[name] > limit} == {}, lowest
+
+
+def system_calls(processes, work, threads=True):
+    """The system calls of the processes during `work`, by name. Without `threads`, only those of their main threads."""
+    command = ["strace", "--summary-only", "--summary-columns=name,calls", *(["--follow-forks"] if threads else [])]
+    command += [f"--attach={process}" for process in processes]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
+        try:
+            for _ in processes:
+                assert " attached" in (line := tracer.stderr.readline()), line
+            work()
+        finally:
+            tracer.send_signal(signal.SIGINT)
+        rows = re.findall(r"^(\w+) +(\d+)$", tracer.stderr.read(), re.MULTILINE)
+    return Counter({name: int(count) for name, count in rows if name != "total"})
+
+
 def switches(processes):
-    """How often these processes and all finished children have blocked. Preemption depends on load and is left out."""
-    count = resource.getrusage(resource.RUSAGE_CHILDREN).ru_nvcsw
+    """Like `blocked`, including all finished children."""
+    return resource.getrusage(resource.RUSAGE_CHILDREN).ru_nvcsw + blocked(processes)
+
+
+def blocked(processes):
+    """How often the threads of these processes have blocked. Preemption depends on load and is left out."""
+    count = 0
     for status in (path for process in processes for path in Path(f"/proc/{process}/task").glob("*/status")):
         with suppress(OSError):
             count += int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status.read_text(), re.MULTILINE)[1])

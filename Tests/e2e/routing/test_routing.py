@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.routing.costs import rounds, switches_per_operation
+from e2e.routing.costs import assert_within, rounds, switches_per_operation
 from e2e.support.commands import PATIENCE_SECONDS, execute, wait_for
 from e2e.support.cryptoki import OS_LOCKING, PARTITION, Buffer, Mechanism, Module, Words
 from e2e.support.faults import first_node_silent, isolated, powered_off, reconfigure, routes_cut, together
@@ -75,11 +75,8 @@ def test_a_card_takes_three_round_trips(cluster):
 
 
 def test_an_operation_takes_few_context_switches(cluster):
-    # The caller, the token host and twice the gateway may block. Concurrent calls share all but the first.
-    for threads, limit in ((1, 5), (8, 4)):
-        count = switches_per_operation(cluster, threads)
-        print(f"context switches per operation, {threads} threads: {count:.1f}")
-        assert count <= limit
+    # The caller and two workers may block, and with several callers also the one that reads for all.
+    assert_within({1: 4, 8: 4}, lambda: {threads: switches_per_operation(cluster, threads) for threads in (1, 8)})
 
 
 def test_a_node_without_hsms_relays_for_every_interface(cluster):

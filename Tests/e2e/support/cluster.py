@@ -477,6 +477,14 @@ class Cluster(ExitStack):
         path.write_text("".join(f"{key} = {value}\n" for key, value in settings.items() if value))
         return {"HSMCLUSTER_PROVIDER_CONF": str(path)}
 
+    def new_client(self, name, **options):
+        """The environment of a TLS client with a new certificate."""
+        self.cli("certificates", "client", name, "--authority", "ca", "--to", f"client/{name}")
+        environment = self.client(name, **options)
+        path = Path(environment["HSMCLUSTER_PROVIDER_CONF"])
+        path.write_text(path.read_text().replace("client/application.", f"client/{name}."))
+        return environment
+
     @contextmanager
     def module(self, environment=None, library=None, **client):
         """The provider, initialized in this process, which can have only one at a time.

@@ -37,7 +37,6 @@ final class RingHost: Sendable {
             reply = (try? host.serve(read).encode()) ?? []
         }
 
-        func rest() {}
     }
 
     let host: SoftHSMHost

@@ -48,7 +48,6 @@ private final class EchoWorker: RingWorker {
         }
     }
 
-    func rest() {}
 }
 
 /// A host, stopped when it goes away.

@@ -3,6 +3,7 @@
 
 import CertificateFixture
 import ClusterModel
+import DirectChannel
 import Foundation
 import Logging
 import OperationWire
@@ -24,7 +25,14 @@ enum Order {
     static let whoAmI: UInt8 = 3
 }
 
+final class Tally: Sendable {
+    let count = Atomic<Int>(0)
+}
+
 final class EchoService: RingService {
+    let served = Tally()
+    let sockets = Mutex<[ChannelSocket]>([])
+    let channels = Mutex<[DirectChannel]>([])
     let origins = Mutex<[RingClientNotes]>([])
     let present = Atomic<Int>(0)
     func mayConnect(_ peer: RingPeer) -> Bool { true }
@@ -34,12 +42,25 @@ final class EchoService: RingService {
         origins.withLock { $0.append(notes) }
     }
     func disconnected(_ client: UInt64) { present.subtract(1, ordering: .relaxed) }
-    func makeWorker() -> any RingWorker { Worker() }
+    func makeWorker() -> any RingWorker { Worker(served) }
+
+    func makeChannel(on socket: ChannelSocket, parameters: UnsafeRawBufferPointer, from peer: RingPeer)
+        -> (any HostChannel)?
+    {
+        sockets.withLock { $0.append(socket) }
+        let channel = DirectChannel(on: socket, keys: parameters, frameNanoseconds: 3_000_000_000)
+        if let channel { channels.withLock { $0.append(channel) } }
+        return channel
+    }
 
     private final class Worker: RingWorker {
+        private let served: Tally
+        init(_ served: Tally) { self.served = served }
+
         func serve(
             _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8]
         ) {
+            served.count.add(1, ordering: .relaxed)
             switch request.first {
             case Order.sleep?:
                 usleep(UInt32(request[1]) * 10_000)
@@ -51,7 +72,6 @@ final class EchoService: RingService {
             default: reply.append(contentsOf: request)
             }
         }
-        func rest() {}
     }
 }
 

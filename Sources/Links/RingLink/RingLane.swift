@@ -1,0 +1,59 @@
+internal import Synchronization
+
+// A reply returns the way that its request came: through shared memory or on the client's channel.
+
+/// Where the reply to one request goes.
+package struct RingLane: Sendable {
+    let connection: HostConnection
+    let source: HostRequest.Source
+
+    /// The last reply of a process that crashes. Allocates no memory. `serve` must not return afterwards.
+    package func reply(_ bytes: UnsafeRawBufferPointer) {
+        switch source {
+        case .lane(let number): connection.reply(number, status: ReplyStatus.served, bytes)
+        case .channel(let channel, let number): channel.replyWhileCrashing(to: number, bytes)
+        }
+    }
+
+    func send(_ reply: [UInt8], mayBatch: Bool) {
+        switch source {
+        case .lane(let number):
+            reply.withUnsafeBytes {
+                connection.reply(number, status: ReplyStatus.served, $0, mayBatch: mayBatch)
+            }
+        case .channel(let channel, let number): channel.reply(to: number, reply, mayBatch: mayBatch)
+        }
+    }
+
+    func expire() {
+        switch source {
+        case .lane(let number):
+            connection.reply(
+                number, status: ReplyStatus.expired, UnsafeRawBufferPointer(start: nil, count: 0))
+        case .channel(let channel, let number): channel.reject(expired: number)
+        }
+    }
+}
+
+/// A reply that another thread sends. If it is released without one, the client learns that the request has expired.
+package final class RingAnswer: Sendable {
+    private let lane: RingLane
+    private let scheduler: HostScheduler
+    private let isGiven = Atomic<Bool>(false)
+
+    init(_ lane: RingLane, _ scheduler: HostScheduler) {
+        self.lane = lane
+        self.scheduler = scheduler
+    }
+
+    deinit { end(nil) }
+
+    /// May be called from any thread. Only the first reply counts.
+    package func give(_ reply: [UInt8]) { end(reply) }
+
+    private func end(_ reply: [UInt8]?) {
+        guard !isGiven.exchange(true, ordering: .relaxed) else { return }
+        if let reply { lane.send(reply, mayBatch: false) } else { lane.expire() }
+        scheduler.replied(to: lane.connection.number)
+    }
+}

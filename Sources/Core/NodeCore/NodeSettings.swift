@@ -45,7 +45,6 @@ package struct NodeSettings: Sendable {
     package var tick = Duration.milliseconds(25)
     /// Election and replication.
     package var raft = BuiltinLog.standardSettings
-    package var heartbeatTicks: Int { raft.heartbeatTicks }
     /// Creates the etcd engine, which is in a module above this one.
     package var externalLog: (@Sendable (LogStart) -> any ReplicatedLog)?
     /// Membership.

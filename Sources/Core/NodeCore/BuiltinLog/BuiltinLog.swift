@@ -247,3 +247,8 @@ extension PeerMessage {
         }
     }
 }
+
+extension NodeSettings {
+    /// The ticks between two heartbeats of the built-in engine.
+    package var heartbeatTicks: Int { raft.heartbeatTicks }
+}

@@ -47,6 +47,8 @@ def await_replicas(cluster, label, names):
 @pytest.mark.cluster(hsm="nss", nodes=1, endpoints=list(THREE), key=False)
 def test_derivation_succeeds_although_restricted_replicas_refuse(cluster):
     """NSS derives no extractable key from a key that is not extractable."""
+    # Without a first master key, the cluster starts before all HSMs are enrolled.
+    wait_for("the HSMs", lambda: all(cluster.endpoint_status(name).get("inService") for name in THREE))
     value = os.urandom(16)
     with cluster.application(kind=Application) as application:
         application.import_key("issuer", value, DERIVE=True, SIGN=True)

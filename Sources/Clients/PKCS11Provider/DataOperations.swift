@@ -30,7 +30,7 @@ extension DataFunction {
 
 extension ActiveOperation {
     /// The whole input of a signature or digest, as long as none of it has been sent or hashed.
-    var bufferedInput: [UInt8]? { stream == nil && !function.givesOutputOnTheWay ? kept?.tail : nil }
+    var bufferedInput: [UInt8]? { stream == nil && !function.givesOutputOnTheWay ? kept?.tail.bytes : nil }
 }
 
 extension Library {
@@ -174,7 +174,8 @@ extension Library {
         var output: [UInt8] = []
         var rest = data[...]
         while !rest.isEmpty {
-            let piece = Array(rest.prefix(ProviderLimits.pieceBytes))
+            var piece = Array(rest.prefix(ProviderLimits.pieceBytes))
+            defer { piece.wipe() }
             rest = rest.dropFirst(piece.count)
             if operation.function.givesOutputOnTheWay {
                 output += try advance(&operation, by: .update(piece), &state, session)
@@ -272,11 +273,13 @@ extension Library {
             try beginPrehash(&operation, &state, session)
         }
         // Pieces are not split, because some tokens accept only whole blocks.
-        if operation.batch.count + piece.count > ProviderLimits.pieceBytes {
+        if operation.stream == nil || operation.batch.count + piece.count > ProviderLimits.pieceBytes {
             try sendBatch(of: &operation, &state, session)
         }
-        operation.batch.appendSecret(piece)
-        if operation.stream == nil || operation.batch.count == ProviderLimits.pieceBytes
+        // Without a stream, the piece either begins one or is only hashed here.
+        guard operation.stream != nil else { return try send(piece: piece, of: &operation, &state, session) }
+        operation.batch.append(piece[...])
+        if operation.batch.count == ProviderLimits.pieceBytes
             || network.now().nanoseconds >= operation.batchDueAt
         {
             try sendBatch(of: &operation, &state, session)
@@ -285,14 +288,17 @@ extension Library {
 
     private func sendBatch(
         of operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
-    )
-        throws(Refusal)
-    {
+    ) throws(Refusal) {
         guard !operation.batch.isEmpty else { return }
-        var batch: [UInt8] = []
-        swap(&batch, &operation.batch)
-        defer { batch.wipe() }
-        _ = try advanceHashing(&operation, by: .update(batch), &state, session)
+        let batch = Swift.exchange(&operation.batch, with: InputBuffer())
+        defer { withExtendedLifetime(batch) {} }
+        try send(piece: batch.bytes, of: &operation, &state, session)
+    }
+
+    private func send(
+        piece: [UInt8], of operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
+    ) throws(Refusal) {
+        _ = try advanceHashing(&operation, by: .update(piece), &state, session)
         operation.batchDueAt = network.now().nanoseconds + ProviderLimits.batchNanoseconds
     }
 

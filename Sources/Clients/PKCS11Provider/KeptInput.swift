@@ -22,29 +22,24 @@ final class ReplayBudget: Sendable {
 struct KeptInput: Sendable {
     /// A step whose memory counts against the budget until the last copy is gone.
     private final class Entry: Sendable {
-        let step: Mutex<StreamStep>
-        private let bytes: Int
+        private let input: InputBuffer
+        private let key: KeySource?
         private let budget: ReplayBudget
 
-        init(_ step: StreamStep, bytes: Int, _ budget: ReplayBudget) {
-            self.step = Mutex(step)
-            self.bytes = bytes
+        init(input: InputBuffer = InputBuffer(), key: KeySource? = nil, _ budget: ReplayBudget) {
+            self.input = input
+            self.key = key
             self.budget = budget
         }
 
-        deinit {
-            budget.release(bytes)
-            step.withLock { step in
-                guard case .update(var piece) = step else { return }
-                step = .update([])
-                piece.wipe()
-            }
-        }
+        deinit { budget.release(input.count) }
+
+        var step: StreamStep { key.map { .key($0) } ?? .update(input.bytes) }
     }
 
     private var entries: [Entry] = []
     /// The input after `entries`; at most one piece, which needs no budget.
-    private(set) var tail: [UInt8] = []
+    private(set) var tail = InputBuffer()
     private(set) var count = 0
 
     /// The keys that were digested.
@@ -52,7 +47,7 @@ struct KeptInput: Sendable {
 
     /// The steps that repeat the input. Data is cut into whole pieces, because some tokens accept only whole blocks.
     var steps: [StreamStep] {
-        entries.map { entry in entry.step.withLock { $0 } } + (tail.isEmpty ? [] : [.update(tail)])
+        entries.map { $0.step } + (tail.isEmpty ? [] : [.update(tail.bytes)])
     }
 
     /// False if the input has become too long. This value is then incomplete and must be dropped.
@@ -63,7 +58,7 @@ struct KeptInput: Sendable {
         while !rest.isEmpty {
             guard tail.count < ProviderLimits.pieceBytes || closeTail(within: budget) else { return false }
             let part = rest.prefix(ProviderLimits.pieceBytes - tail.count)
-            tail += part
+            tail.append(part)
             rest = rest.dropFirst(part.count)
         }
         return true
@@ -72,15 +67,15 @@ struct KeptInput: Sendable {
     /// The same for C_DigestKey.
     mutating func append(_ key: KeySource, within budget: ReplayBudget) -> Bool {
         guard tail.isEmpty || closeTail(within: budget) else { return false }
-        entries.append(Entry(.key(key), bytes: 0, budget))
+        entries.append(Entry(key: key, budget))
         keys.append(key)
         return true
     }
 
     private mutating func closeTail(within budget: ReplayBudget) -> Bool {
         guard budget.reserve(tail.count) else { return false }
-        entries.append(Entry(.update(tail), bytes: tail.count, budget))
-        tail = []
+        entries.append(Entry(input: tail, budget))
+        tail = InputBuffer()
         return true
     }
 }

@@ -68,7 +68,7 @@ struct ActiveOperation {
     var prehash: Prehash?
     var stream: Stream?
     /// Input of a signature or digest that goes into its stream's next step, and when that step is due at the latest.
-    var batch: [UInt8] = []
+    var batch = InputBuffer()
     var batchDueAt: Int64 = 0
     var pending: PendingOutput?
     /// How much of a cipher's input the HSM has taken without returning output for it.

@@ -63,7 +63,9 @@ extension [UInt8] {
     }
 
     /// Appends without leaving a copy of the earlier bytes in freed memory.
-    package mutating func appendSecret(_ bytes: [UInt8]) {
+    package mutating func appendSecret(_ bytes: [UInt8]) { appendSecret(bytes[...]) }
+
+    package mutating func appendSecret(_ bytes: ArraySlice<UInt8>) {
         if count + bytes.count > capacity {
             var larger: [UInt8] = []
             larger.reserveCapacity(2 * count + bytes.count)

@@ -1,8 +1,10 @@
 """A busy application calls token hosts directly. The node's rules still apply, and a call costs one round trip."""
 
+import ctypes
 import hashlib
 import os
 import re
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -139,6 +141,35 @@ def test_a_digested_key_follows_the_pieces_before_it(client):
     session("C_DigestKey", key)
     session("C_DigestUpdate", b"end")
     assert session("C_DigestFinal", Buffer(32)) == hashlib.sha256(b"".join([*pieces, VALUE, b"end"])).digest()
+
+
+def memory_contains(pattern):
+    """Searches this process's writable memory from another process, so that the search leaves no copy."""
+    search = """if True:
+        import re, sys
+        with open(f"/proc/{sys.argv[1]}/maps") as maps, open(f"/proc/{sys.argv[1]}/mem", "rb", 0) as memory:
+            for start, end in re.findall(r"(?m)^(\\w+)-(\\w+) rw-p", maps.read()):
+                try:
+                    memory.seek(int(start, 16))
+                    print(bytes.fromhex(sys.argv[2]) * 100 in memory.read(int(end, 16) - int(start, 16)))
+                except OSError:
+                    pass  # Unmapped meanwhile.
+    """
+    return "True" in execute(sys.executable, "-c", search, str(os.getpid()), pattern.hex())
+
+
+@pytest.mark.parametrize("before", [0, 300_000], ids=["buffered", "batched"])
+def test_closing_a_session_erases_the_pieces_of_its_operation(client, before):
+    session, word = client[0].another(), os.urandom(8)
+    piece = (ctypes.c_uint64 * 1000)(*[int.from_bytes(word, sys.byteorder)] * 1000)
+    session("C_SignInit", Mechanism("AES_CMAC"), client[1])
+    session("C_SignUpdate", bytes(before))
+    for _ in range(5):
+        session("C_SignUpdate", ctypes.addressof(piece), ctypes.sizeof(piece))
+    ctypes.memset(piece, 0, ctypes.sizeof(piece))
+    assert memory_contains(word)
+    session("C_CloseSession")
+    assert not memory_contains(word)
 
 
 def test_a_suspension_applies_to_the_next_call(cluster, client):

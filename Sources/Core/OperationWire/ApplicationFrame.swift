@@ -26,6 +26,10 @@ package enum ApplicationLinkLimits {
     package static let calls = 64
     /// How often a node says that it is alive while calls are under way, in nanoseconds.
     package static let heartbeatNanoseconds: Int64 = 100_000_000
+    /// How long a node allows for TLS, and for the first frame after it, in nanoseconds.
+    package static let handshakeNanoseconds: Int64 = 5_000_000_000
+    /// A reply is still accepted this long after its deadline, because it may say that nothing was executed.
+    package static let graceNanoseconds: Int64 = 50_000_000
     /// How long a frame may take to arrive, and how long a client may leave its replies unread, in nanoseconds.
     package static let frameNanoseconds: Int64 = 10_000_000_000
     /// While more bytes wait to be sent to a client, none of its requests is read or started.

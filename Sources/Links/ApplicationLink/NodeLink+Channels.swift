@@ -9,10 +9,6 @@ import TransportSecurity
 extension NodeLink {
     /// Windows waits for at most 64 sockets at once.
     private static let mostChannels = 32
-    /// The node's limit for a handshake.
-    private static let channelSetupNanoseconds: Int64 = 5_000_000_000
-    /// A reply is still accepted shortly after the deadline, because it may say that nothing was executed.
-    static let graceNanoseconds: Int64 = 50_000_000
     /// A busy application asks for the node's status after this many calls, and any other after this time.
     private static let pingInterval: (calls: Int, nanoseconds: Int64) = (32, 1_000_000_000)
 
@@ -77,7 +73,9 @@ extension NodeLink {
     func checkChannels(_ state: inout State, _ now: Int64) {
         for channel in state.channels {
             if channel.phase != .open {
-                if now - channel.dialedAt > Self.channelSetupNanoseconds { fail(channel, &state, now) }
+                if now - channel.dialedAt > ApplicationLinkLimits.handshakeNanoseconds {
+                    fail(channel, &state, now)
+                }
             } else if isIdle(channel, state, now) {
                 close(channel, &state)
             } else {

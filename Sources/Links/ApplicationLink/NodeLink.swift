@@ -12,7 +12,7 @@ import TransportSecurity
 final class NodeLink: Sendable {
     enum Phase {
         case down(since: Int64)
-        case connecting(Int32, to: SocketAddress, until: Int64)
+        case connecting(Int32, until: Int64)
         case greeting(SecureStream, until: Int64)
         case up(SecureStream)
     }
@@ -164,18 +164,18 @@ final class NodeLink: Sendable {
         defer { state.turn += 1 }
         let (socket, address) = try dialer.connect(attempt: state.turn)
         state.address = address
-        state.phase = .connecting(socket, to: address, until: now + NodeLinkLimits.setupNanoseconds)
+        state.phase = .connecting(socket, until: now + NodeLinkLimits.setupNanoseconds)
     }
 
     private func advance(_ state: inout State, _ now: Int64) throws(LinkFailure) {
         switch state.phase {
         case .down, .up: break
-        case .connecting(let socket, let address, let until):
+        case .connecting(let socket, let until):
             var entry = pollfd(fd: socket, events: Int16(POLLOUT), revents: 0)
             guard poll(&entry, 1, 0) > 0 else {
                 if now >= until { throw .connectTimedOut }
                 // A former address is often silent, and its timeout would use up a caller's deadline.
-                guard dialer.hasMoved(from: address) else { return }
+                guard let address = state.address, dialer.hasMoved(from: address) else { return }
                 Glibc.close(socket)
                 state.phase = .down(since: now)
                 return try dial(&state, now)
@@ -311,7 +311,7 @@ final class NodeLink: Sendable {
         scheduleRetry(&state, failure, now)
         switch state.phase {
         case .down: break
-        case .connecting(let socket, _, _): Glibc.close(socket)
+        case .connecting(let socket, _): Glibc.close(socket)
         case .greeting(let stream, _), .up(let stream):
             if state.isReading || state.isWriting {
                 stream.shutDown()
@@ -371,7 +371,8 @@ final class NodeLink: Sendable {
             stream.queue(bytes)
             hasOutput.store(true, ordering: .relaxed)
             let call = LinkCall(
-                number: number, sentAt: now, on: channel, expiry: deadline + Self.graceNanoseconds)
+                number: number, sentAt: now, on: channel,
+                expiry: deadline + ApplicationLinkLimits.graceNanoseconds)
             state.calls.append(call)
             return .success(call)
         }

@@ -86,7 +86,7 @@ extension NodeLink {
     fileprivate var isSilentInSetup: Bool {
         state.withLock { state in
             switch state.phase {
-            case .connecting(_, _, let until), .greeting(_, let until):
+            case .connecting(_, let until), .greeting(_, let until):
                 RingClock.now() > until - NodeLinkLimits.setupNanoseconds
                     + NodeLinkLimits.setupStepNanoseconds
             case .down, .up: false

@@ -41,7 +41,8 @@ struct ChannelOutput {
             try sealFrames()
         }
         guard !unsent.isEmpty else { return }
-        unsent = Array(unsent[try SecureStream.write(unsent, to: socket)...])
+        let written = try SecureStream.write(unsent, to: socket)
+        if written > 0 { unsent = Array(unsent[written...]) }
     }
 
     private mutating func sealFrames() throws(LinkFailure) {

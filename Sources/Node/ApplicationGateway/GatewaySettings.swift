@@ -15,7 +15,7 @@ package struct GatewayLimits: Hashable, Sendable {
     /// The most connections that have not finished TLS; the oldest one has to go.
     package var handshakes = 1_024
     /// How long TLS may take, and the first frame after it, in nanoseconds.
-    package var handshakeNanoseconds: Int64 = 5_000_000_000
+    package var handshakeNanoseconds = ApplicationLinkLimits.handshakeNanoseconds
     /// How long a frame may take from its first byte to its last, and how long one may not take what it is
     /// sent, in nanoseconds.
     package var frameNanoseconds = ApplicationLinkLimits.frameNanoseconds

@@ -13,8 +13,7 @@ struct HostCall: Sendable {
     var startedAt: Int64
     var deadline: Int64
 
-    /// A reply is still accepted shortly after the deadline, because it may say that nothing was executed.
-    var expiry: Int64 { deadline + 50_000_000 }
+    var expiry: Int64 { deadline + ApplicationLinkLimits.graceNanoseconds }
 }
 
 extension HostCall {

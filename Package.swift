@@ -396,7 +396,7 @@ let package = Package(
             name: "ApplicationGatewayTests",
             dependencies: [
                 "ApplicationGateway", "ApplicationLink", "CertificateFixture", "ClusterModel",
-                "DirectChannel",
+                "COpenSSL", "DirectChannel",
                 "OperationWire", "RingLink", "TransportSecurity", logging,
             ], path: "Tests/Unit/Node/ApplicationGatewayTests"),
         .testTarget(

@@ -1,5 +1,6 @@
 // Opens direct channels, as the provider does or by hand.
 
+import COpenSSL
 import CertificateFixture
 import ClusterModel
 import Foundation
@@ -50,13 +51,15 @@ final class ManualClient {
 
     func attach(
         as other: TransportIdentity? = nil, secret: [UInt8]? = nil, node: UInt64 = 1,
-        endpoint: String = "hsm-0"
+        endpoint: String = "hsm-0", suite: String? = nil
     )
         throws -> SecureStream
     {
+        let context = try TLSContext.client(other ?? identity).context
+        if let suite { try #require(SSL_CTX_set_ciphersuites(context.pointer, suite) == 1) }
         let raw = try RawClient(port: stage.gateways[0].port)
         let stream = try SecureStream(
-            socket: dup(raw.socket), context: TLSContext.client(other ?? identity).context, role: .client,
+            socket: dup(raw.socket), context: context, role: .client,
             protocolName: TLSPolicy.channelProtocol)
         try stream.begin()
         try #require(eventually { (try? stream.receive()) != nil && stream.isSecure })
@@ -66,8 +69,8 @@ final class ManualClient {
         return stream
     }
 
-    func channel(as other: TransportIdentity? = nil) throws -> SecureStream {
-        let stream = try attach(as: other)
+    func channel(as other: TransportIdentity? = nil, suite: String? = nil) throws -> SecureStream {
+        let stream = try attach(as: other, suite: suite)
         try #require(stream.nextFrame() == .status([]))
         return stream
     }

@@ -39,6 +39,18 @@ import TransportSecurity
         }
     }
 
+    @Test(arguments: ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"])
+    func everyCipherSuiteAgreesWithOpenSSL(_ suite: String) throws {
+        let client = try ManualClient()
+        defer { withExtendedLifetime(client) {} }
+        let channel = try client.channel(suite: suite)
+        // More than 256 records, so that the sequence number carries into its second byte.
+        for size in stride(from: 1, through: 70_000, by: 661) {
+            let request = (0..<size).map { $0 < 32 ? Order.echo : UInt8($0 % 251) }
+            try #require(try channel.call(request) == .reply(number: 1, reply: request), "\(size)")
+        }
+    }
+
     @Test func threadsGetTheirOwnRepliesFromSeveralChannels() throws {
         let stage = try GatewayStage()
         let links = try stage.links()

@@ -29,6 +29,7 @@ extension Library {
             return try advanceStream(&operation, by: step, &state, session)
         }
         let before = operation.kept
+        second.stepSize.largestPiece = operation.stepSize.largestPiece
         func run(_ one: inout ActiveOperation, avoiding other: ActiveOperation) -> Refusal? {
             one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
             do throws(Refusal) {
@@ -112,6 +113,7 @@ extension Library {
         if let kept {
             var third = ActiveOperation(function: first.function, key: first.key, mechanism: first.mechanism)
             (third.kept, third.role, third.isOptional) = (kept, .repetition, true)
+            third.stepSize = first.stepSize
             third.avoidedHSMs = steps.map { $0.hsm }
             if (try? advanceStream(&third, by: step, &state, session)) != nil, let last = third.lastStep {
                 steps.append(last)
@@ -130,6 +132,7 @@ extension ActiveOperation {
     /// Goes on with the other operation's stream, and leaves its own to the other.
     fileprivate mutating func exchangeStream(with other: inout ActiveOperation) {
         swap(&stream, &other.stream)
+        swap(&stepSize, &other.stepSize)
         (kept, lastStep, unreleased) = (other.kept, other.lastStep, other.unreleased)
     }
 }

@@ -8,7 +8,7 @@ internal import Synchronization
 // with the data. Pieces of a signature or a digest are kept and sent as one operation, up to
 // `ProviderLimits.pieceBytes`. Beyond that, the provider hashes them if it can (Prehashing.swift). Otherwise, and for
 // encryption in pieces, the operation runs as a stream on one endpoint (Streams.swift). Pieces that give no output
-// are still sent in batches.
+// are still sent in batches (StepSize.swift).
 
 extension DataFunction {
     /// The flag that a key needs.
@@ -177,6 +177,7 @@ extension Library {
             var piece = Array(rest.prefix(ProviderLimits.pieceBytes))
             defer { piece.wipe() }
             rest = rest.dropFirst(piece.count)
+            operation.stepSize.largestPiece = max(operation.stepSize.largestPiece, piece.count)
             if operation.function.givesOutputOnTheWay {
                 output += try advance(&operation, by: .update(piece), &state, session)
             } else {
@@ -272,7 +273,7 @@ extension Library {
             }
             try beginPrehash(&operation, &state, session)
         }
-        // Pieces are not split, because some tokens accept only whole blocks.
+        // A batch ends where a piece does, because some tokens accept only whole blocks.
         if operation.stream == nil || operation.batch.count + piece.count > ProviderLimits.pieceBytes {
             try sendBatch(of: &operation, &state, session)
         }
@@ -344,7 +345,15 @@ extension Library {
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
         if let input = operation.bufferedInput {
-            return try oneMessage(operation, input, signature: signature, &state, session)
+            let (start, deadline) = (network.now(), try view(&state).router.settings.deadline)
+            do throws(Refusal) {
+                return try oneMessage(operation, input, signature: signature, &state, session)
+            } catch {
+                // Other device errors include disputed results, which a second attempt must not hide.
+                let wasSlow = input.count > StepSize.initialBytes && (network.now() - start) * 2 >= deadline
+                if error != .device || wasSlow { operation.stepSize.noteFailure(of: input.count) }
+                guard operation.stepSize.reduce(after: error) else { throw error }
+            }
         }
         try sendBatch(of: &operation, &state, session)
         return try advanceHashing(&operation, by: .end(signature: signature), &state, session)

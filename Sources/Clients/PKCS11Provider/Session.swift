@@ -70,6 +70,7 @@ struct ActiveOperation {
     /// Input of a signature or digest that goes into its stream's next step, and when that step is due at the latest.
     var batch = InputBuffer()
     var batchDueAt: Int64 = 0
+    var stepSize = StepSize()
     var pending: PendingOutput?
     /// How much of a cipher's input the HSM has taken without returning output for it.
     var heldBackBytes = 0

@@ -27,7 +27,14 @@ extension Library {
         _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        let output = try step(&operation, by: next, &state, session)
+        let previous = operation.stream
+        var output: [UInt8]
+        do throws(Refusal) { output = try step(&operation, by: next, after: previous, &state, session) } catch
+        {
+            guard operation.kept != nil, operation.stepSize.reduce(after: error) else { throw error }
+            output = try step(&operation, by: next, after: previous, &state, session)
+        }
+        operation.stepSize.noteRecovery()
         switch next {
         case .update(let piece):
             if operation.kept?.append(piece, within: replayBudget) != true { operation.kept = nil }
@@ -59,14 +66,13 @@ extension Library {
     }
 
     /// One step of a stream, which begins again elsewhere if its endpoint is lost.
+    /// - Parameter previous: The stream that has given the application its output so far.
     private func step(
-        _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
-        _ session: Session
+        _ operation: inout ActiveOperation, by next: StreamStep, after previous: Stream?,
+        _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
         var mayReconnect = true
-        // The stream that has given the application its output so far, once that is lost.
-        var previous: Stream?
         // The rejection of the step by an HSM, while another is tried.
         var rejection: Refusal?
         while true {
@@ -92,12 +98,11 @@ extension Library {
                 var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
                 defer { operation.lastStep = record }
                 timesOutAt = stream.deadline(from: network.now())
-                return try send(next, stream, session, &record.receipt)
+                return try send(next, &operation.stepSize, stream, session, &record.receipt)
             } catch { refusal = error }
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
             operation.wasRestarted = true
-            if !isNew { previous = stream }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
                 Notice.crashedHosts()
@@ -144,12 +149,30 @@ extension Library {
         operation.stream = nil
     }
 
-    private func send(_ step: StreamStep, _ stream: Stream, _ session: Session, _ receipt: inout [UInt8])
-        throws(Refusal) -> [UInt8]
-    {
+    private func send(
+        _ step: StreamStep, _ size: inout StepSize, _ stream: Stream, _ session: Session,
+        _ receipt: inout [UInt8]
+    ) throws(Refusal) -> [UInt8] {
         switch step {
-        case .update(let piece):
-            return try send(.streamUpdate(stream.number, piece), stream, session, &receipt)
+        case .update(let input):
+            var (rest, output): (ArraySlice<UInt8>, [UInt8]) = (input[...], [])
+            while !rest.isEmpty {
+                var piece = Array(rest.prefix(size.next(of: rest.count)))
+                defer { if piece.count < input.count { piece.wipe() } }
+                let start = network.now()
+                do throws(Refusal) {
+                    let part = try send(.streamUpdate(stream.number, piece), stream, session, &receipt)
+                    if output.isEmpty { output = part } else { output += part }
+                } catch {
+                    size.noteFailure(of: piece.count)
+                    throw error
+                }
+                size.noteSuccess(
+                    of: piece.count, elapsed: network.now().nanoseconds - start.nanoseconds,
+                    deadline: stream.deadline(from: start).nanoseconds - start.nanoseconds)
+                rest = rest.dropFirst(piece.count)
+            }
+            return output
         case .end(let signature):
             return try send(.streamEnd(stream.number, signature: signature), stream, session, &receipt)
         case .key(let key):
@@ -244,6 +267,7 @@ extension Library {
                 number, function, key: hasKey ? references[0] : nil,
                 mechanism.wire(references[..<own.count].dropFirst(hasKey ? 1 : 0)))
         }
+        operation.stepSize.restart()
         operation.stream = Stream(
             number: number, endpoint: done.endpoint, view: view,
             fallbacks: extra.reduce(able) { $0.intersection(view.able($1)) }.subtracting(
@@ -255,7 +279,7 @@ extension Library {
         guard let stream = operation.stream, let kept = operation.kept else { return }
         var receipt: [UInt8] = []
         for step in kept.steps {
-            let output = try send(step, stream, session, &receipt)
+            let output = try send(step, &operation.stepSize, stream, session, &receipt)
             operation.stream?.gaveOut(output)
         }
     }

@@ -34,6 +34,8 @@ package final class DirectChannel: HostChannel {
     private static let queuedBytes = 5 << 20
     /// How long a reply waits for others to share its write.
     private static let batchNanoseconds: Int64 = 500_000
+    /// Early, because `maintain` is called only every 20 ms while requests are slow.
+    private static let heartbeatNanoseconds = ApplicationLinkLimits.heartbeatNanoseconds * 4 / 5
 
     private let socket: ChannelSocket
     private let frameNanoseconds: Int64
@@ -118,6 +120,12 @@ package final class DirectChannel: HostChannel {
         if input.parser.bufferedBytes == 0 { input.parser.wipe() }
         let isPartial = input.parser.bufferedBytes + input.reader.bufferedBytes > 0
         input.partialSince = isPartial ? input.partialSince ?? now : nil
+        // On a slow network, the client must not take the upload of a long request for silence.
+        guard let since = input.partialSince else { return }
+        output.withLock { output in
+            queueHeartbeat(&output, awaitedSince: since, at: now)
+            flush(&output, at: now)
+        }
     }
 
     private func admit(_ request: ChannelRequest, at now: Int64) -> ApplicationCallFailure? {
@@ -185,18 +193,19 @@ package final class DirectChannel: HostChannel {
 
     // MARK: - Timers
 
+    private func queueHeartbeat(_ output: inout Output, awaitedSince since: Int64, at now: Int64) {
+        guard now - max(since, output.stream.flushedAt) >= Self.heartbeatNanoseconds,
+            socket.lease(at: now) == .valid
+        else { return }
+        output.stream.queue(.heartbeat, at: now)
+    }
+
     package func maintain() -> Bool {
         let now = RingClock.now()
-        // Early, because this is called only every 20 ms while requests are slow.
-        let heartbeat = ApplicationLinkLimits.heartbeatNanoseconds * 4 / 5
         let (open, busySince, lastDeadline) = requests.withLock { ($0.open, $0.busySince, $0.lastDeadline) }
-        let isAwaited = open > 0 && now < lastDeadline + heartbeat
+        let isAwaited = open > 0 && now < lastDeadline + Self.heartbeatNanoseconds
         let fullSince: Int64? = output.withLock { output in
-            if isAwaited, now - max(busySince, output.stream.flushedAt) >= heartbeat,
-                socket.lease(at: now) == .valid
-            {
-                output.stream.queue(.heartbeat, at: now)
-            }
+            if isAwaited { queueHeartbeat(&output, awaitedSince: busySince, at: now) }
             flush(&output, at: now)
             return output.fullSince
         }

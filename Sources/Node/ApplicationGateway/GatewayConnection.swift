@@ -93,7 +93,8 @@ final class GatewayConnection {
     /// - Throws: Why the connection has to end.
     func serve(isReadable: Bool, at now: Int64) throws(LinkFailure) {
         defer { calls.submit() }
-        if pendingCount == 0 { busySince = now }
+        // A request that is still arriving gets heartbeats too, because a slow network is not a silent one.
+        if pendingCount == 0, partialSince == nil || !isReadable { busySince = now }
         if isFull { try stream.flush() }
         do throws(LinkFailure) {
             if isReadable, !isFull, try stream.receive() { heardAt = now }

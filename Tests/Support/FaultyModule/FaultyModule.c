@@ -69,6 +69,7 @@ static pthread_mutex_t listing = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 #include "Corruption.h"
 #include "VendorMechanisms.h"
 #include "GeneratedIV.h"
+#include "InputLimits.h"
 #include "InstantSignatures.h"
 
 enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCRATCH_BYTES = 65536, WATCH_NANOSECONDS = 5000000 };
@@ -93,6 +94,8 @@ typedef struct {
     order_t orders[ORDERS];
     int count;
     unsigned rules;        // see VendorRules.h
+    unsigned long input_limit;  // see InputLimits.h
+    long nanoseconds_per_byte;
     long distance;         // nanoseconds that every call takes
     long latency;          // nanoseconds that every operation takes besides
     long service;          // nanoseconds that a unit of the modelled HSM is taken by one operation; 0 for no model
@@ -134,6 +137,15 @@ static int understand(const char *line, plan_t *plan) {
     }
     if (strcmp(name, "distance") == 0) {
         plan->distance = (long)(strtod(action, NULL) * 1e6);
+        return 1;
+    }
+    if (strcmp(name, "input-limit") == 0) {
+        plan->input_limit = strtoul(action, NULL, 10);
+        return 1;
+    }
+    if (strcmp(name, "input-rate") == 0) {
+        double rate = strtod(action, NULL);
+        plan->nanoseconds_per_byte = rate >= 1 ? (long)(1e9 / rate) : 0;
         return 1;
     }
     if (strcmp(name, "latency") == 0) {
@@ -204,6 +216,8 @@ static void look(void) {
     memcpy(&plan, &next, sizeof plan);
     known = present;
     atomic_store(&active_rules, plan.rules);
+    atomic_store(&input_limit, plan.input_limit);
+    atomic_store(&nanoseconds_per_byte, plan.nanoseconds_per_byte);
     atomic_fetch_add(&generation, 1);
     pthread_rwlock_unlock(&lock);
 }
@@ -588,6 +602,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     const char *reuse = getenv("FAULTY_MODULE_REUSES_HANDLES");
     if (reuse != NULL) reuse_handles(&real, strcmp(reuse, "shared") == 0);
     if (ml_dsa != NULL) lock_while_wrapping(&real);
+    limit_input(&real);
     add_corruption(&real);
     faulty = real;
     faulty.C_GetFunctionList = C_GetFunctionList;

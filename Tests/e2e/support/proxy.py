@@ -4,6 +4,7 @@ import re
 import socket
 import subprocess
 import threading
+import time
 from contextlib import contextmanager, suppress
 
 HOST = "127.0.0.1"
@@ -31,6 +32,8 @@ class Proxy:
         self.fault = None
         # While this is a queue, responses are put there as (socket, data) instead of being sent.
         self.withheld = None
+        # Bytes per second from each client; None for no limit.
+        self.upload_rate = None
         background(self.accept)
 
     def close(self):
@@ -94,8 +97,10 @@ class Proxy:
     def pump(self, source, sink, passing, is_response=False):
         with suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(65536):
+            while data := source.recv(4096 if self.upload_rate else 65536):
                 passing.wait()
+                if not is_response and (rate := self.upload_rate):
+                    time.sleep(len(data) / rate)
                 if is_response and (withheld := self.withheld) is not None:
                     withheld.put((sink, data))
                 else:

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from e2e.support.cluster import MODULES, NSS_VARIABLES, STACKS
 from e2e.support.commands import PATIENCE_SECONDS
 from e2e.support.cryptoki import SOFTHSM
 from e2e.support.session import PASSWORD
@@ -50,9 +51,9 @@ def test_compare_finds_the_partition_and_charts_both_sides(cluster):
     assert [row["threads"] for row in result["rows"]] == [1, 2, 1, 2]
     assert [entry["operation"] for entry in result["saturation"]] == ["derive", "ecdsa-p256"]
     for side in ("direct", "cluster"):
-        assert any(row[side][0]["operations"] for row in result["rows"])
+        assert all(row[side][0]["operations"] for row in result["rows"])
         one, two = (row[side][0]["perSecond"] for row in result["rows"][:2])
-        assert result["saturation"][0][side]["reached"] == (one > 0 and one >= 0.9 * two)
+        assert result["saturation"][0][side]["reached"] == (one >= 0.9 * two)
     assert "[4/4]" in done.stderr
     page = cluster.read("hsmcluster-benchmark.html")
     assert [page.count(f"<title>{title}<") for title in ("Throughput", "p50 latency", "p99 latency")] == [2, 2, 2]
@@ -67,6 +68,14 @@ def test_compare_names_the_transport_that_was_used(cluster):
     assert "| transport | shared memory |" in text
     assert "not reached with 1 thread" in text
     assert r"\<b\>a\|\*b\*" in text
+
+
+def test_compare_passes_an_initialization_string_only_to_the_hsm(cluster):
+    variable, _, value = cluster.run(STACKS / "nss", "nss", "nss", **NSS_VARIABLES).stdout.partition("=")
+    command = compare(cluster, "--module", MODULES["nss"], "--threads", 1, "--output", "json", token="pkcs11:token=nss")
+    command = [word if word != "derive" else "aes-cmac" for word in command]
+    result = json.loads(cluster.run(*command, **NSS_VARIABLES, **{variable: value.strip()}).stdout)
+    assert (result["hsm"]["label"], len(result["rows"]), result["problems"]) == ("nss", 1, [])
 
 
 def test_errors_name_the_remedy(cluster):

@@ -3,6 +3,7 @@ import ClusterModel
 import Foundation
 import Glibc
 import ManagementModel
+import PKCS11
 
 // The benchmark for an existing installation. It needs nothing but the two PKCS#11 modules, and uses only keys that it
 // has generated itself.
@@ -53,9 +54,12 @@ struct CompareCommand: AsyncParsableCommand {
 
     func run() async throws {
         let prefix = String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)
+        // The provider rejects the initialization string of the HSM's module.
+        let parameters = ProcessInfo.processInfo.environment.filter { $0.key == Module.parametersVariable }
+        unsetenv(Module.parametersVariable)
         let direct = try ComparedToken(
             DrivenModule(
-                name: "HSM", module: module, environment: [:], pinFile: pinFile, token: token,
+                name: "HSM", module: module, environment: parameters, pinFile: pinFile, token: token,
                 labelPrefix: prefix + "-direct-"), isCluster: false)
         let cluster = try ComparedToken(
             DrivenModule(

@@ -33,7 +33,18 @@ final class ComparedToken {
         printProgress(output)
     }
 
+    /// Measures for longer if the calls are so slow that none was counted.
     func measure(_ operation: KeyOperation, threads: Int, seconds: Double) async throws -> LatencyRecord {
+        for factor: Double in [1, 4, 16] {
+            let record = try await drive(operation, threads: threads, seconds: factor * seconds)
+            if record.count > 0 { return record }
+        }
+        throw BenchError(
+            description: "\(module.name): no call completed during the measurement; raise --seconds")
+    }
+
+    private func drive(_ operation: KeyOperation, threads: Int, seconds: Double) async throws -> LatencyRecord
+    {
         do {
             return try await module.drive(operation.rawValue, seconds: seconds, ["--threads", "\(threads)"]) {
                 process in

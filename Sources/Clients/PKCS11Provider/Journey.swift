@@ -32,10 +32,12 @@ struct Journey {
     let view: DirectoryView
     let sources: [KeySource]
     private let hedge: Int64
-    private let hasChoice: Bool
+    private let routeCount: Int
     private var way: RoutedOperation<Flight>
     /// Endpoints that do not know the application's login.
     private var strangers = EndpointSet()
+    /// Endpoints that have rejected its password.
+    private var rejecting = EndpointSet()
     private var reopenedWithoutLogin = EndpointSet()
     private var tried = EndpointSet()
     /// What an endpoint said that is well, and could not do it.
@@ -59,7 +61,7 @@ struct Journey {
         self.view = view
         self.sources = sources
         hedge = Int64(view.directory.hedgeMilliseconds) * 1_000_000
-        hasChoice = eligible.count > 1
+        routeCount = eligible.count
         let now = library.network.now()
         reviewAt = now + ProviderLimits.lateAfter
         var call = view.router.begin(
@@ -103,6 +105,11 @@ struct Journey {
             case .accept(let position): return try accept(position)
             case .fail(let failure):
                 discardObjects()
+                // Unreachable routes must not hide a withdrawn login. A minority may merely not know the user yet.
+                if 2 * rejecting.count > routeCount {
+                    library.login.isRejected.store(true, ordering: .relaxed)
+                    throw .notLoggedIn
+                }
                 if case .deadlineExceeded = failure, !check.isOptional {
                     Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
                 }
@@ -228,7 +235,7 @@ struct Journey {
     /// How long connecting may take on one endpoint, so that others get their turn.
     private func share() -> Int64 {
         let end = way.deadline.nanoseconds
-        return hasChoice ? min(end, library.network.now().nanoseconds + hedge) : end
+        return routeCount > 1 ? min(end, library.network.now().nanoseconds + hedge) : end
     }
 
     private mutating func ended(_ endpoint: Int, _ outcome: AttemptOutcome) {
@@ -360,6 +367,7 @@ struct Journey {
         case .login where isWrongPassword, .authentication where isWrongPassword:
             // A password that this token host has rejected is not sent to it again in this call.
             unsuitable = .notLoggedIn
+            rejecting.insert(endpoint)
             ended(endpoint, .unsuitable)
         case .placement where CK_RV(clamping: reply.returnValue) == CKR_FUNCTION_NOT_SUPPORTED:
             // This HSM cannot restore the key, for example because it was added later. The others still can.

@@ -65,9 +65,9 @@ def open_channels(cluster, session, key):
     return hosts_with_channels(cluster)
 
 
-def log_in(cluster, module):
+def log_in(cluster, module, user=PARTITION):
     cluster.settle()
-    session = Session(module, cluster.prepared, PARTITION)
+    session = Session(module, cluster.prepared, user)
     found = session.find("key")
     key = found[0] if found else session.create("key", **AES, ENCRYPT=True, SIGN=True, VALUE=VALUE)
     open_channels(cluster, session, key)
@@ -190,6 +190,20 @@ def test_revoking_a_certificate_closes_its_channels(cluster):
         # The application does nothing meanwhile, so this is the token hosts' doing.
         eventually(lambda: hosts_with_channels(cluster), set())
         assert outcome(session.encrypt, key) == "DEVICE_ERROR"
+
+
+def test_a_silent_route_does_not_hide_a_changed_password(cluster):
+    environment = cluster.client("impatient")
+    with Path(environment["HSMCLUSTER_PROVIDER_CONF"]).open("a") as file:
+        file.write("deadline-milliseconds = 6000\n")
+    cluster.add_user("rotated", "--partition", PARTITION)
+    with cluster.module(environment) as module:
+        session, key = log_in(cluster, module, "rotated")
+        cluster.json("users", "passwd", "rotated", stdin="another password\n")
+        with paused(cluster, 1, f"endpoints/{cluster.endpoints[0]}/"):
+            eventually(lambda: outcome(session.encrypt, key), "USER_NOT_LOGGED_IN")
+        assert session.login("rotated", "another password") == "CKR_OK"
+        encrypt(session, session.key("key"), 1)
 
 
 def test_calls_continue_when_a_token_host_stops(cluster, client):

@@ -157,7 +157,12 @@ let package = Package(
             name: "TransportSecurity", dependencies: ["ClusterModel", "COpenSSL"],
             path: "Sources/Links/TransportSecurity"),
         .target(
-            name: "HTTPSSecurity", dependencies: ["TransportSecurity", nioSSL],
+            name: "HTTPSSecurity",
+            dependencies: [
+                "TransportSecurity", nioCore, nioPosix, nioSSL,
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOTLS", package: "swift-nio"),
+            ],
             path: "Sources/Links/HTTPSSecurity"),
         .target(
             name: "ClusterTransport", dependencies: ["ClusterModel", "TransportSecurity"],
@@ -255,7 +260,8 @@ let package = Package(
         .executableTarget(
             name: "hsmclusterd",
             dependencies: [
-                "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "ManagementAPI",
+                "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "HTTPSSecurity",
+                "ManagementAPI",
                 "ManagementModel", "SystemdNotify", "TransportSecurity", "CProcess",
                 arguments, logging, lifecycle, nioCore,
             ], path: "Sources/Programs/hsmclusterd"),
@@ -379,8 +385,6 @@ let package = Package(
             name: "HTTPSSecurityTests",
             dependencies: [
                 "CertificateFixture", "HTTPSSecurity", "TransportSecurity", nioCore, nioSSL,
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOTLS", package: "swift-nio"),
             ], path: "Tests/Unit/Links/HTTPSSecurityTests"),
         .testTarget(
             name: "CertificateAuthorityTests",
@@ -517,18 +521,6 @@ for target in package.targets where [.regular, .executable, .test].contains(targ
     ]
     if builtForWindows.contains(target.name) {
         target.swiftSettings?.append(.enableUpcomingFeature("MemberImportVisibility"))
-    }
-}
-
-// cluster/package sets this variable to link the Swift runtime into the programs. --static-swift-stdlib would compile
-// everything again, and tests cannot be built with it.
-if Context.environment["HSMCLUSTER_STATIC_RUNTIME"] != nil {
-    let indirect = [
-        "CoreFoundation", "_FoundationCShims", "_FoundationCollections", "_FoundationICU",
-        "swiftSynchronization",
-    ]
-    for target in package.targets where target.type == .executable {
-        target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] + indirect.map { .linkedLibrary($0) }
     }
 }
 

@@ -27,18 +27,24 @@ readonly PACKAGE_PACKAGES='
 debhelper|=|builds Debian packages
 dpkg-dev|dpkg-buildpackage|computes shared library dependencies
 chrpath|chrpath|removes build paths (RPATH) from programs
+gcc|cc|compiles the connection test of the provider
+libp11-kit-dev|=|the PKCS#11 header
+python3|/usr/bin/python3|removes unused locale data from the programs
 jq|jq|generates the manual pages'
+readonly RPM_PACKAGES='
+rpm|rpmbuild|builds RPM packages'
 readonly MACHINE_PACKAGES='
 debootstrap|debootstrap|installs a minimal Debian system for the test machines
 systemd-container|systemd-nspawn|boots the test machines
 iproute2|ip|configures the network of the test machines
 lintian|lintian|checks Debian packages
 jq|jq|parses JSON responses'
-readonly WINDOWS_PACKAGES='
+readonly WINDOWS_BUILD_PACKAGES='
 gcc-mingw-w64-x86-64|x86_64-w64-mingw32-gcc|compiles for Windows
 dpkg-dev|dpkg-source|unpacks the source of OpenSSL
 make|make|builds OpenSSL
-zip|zip|packs the library with its installer
+zip|zip|packs the library with its installer'
+readonly WINDOWS_PACKAGES=$WINDOWS_BUILD_PACKAGES'
 wine|wine|runs Windows programs
 wine64|=|runs 64-bit Windows programs'
 readonly TEST_PACKAGES='

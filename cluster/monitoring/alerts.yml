@@ -99,6 +99,21 @@ groups:
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Nodes and clients cannot connect after it expires. Renewed files are reloaded without a restart: docs/operate/certificates.md."
+      - alert: HSMClusterCredentialExpires
+        expr: |
+          min by (kind, name) (hsmcluster_credential_expiry_timestamp_seconds{kind!~"node|authority"}) - time()
+            < 30 * 86400
+        labels: { severity: ticket }
+        annotations:
+          summary: "The {{ $labels.kind }} credential of {{ $labels.name }} is due for renewal"
+          description: "It expires within 30 days or has expired. 'hsmcluster doctor' gives the date and the remedy."
+      - alert: HSMClusterBackupOverdue
+        expr: min(hsmcluster_backup_age_seconds) > 2 * 86400
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "No backup has been completed for two days"
+          description: "The backup or its off-site copy fails. See 'journalctl --unit hsmcluster-backup' on the nodes."
       - alert: HSMClusterDiskFillsUp
         expr: hsmcluster_state_free_bytes < 1073741824
         for: 5m

@@ -1,6 +1,7 @@
 // Loads the client's certificate files before anything is sent, so that a missing or wrong file is named instead of
 // surfacing as a failed handshake.
 
+import Glibc
 import HTTPSSecurity
 import NIOSSL
 import TransportSecurity
@@ -15,6 +16,11 @@ enum ClientCertificates {
             // A client with a token needs no certificate.
             let identity =
                 configuration.certificateFile.isEmpty ? nil : try ExportedIdentity(configuration.identity)
+            // The node's alert about an expired certificate can be lost when it closes the connection.
+            let path = configuration.certificateFile
+            if let identity, try CertificateChain(der: identity.chain, from: path).expiresAt < time(nil) {
+                throw TransportSetupError.certificateExpired(path: path)
+            }
             var tls = try TLSConfiguration.client(
                 identity, trusting: anchors, minimumVersion: TLSPolicy.version)
             // A node that hangs does not say goodbye; nobody should wait for that.

@@ -4,9 +4,11 @@
 
 import AsyncHTTPClient
 import Glibc
+import HTTPSSecurity
 import NIOCore
 import NIOPosix
 import NIOSSL
+import TransportSecurity
 
 enum ConnectionFailure {
     static func classify(_ error: any Error, node: String) -> NodeFailure {
@@ -53,8 +55,12 @@ enum ConnectionFailure {
     }
 
     private static func tls(_ text: String, node: String) -> NodeFailure {
+        if text.contains("CERTIFICATE_EXPIRED") {
+            return NodeFailure(
+                node: node, kind: .clientCertificate, reason: "the client certificate or its CA has expired")
+        }
         let alerts = [
-            "CERTIFICATE_REQUIRED", "BAD_CERTIFICATE", "ALERT_UNKNOWN_CA", "CERTIFICATE_EXPIRED",
+            "CERTIFICATE_REQUIRED", "BAD_CERTIFICATE", "ALERT_UNKNOWN_CA",
             "CERTIFICATE_UNKNOWN", "UNSUPPORTED_CERTIFICATE", "ACCESS_DENIED", "DECRYPT_ERROR",
             "CERTIFICATE_REVOKED",
         ]
@@ -80,6 +86,27 @@ enum ConnectionFailure {
         case ETIMEDOUT: "timed out"
         case EPIPE: "closed"
         default: "error \(number)"
+        }
+    }
+}
+
+extension NodeFailure {
+    /// BoringSSL reports every rejected server certificate alike, so this reads the certificate and checks its dates.
+    mutating func diagnose(_ authorityFile: String, _ anchors: TrustAnchors, on loop: any EventLoop) async {
+        guard
+            let context = try? NIOSSLContext(
+                configuration: .client(trusting: anchors, minimumVersion: TLSPolicy.version)),
+            let der = try? await ServerCertificates.fetch(from: node, context: context, on: loop).get()
+        else { return }
+        do throws(TransportSetupError) {
+            try CertificateChain(der: der, from: "its certificate").verify(
+                by: CertificateChain(path: authorityFile))
+        } catch {
+            switch error {
+            case .certificateExpired, .issuerExpired: (kind, reason) = (.expired, "\(error)")
+            case .certificateNotYetValid: (kind, reason) = (.notYetValid, "\(error)")
+            default: break
+            }
         }
     }
 }

@@ -154,9 +154,11 @@ package struct ManagementClient: Sendable {
     }
 
     /// The catalog of the first node that answers, as a file to keep. Needs no quorum.
+    /// Call `API.completeBackup` when it has been stored.
     package func backup() async throws(ManagementClientError) -> Backup {
         let call = Call(
-            method: .GET, path: API.getBackup.info.path, answerBytes: Self.backupBytes)
+            method: .GET, path: API.getBackup.parameters.write(true).target(API.getBackup.info.path),
+            answerBytes: Self.backupBytes)
         let answer = try await self.answer(to: call)
         guard let index = answer.headers.first(name: StaleHeader.asOf).flatMap({ UInt64($0) }) else {
             throw unreadable(call.path, nil)
@@ -216,6 +218,10 @@ package struct ManagementClient: Sendable {
             }
             let isElecting = failures.contains { $0.problem?.code == .noLeader }
             guard isElecting, ContinuousClock.now + Self.electionPause < electionEnd, !Task.isCancelled else {
+                for index in failures.indices where failures[index].kind == .authority && .now < end {
+                    await failures[index].diagnose(
+                        configuration.authorityFile, anchors, on: http.eventLoopGroup.any())
+                }
                 throw ManagementClientError.summary(
                     of: failures, isOutOfTime: ContinuousClock.now >= end, requestID: call.requestID)
             }

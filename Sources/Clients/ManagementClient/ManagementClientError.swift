@@ -62,7 +62,8 @@ extension ManagementClientError: CustomStringConvertible {
 struct NodeFailure: Error, Hashable, Sendable {
     enum Kind: Int, Hashable, Sendable, Comparable {
         // In the order in which they are worth telling when nodes fail in different ways.
-        case refused, nameUnknown, silent, broken, foreign, hostName, authority, clientCertificate, problem
+        case refused, nameUnknown, silent, broken, foreign, hostName, authority, notYetValid, expired
+        case clientCertificate, problem
 
         static func < (left: Kind, right: Kind) -> Bool { left.rawValue < right.rawValue }
     }
@@ -102,10 +103,16 @@ extension ManagementClientError {
             return make(
                 .certificate, "The cluster does not accept this client's certificate",
                 "Use an unexpired certificate issued by the cluster's CA.")
+        case .expired:
+            return make(
+                .certificate, "The node's certificate or its CA has expired", "See 'hsmcluster renew --help'."
+            )
+        case .notYetValid:
+            return make(.certificate, "The node's certificate is not valid yet", "Check the clocks.")
         case .authority:
             return make(
                 .certificate, "The node's certificate was not issued by the configured CA",
-                "Check that 'authority' (--ca) is this cluster's CA and that no certificate has expired.")
+                "Check that 'authority' (--ca) is this cluster's CA.")
         case .hostName:
             return make(
                 .certificate, "The node's certificate is for another address",

@@ -8,6 +8,8 @@ package protocol EtcdExecutor: Sendable {
     var target: String { get }
     /// The endpoints that failed the last `checkEndpoints`.
     var unreachableEndpoints: [String] { get }
+    /// When the certificates in use expire, in seconds since 1970, by member URL or setting.
+    var certificateEnds: [String: Int64] { get }
 
     /// Does not block. `completion` runs on another thread.
     func execute(_ request: EtcdCall.Request, _ completion: @escaping Completion)

@@ -114,7 +114,8 @@ package protocol LocalNode: Sendable {
     func knownCampaigns() async -> [CampaignInfo]
 
     /// Its catalog as a file. Throws `not-ready` before it has a catalog.
-    func backup() async throws(ManagementError) -> Backup
+    /// A provisional backup counts as complete only after `API.completeBackup`.
+    func backup(isProvisional: Bool) async throws(ManagementError) -> Backup
 }
 
 /// What the server needs to authenticate and audit requests.
@@ -124,7 +125,9 @@ package protocol AccessControl: Sendable {
     func rights(of proof: CallerProof) async throws(ManagementError) -> CallerRights?
 
     /// Throws `unauthorized` if the certificate is revoked or its account is suspended. Needs no quorum.
-    func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError)
+    /// `isNew` is true for the first request of a connection.
+    func admit(_ certificate: CertificateID, expiresAt: Int64, from host: String, isNew: Bool)
+        async throws(ManagementError)
 
     /// Replaces the token with this hash, which expires at once. Throws `unauthorized` if there is none.
     func renewToken(hash: [UInt8], _ request: IssueToken, requestID: RequestID) async throws(ManagementError)

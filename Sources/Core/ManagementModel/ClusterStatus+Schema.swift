@@ -6,6 +6,7 @@ extension ClusterStatus: DocumentedType {
         .member("quorum", "Whether the node sees a quorum."),
         .member("leader", "The leader, or null if there is none.", .nullable, .required),
         .member("publicDataObjects", "The first 100 data objects that can be read without login."),
+        .member("expiries", "The first 100 credentials that expire within 30 days or have just expired."),
         .member("orphans", "The number of orphaned objects on endpoints.", .minimum(0)),
         .member("warnings", "Warnings for operators."),
         .member("ageMilliseconds", "Time since the last contact with a leader that had a quorum."),
@@ -24,7 +25,7 @@ extension MachineStatus: DocumentedType {
         "The status of a node's machine.",
         .member("clockMilliseconds", "Its clock, in milliseconds since 1970."),
         .member("freeBytes", "Free space on the file system of the state directory."),
-        .member("backupAt", "The time of the node's last backup, in seconds since 1970."),
+        .member("backupAt", "The time of the node's last complete backup, in seconds since 1970."),
     ]
 }
 

@@ -47,6 +47,8 @@ package struct ClusterStatus: Hashable, Sendable {
     package var recovery: RecoverySummary?
     /// The first data objects that can be read without login; nil when there are none.
     package var publicDataObjects: [PublicDataObject]?
+    /// The credentials that are due for renewal; nil from an older node.
+    package var expiries: [CredentialExpiry]?
 
     package init(
         cluster: String, node: NodeID, quorum: Bool, leader: NodeID?, term: Term, commitIndex: LogIndex,
@@ -77,7 +79,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus: Codable {
     private enum Keys: String, CodingKey {
         case cluster, node, quorum, leader, term, commitIndex, appliedIndex, version, nodes, endpoints
-        case controlPlane, recovery
+        case controlPlane, recovery, expiries
         case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine, sites, publicDataObjects
     }
 
@@ -102,6 +104,7 @@ extension ClusterStatus: Codable {
         machine = try members.decodeIfPresent(MachineStatus.self, forKey: .machine)
         controlPlane = try members.decodeIfPresent(ControlPlaneStatus.self, forKey: .controlPlane)
         recovery = try members.decodeIfPresent(RecoverySummary.self, forKey: .recovery)
+        expiries = try members.decodeIfPresent([CredentialExpiry].self, forKey: .expiries)
         sites = try members.decodeIfPresent([SiteStatus].self, forKey: .sites)
         publicDataObjects = try members.decodeIfPresent([PublicDataObject].self, forKey: .publicDataObjects)
     }
@@ -127,6 +130,7 @@ extension ClusterStatus: Codable {
         try members.encodeIfPresent(machine, forKey: .machine)
         try members.encodeIfPresent(controlPlane, forKey: .controlPlane)
         try members.encodeIfPresent(recovery, forKey: .recovery)
+        try members.encodeIfPresent(expiries, forKey: .expiries)
         try members.encodeIfPresent(sites, forKey: .sites)
         try members.encodeIfPresent(publicDataObjects, forKey: .publicDataObjects)
     }
@@ -153,7 +157,7 @@ package struct MachineStatus: Hashable, Sendable, Codable {
     package var clockMilliseconds: UInt64
     /// What is free on the disk of its state directory.
     package var freeBytes: UInt64?
-    /// When it last gave a backup, in seconds since 1970.
+    /// When it last recorded a complete backup, in seconds since 1970.
     package var backupAt: Int64?
 
     package init(clockMilliseconds: UInt64, freeBytes: UInt64?, backupAt: Int64?) {

@@ -100,16 +100,20 @@ package struct NodeMeasures: Hashable, Sendable {
     package var audit: AuditMeasures
     /// When its certificate and what vouches for it end, in seconds since 1970, by `node` and `authority`.
     package var certificateEnds: [String: Int64]
+    /// The earliest first.
+    package var expiries: [CredentialExpiry]
 
     package init(
         endpoints: [EndpointMeasures] = [], elections: UInt64 = 0, leaderChanges: UInt64 = 0,
-        audit: AuditMeasures = AuditMeasures(), certificateEnds: [String: Int64] = [:]
+        audit: AuditMeasures = AuditMeasures(), certificateEnds: [String: Int64] = [:],
+        expiries: [CredentialExpiry] = []
     ) {
         self.endpoints = endpoints
         self.elections = elections
         self.leaderChanges = leaderChanges
         self.audit = audit
         self.certificateEnds = certificateEnds
+        self.expiries = expiries
     }
 }
 

@@ -11,6 +11,9 @@ extension CreatePartition: DocumentedType {
         .member("allowExport", "Keys that are created with CKA_EXTRACTABLE may be wrapped."),
         .member("singleReplica", "Keys that cannot be replicated are kept on one HSM."),
         .member("publicObjects", "Applications can read objects that are not private without a login."),
+        .member(
+            "requireLogin",
+            "Create it in a cluster without users, although all applications must then log in."),
     ]
 }
 

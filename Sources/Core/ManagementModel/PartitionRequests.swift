@@ -10,9 +10,10 @@ package struct CreatePartition: CheckedBody {
     package var allowExport: Bool?
     package var singleReplica: Bool?
     package var publicObjects: Bool?
+    package var requireLogin: Bool?
 
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case name, tokenLabel, quota, allowExport, singleReplica, publicObjects
+        case name, tokenLabel, quota, allowExport, singleReplica, publicObjects, requireLogin
     }
 
     package init(

@@ -19,6 +19,7 @@ extension AuditMark: DocumentedType {
 extension SecurityReview: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("settings", "Settings that should be equal on all nodes."),
+        .member("bootstrap", "The client names that have every role on this node without an account."),
         .member("administrators", "When each administrator's last known credential expires."),
     ]
 }

@@ -80,6 +80,7 @@ package struct SecurityReview: Hashable, Sendable, Codable {
     /// By administrator: when the last token, or certificate that this node has seen, expires (RFC 3339).
     package var administrators: [String: String] = [:]
     package var warnings: [String] = []
+    package var bootstrap: [String]?
 
     package init() {}
 }

@@ -72,6 +72,7 @@ package final class SecureStream {
 
     /// Nil on a Unix socket.
     package var peerCertificate: CertificateID? { engine?.peerCertificate }
+    package var peerExpiry: Int64? { engine?.peerExpiry }
 
     /// Says the first word, as a client.
     package func begin() throws(LinkFailure) {

@@ -56,17 +56,9 @@
 
         /// Takes any number of certificates in DER. `authorityPath` names their source in errors.
         package convenience init(der: [[UInt8]], from authorityPath: String) throws(TransportSetupError) {
-            let certificates = der.compactMap { bytes in
-                bytes.withUnsafeBufferPointer {
-                    var start = $0.baseAddress
-                    return d2i_X509(nil, &start, $0.count)
-                }
-            }
-            defer { for certificate in certificates { X509_free(certificate) } }
-            guard certificates.count == der.count else {
-                throw .notPEM(path: authorityPath, expected: "CERTIFICATE")
-            }
-            try self.init(certificates, from: authorityPath)
+            let list = try CertificateList(der: der, from: authorityPath)
+            defer { withExtendedLifetime(list) {} }
+            try self.init(list.certificates, from: authorityPath)
         }
 
         private init(_ certificates: [OpaquePointer], from authorityPath: String) throws(TransportSetupError)

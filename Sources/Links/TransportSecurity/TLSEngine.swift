@@ -183,6 +183,14 @@ package final class TLSEngine {
         return PeerCertificate.id(of: certificate)
     }
 
+    /// When the first certificate of the peer's verified chain expires, in seconds since 1970.
+    package var peerExpiry: Int64? {
+        guard let chain = SSL_get0_verified_chain(ssl) else { return nil }
+        return (0..<OPENSSL_sk_num(chain)).compactMap { index in
+            OPENSSL_sk_value(chain, index).map { CertificateValidity.end(of: OpaquePointer($0)) }
+        }.min()
+    }
+
     /// Sorts the outcome of a call that didn't succeed: waiting for bytes is no failure.
     private func judge(_ result: Int32) throws(LinkFailure) {
         switch SSL_get_error(ssl, result) {

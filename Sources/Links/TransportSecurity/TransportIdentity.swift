@@ -146,7 +146,7 @@ package final class TLSContext: @unchecked Sendable {
     }
 
     /// Whether the authorities vouch for the chain, and for how long.
-    private static func verify(
+    static func verify(
         _ chain: CertificateList, by authorities: CertificateList
     ) throws(TransportSetupError) -> CertificateValidity {
         let store = X509_STORE_new()
@@ -166,6 +166,13 @@ package final class TLSContext: @unchecked Sendable {
         }
         guard X509_verify_cert(verification) == 1 else {
             let code = X509_STORE_CTX_get_error(verification)
+            let isLeaf = X509_STORE_CTX_get_error_depth(verification) == 0
+            if code == X509_V_ERR_CERT_HAS_EXPIRED {
+                throw isLeaf ? .certificateExpired(path: chain.path) : .issuerExpired(path: chain.path)
+            }
+            if code == X509_V_ERR_CERT_NOT_YET_VALID {
+                throw .certificateNotYetValid(path: isLeaf ? chain.path : authorities.path)
+            }
             throw .notIssuedByAuthority(
                 certificatePath: chain.path, authorityPath: authorities.path,
                 reason: String(cString: X509_verify_cert_error_string(.init(code))))
@@ -189,7 +196,7 @@ package struct CertificateValidity: Hashable, Sendable {
         self.authorityEndsAt = authorityEndsAt
     }
 
-    fileprivate static func end(of certificate: OpaquePointer) -> Int64 {
+    static func end(of certificate: OpaquePointer) -> Int64 {
         let epoch = ASN1_TIME_set(nil, 0)
         defer { ASN1_TIME_free(epoch) }
         var (days, seconds): (Int32, Int32) = (0, 0)
@@ -215,6 +222,19 @@ final class CertificateList {
         }
         guard !certificates.isEmpty else {
             throw .notPEM(path: path, expected: "CERTIFICATE")
+        }
+    }
+
+    init(der: [[UInt8]], from source: String) throws(TransportSetupError) {
+        path = source
+        certificates = der.compactMap { bytes in
+            bytes.withUnsafeBufferPointer {
+                var start = $0.baseAddress
+                return d2i_X509(nil, &start, .init($0.count))
+            }
+        }
+        guard !der.isEmpty, certificates.count == der.count else {
+            throw .notPEM(path: source, expected: "CERTIFICATE")
         }
     }
 

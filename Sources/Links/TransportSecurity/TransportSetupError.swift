@@ -25,6 +25,8 @@ package enum TransportSetupError: Error, Hashable, Sendable {
     case keyDoesNotMatchCertificate(keyPath: String, certificatePath: String)
     /// The validity of the certificate (or of every authority) has ended.
     case certificateExpired(path: String)
+    /// A CA certificate in the chain of this certificate has expired.
+    case issuerExpired(path: String)
     /// The validity of the certificate has not begun.
     case certificateNotYetValid(path: String)
     /// The certificate doesn't chain to the authority; the text is OpenSSL's reason.
@@ -77,6 +79,7 @@ extension TransportSetupError: CustomStringConvertible {
         case .keyDoesNotMatchCertificate(let keyPath, let certificatePath):
             "\(keyPath) is not the key of \(certificatePath): correct one of the two paths"
         case .certificateExpired(let path): "\(path) has expired: renew it"
+        case .issuerExpired(let path): "the CA that issued \(path) has expired: rotate the CA"
         case .certificateNotYetValid(let path): "\(path) is not valid yet: check the clock of this machine"
         case .notIssuedByAuthority(let certificatePath, let authorityPath, let reason):
             "\(certificatePath) does not chain to \(authorityPath) (\(reason)): issue it from this "

@@ -24,6 +24,7 @@ final class GatewayLoop {
     private var counts: [String: Int] = [:]
     private var swept: (at: Int64, directory: UInt64, status: UInt64) = (0, 0, 0)
     private var rejectionLoggedAt: Int64 = 0
+    private var usesNotedAt: Int64 = 0
     private var isSynchronizing = false
     private var isStopped = false
     /// Why applications are not served.
@@ -35,6 +36,7 @@ final class GatewayLoop {
     private static let busyMilliseconds = Int32(HostCalls.checkNanoseconds / 1_000_000)
     private static let connectingMilliseconds: Int32 = 1
     private static let sweepNanoseconds: Int64 = 500_000_000
+    private static let useNanoseconds: Int64 = 600_000_000_000
     private static let logNanoseconds: Int64 = 1_000_000_000
 
     init(_ state: GatewayState, _ mailbox: GatewayMailbox, _ descriptors: DescriptorSet, _ logger: Logger) {
@@ -94,6 +96,16 @@ final class GatewayLoop {
             serve(connection, isReadable: false, at: now)
             connection.channels.renew(except: revoked, state.directory, at: now)
         }
+        guard now - usesNotedAt >= Self.useNanoseconds else { return }
+        usesNotedAt = now
+        for connection in connections.values { noteUse(by: connection, isNew: false) }
+    }
+
+    private func noteUse(by connection: GatewayConnection, isNew: Bool) {
+        guard connection.rejection == nil, let certificate = connection.certificate,
+            let end = connection.stream.peerExpiry
+        else { return }
+        state.cluster.noteUse(of: certificate, expiresAt: end, from: connection.address, isNew: isNew)
     }
 
     private func wait() -> [Int32] {
@@ -206,6 +218,7 @@ final class GatewayLoop {
         }
         let connection = GatewayConnection(accepted, state, rejection: rejection, at: now)
         connections[accepted.stream.descriptor] = connection
+        noteUse(by: connection, isNew: true)
         activate(connection)
     }
 

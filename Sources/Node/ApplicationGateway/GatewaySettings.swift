@@ -76,4 +76,6 @@ package protocol GatewayCluster: Sendable {
     func synchronize(completion: @escaping @Sendable (DirectoryFreshness) -> Void)
     /// Records that a client has connected with a revoked certificate. Does not block.
     func noteRevoked(_ certificate: CertificateID, from address: String)
+    /// Called for each new TLS connection, and from time to time while it is open. Does not block.
+    func noteUse(of certificate: CertificateID, expiresAt: Int64, from address: String, isNew: Bool)
 }

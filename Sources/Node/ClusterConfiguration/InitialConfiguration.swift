@@ -12,6 +12,40 @@ package struct InitialConfiguration: Hashable, Sendable {
     package var hosts: [UInt64: String]
     /// True when the cluster runs already.
     package var isJoining = false
+    /// The peer port. The API and application ports are 100 and 200 higher.
+    package var basePort = usualBasePort
+    package var servesApplications = false
+    package var site: String?
+    package var isWitness = false
+    /// The client certificate that has every role.
+    package var administrator: String?
+    package var endpoints: [Endpoint] = []
+    /// More settings in YAML.
+    package var settings = ""
+
+    /// An HSM whose PIN is in the file NAME.pin beside the configuration.
+    package struct Endpoint: Hashable, Sendable, Codable {
+        package var name: String
+        package var module = ""
+        package var token = ""
+        package var nodes: [UInt64]?
+        package var site: String?
+        package var environment: [String: String] = [:]
+
+        package init(name: String) { self.name = name }
+
+        fileprivate var yaml: String {
+            var lines = [
+                "name: \(quoted(name))", "module: \(quoted(module))", "token: \(quoted(token))",
+                "pin: { file: \(quoted(name + ".pin")) }",
+            ]
+            if let nodes { lines.append("nodes: \(nodes)") }
+            if let site { lines.append("site: \(quoted(site))") }
+            let variables = environment.map { "\(quoted($0.key)): \(quoted($0.value))" }.sorted()
+            if !variables.isEmpty { lines.append("environment: { \(variables.joined(separator: ", ")) }") }
+            return "\n  - " + lines.joined(separator: "\n    ")
+        }
+    }
 
     package init(cluster: String, node: UInt64, hosts: [UInt64: String], isJoining: Bool = false) {
         self.cluster = cluster
@@ -20,7 +54,21 @@ package struct InitialConfiguration: Hashable, Sendable {
         self.isJoining = isJoining
     }
 
-    private static let (peers, api, applications) = (7_100, 7_200, 7_300)
+    package static let usualBasePort = 7_100
+    package static let (apiOffset, applicationOffset) = (100, 200)
+
+    /// Reads hosts in order from node 1, or as NUMBER=HOST. Nil if one is malformed or a number is repeated.
+    package static func hosts(from arguments: [String]) -> [UInt64: String]? {
+        var all: [UInt64: String] = [:]
+        for (position, text) in arguments.enumerated() {
+            let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let number = parts.count == 2 ? UInt64(parts[0]) : UInt64(position + 1)
+            guard let number, let host = parts.last, !host.isEmpty,
+                all.updateValue(String(host), forKey: number) == nil
+            else { return nil }
+        }
+        return all
+    }
 
     /// Where the service looks.
     package static let usualFile = "/etc/hsmcluster/node.yaml"
@@ -38,7 +86,7 @@ package struct InitialConfiguration: Hashable, Sendable {
 
     private var nodes: String {
         hosts.sorted { $0.key < $1.key }.map { number, host in
-            let (peers, api) = (Self.address(host, Self.peers), Self.address(host, Self.api))
+            let (peers, api) = (Self.address(host, basePort), Self.address(host, basePort + Self.apiOffset))
             return "  - { id: \(number), address: \"\(peers)\", api: \"https://\(api)\" }"
         }.joined(separator: "\n")
     }
@@ -52,6 +100,15 @@ package struct InitialConfiguration: Hashable, Sendable {
         # This node and at least one member.
         """
 
+    private var additions: String {
+        let lines: [String?] = [
+            site.map { "site: \(quoted($0))" }, isWitness ? "witness: true" : nil,
+            administrator.map { "access: { bootstrap: [\(quoted($0))] }  # this certificate has every role" },
+            settings.isEmpty ? nil : settings,
+        ]
+        return lines.compactMap { $0.map { $0 + "\n" } }.joined()
+    }
+
     private var text: String {
         let own = hosts[node] ?? ""
         return """
@@ -63,10 +120,10 @@ package struct InitialConfiguration: Hashable, Sendable {
             stateDirectory: /var/lib/hsmcluster
 
             listen:
-              peers: "\(Self.address(own, Self.peers))"  # for other nodes
-              api: "\(Self.address(own, Self.api))"  # for hsmcluster and front ends
+              peers: "\(Self.address(own, basePort))"  # for other nodes
+              api: "\(Self.address(own, basePort + Self.apiOffset))"  # for hsmcluster and front ends
               # For remote applications, which must log in:
-              # applications: "\(Self.address(own, Self.applications))"
+              \(servesApplications ? "" : "# ")applications: "\(Self.address(own, basePort + Self.applicationOffset))"
             # applications: { users: [{ name: payments, role: user, passwordHash: '…' }] }  # openssl passwd -6
 
             # Renewed files are reloaded without a restart.
@@ -81,12 +138,14 @@ package struct InitialConfiguration: Hashable, Sendable {
             #     module: /usr/local/primus/lib/libprimusP11.so
             #     token: "pkcs11:token=PARTITION"  # RFC 7512, without a PIN
             #     pin: { credential: hsm-a.pin }  # or { file: PATH } or { environment: NAME }
-            endpoints: []
+            endpoints:\(endpoints.isEmpty ? " []" : endpoints.map(\.yaml).joined())
 
             # The verified replicas that a key needs to become usable, and the replicas that remain wrappable.
             # replicas: { minimum: 2, sources: 2 }
             # log: { level: info }
-
+            \(additions)
             """
     }
 }
+
+private func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }

@@ -17,7 +17,7 @@ final class AuditSpool: Sendable {
         /// The last record that was written to the journal.
         var journaled: UInt64 = 0
         var journaledHash = AuditRecord.origin
-        /// When the administrators' certificates that this node has seen expire.
+        /// Recorded by earlier versions, and imported by `CertificateUseStore`.
         var certificates: [CertificateID: Int64] = [:]
     }
 
@@ -75,13 +75,6 @@ final class AuditSpool: Sendable {
     }
 
     var certificates: [CertificateID: Int64] { state.withLock { $0.stored.certificates } }
-
-    func saw(_ certificate: CertificateID, expiresAt: Int64) {
-        state.withLock { state in
-            guard state.stored.certificates.updateValue(expiresAt, forKey: certificate) == nil else { return }
-            state.isDirty = true
-        }
-    }
 
     /// The next batch for the cluster. It is saved first, so that it keeps its ID after a crash.
     func nextBatch(isNearlyFull: Bool) async -> AuditEventQueue.Batch? {

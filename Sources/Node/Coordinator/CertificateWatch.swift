@@ -108,22 +108,14 @@ final class CertificateWatch: Sendable {
 }
 
 extension CertificateValidity {
-    /// How long before the end people are told, in seconds.
-    private static let notice: Int64 = 30 * 86_400
+    func expiries(of node: NodeID, at now: Int64) -> [CredentialExpiry] {
+        let authority = CredentialExpiry(.authority, "\(node)", expiresAt: authorityEndsAt)
+        // Renewing a certificate that lasts as long as its CA would not help.
+        if authority.isDue(at: now), endsAt >= authorityEndsAt { return [authority] }
+        return [CredentialExpiry(.node, "\(node)", expiresAt: endsAt), authority]
+    }
 
-    /// What has to be done soon, or should have been.
     func warnings(of node: NodeID, at now: Int64) -> [String] {
-        func sentence(_ what: String, _ end: Int64, _ cure: String) -> String {
-            "\(what) of node \(node) \(end <= now ? "expired" : "expires") on "
-                + "\(Timestamp.text(secondsSince1970: end).prefix(10)): \(cure)"
-        }
-        // No certificate is good for longer than its authority, so renewing it would not help.
-        if authorityEndsAt < now + Self.notice {
-            return [sentence("the CA certificate", authorityEndsAt, "rotate the cluster's CA")]
-        }
-        guard endsAt < now + Self.notice else { return [] }
-        return [
-            sentence("the certificate", endsAt, "renew it, for example with 'hsmcluster certificates renew'")
-        ]
+        expiries(of: node, at: now).filter { $0.isDue(at: now) }.map { $0.warning(at: now) }
     }
 }

@@ -42,6 +42,7 @@ package final class Coordinator: Sendable {
     private let firstAdministrator: FirstAdministrator
     private let auditSigner: AuditSigner
     private let certificateWatch: CertificateWatch
+    private let clientCertificates: CertificateUseStore
     /// What the node offers to its API; may be asked as soon as the node has been started.
     package let service: ClusterService
 
@@ -106,6 +107,8 @@ package final class Coordinator: Sendable {
             audit: AuditSpool(directory: stateDirectory, logger: logger),
             serviceGuard: ServiceGuard(configuration, logger: logger), queue: queue, logger: logger)
         self.loop = loop
+        clientCertificates = CertificateUseStore(
+            directory: stateDirectory, earlier: loop.audit.certificates, logger: logger)
         let transport = try Self.transport(configuration, node, queue) { event in
             loop.take(event)
         }
@@ -145,7 +148,7 @@ package final class Coordinator: Sendable {
             configuration: configuration, loop: loop,
             calls: EndpointCalls(rings: ownRings, gateway: gateway, activity: activity, logger: logger),
             keyBoard: publisher.board, activity: activity, logger: logger,
-            validity: { transport.validity })
+            clientCertificates: clientCertificates, validity: { transport.validity })
         cards = ClusterCards(handle: handle)
         keys = ClusterKeys(handle: handle)
         access = ClusterAccess(handle: handle)
@@ -231,7 +234,8 @@ package final class Coordinator: Sendable {
     /// - Throws: `TransportSetupError` when the port for peers cannot be opened.
     package func start(onRole: @escaping @Sendable (RoleSummary) -> Void = { _ in }) throws {
         let (publisher, hosts, activity) = (publisher, hosts, activity)
-        let bridge = GatewayBridge(transport: transport, loop: loop, publisher: publisher)
+        let bridge = GatewayBridge(
+            transport: transport, loop: loop, publisher: publisher, certificates: clientCertificates)
         let catchUp = catchUpRunner
         loop.queue.sync {
             let (campaigns, resealings) = (campaignRunner, resealingRunner)
@@ -319,6 +323,7 @@ package final class Coordinator: Sendable {
         DispatchQueue.global().async { [self] in
             writer.flush()
             loop.audit.close()
+            clientCertificates.save()
             publisher.flush()
             flushed.signal()
         }

@@ -17,6 +17,7 @@ final class EtcdRuntime: Sendable {
     }
 
     var unreachableEndpoints: [String] { client?.unreachableEndpoints ?? [] }
+    var certificateEnds: [String: Int64] { client?.certificateEnds ?? [:] }
 
     func execute(_ calls: [any LogCall], for loop: NodeLoop) {
         for case let call as EtcdCall in calls {

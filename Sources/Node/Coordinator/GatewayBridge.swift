@@ -16,13 +16,18 @@ final class GatewayBridge: GatewayCluster {
     private let transport: ClusterTransport
     private let loop: NodeLoop
     private let publisher: DirectoryPublisher
+    private let certificates: CertificateUseStore
     private let overdueReads = Atomic(0)
 
     /// Long enough for an election, and shorter than the default deadline of an application's call.
     private static let readMilliseconds = 1_700
     private static let pollMilliseconds = 2
 
-    init(transport: ClusterTransport, loop: NodeLoop, publisher: DirectoryPublisher) {
+    init(
+        transport: ClusterTransport, loop: NodeLoop, publisher: DirectoryPublisher,
+        certificates: CertificateUseStore
+    ) {
+        self.certificates = certificates
         self.transport = transport
         self.loop = loop
         self.publisher = publisher
@@ -63,9 +68,18 @@ final class GatewayBridge: GatewayCluster {
     /// Read on the node's queue.
     private var withoutConfirmation: DirectoryFreshness { loop.snapshot.isLagging ? .outdated : .unconfirmed }
 
+    /// Without the port, so that the connections of one machine are aggregated.
+    private static func host(of address: String) -> Substring {
+        address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
+    }
+
+    func noteUse(of certificate: CertificateID, expiresAt: Int64, from address: String, isNew: Bool) {
+        let host = String(Self.host(of: address).filter { !"[]".contains($0) })
+        certificates.record(certificate, expiresAt: expiresAt, from: host, isNew: isNew)
+    }
+
     func noteRevoked(_ certificate: CertificateID, from address: String) {
-        // Without the port, so that repeated attempts are aggregated.
-        let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
+        let host = Self.host(of: address)
         loop.audit.record(
             AuditEvent(
                 .failedLogin, actor: AuditEvent.unknownActor, action: "application.login",

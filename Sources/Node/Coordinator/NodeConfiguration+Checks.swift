@@ -6,7 +6,7 @@ import TransportSecurity
 // What `hsmclusterd --check` and `hsmcluster doctor` need to know about a node's configuration.
 
 extension NodeConfiguration {
-    var identity: TransportIdentity {
+    package var identity: TransportIdentity {
         TransportIdentity(
             certificateChainPath: tls.certificate, privateKeyPath: tls.key, authorityPath: tls.authority,
             passphrase: tls.passphraseFile.map { .file($0) })

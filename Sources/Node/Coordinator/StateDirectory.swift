@@ -58,14 +58,14 @@ enum StateDirectory {
         return statvfs(path, &status) == 0 ? UInt64(status.f_bavail) * UInt64(status.f_frsize) : nil
     }
 
-    /// An empty file whose time is that of the last backup that this node gave.
+    /// An empty file whose time is that of the last complete backup.
     private static let backupNote = "last-backup"
 
-    static func noteBackup(_ path: String) {
+    static func noteBackup(_ path: String) -> Bool {
         let file = open("\(path)/\(backupNote)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { return }
-        futimens(file, nil)
-        close(file)
+        guard file >= 0 else { return false }
+        defer { close(file) }
+        return futimens(file, nil) == 0
     }
 
     /// Seconds since 1970; nil when there was none.

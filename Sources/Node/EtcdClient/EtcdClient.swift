@@ -49,7 +49,25 @@ package final class EtcdClient: EtcdExecutor {
         state.withLock { $0.unreachable }.sorted().map { configuration.endpoints[$0] }
     }
 
+    private var certificates: EtcdCertificates? { state.withLock { try? $0.connection.get() }?.certificates }
+
+    package var certificateEnds: [String: Int64] { certificates?.ends ?? [:] }
+
+    /// Why the TLS files cannot be used; nil if they can. Does not contact etcd.
+    package static func problem(withCertificatesOf configuration: EtcdConfiguration) -> String? {
+        var configuration = configuration
+        // The password may be available only to the service.
+        configuration.user = nil
+        do throws(EtcdFailure) {
+            let ends = try EtcdConnection(.init(configuration), on: loop).certificates.ends
+            return ends.filter { $0.value < time(nil) }.keys.min().map { "\($0) has expired: renew it" }
+        } catch {
+            return error.reason
+        }
+    }
+
     package func checkEndpoints() {
+        for url in configuration.endpoints { certificates?.read(from: url, on: Self.loop) }
         guard login.isComplete else { return }
         for member in configuration.endpoints.indices {
             post("kv/txn", json.body(EtcdProbe.ping), to: member, .seconds(2), mayRenewToken: false)

@@ -77,26 +77,26 @@ final class EtcdConnection: Sendable {
 
     let credentials: Credentials
     let http: HTTPClient
+    let certificates: EtcdCertificates
     /// `http` reads these when it connects.
     private let anchors: TrustAnchors?
 
     init(_ credentials: Credentials, on loop: any EventLoop) throws(EtcdFailure) {
         var tls: TLSConfiguration
         do {
-            anchors = try credentials.authority.map {
-                try TrustAnchors(
-                    der: NIOSSLCertificate.fromPEMBytes($0).map { try $0.toDERBytes() },
-                    from: "controlPlane.etcd.tls")
+            let authorities = try credentials.authority.map { try NIOSSLCertificate.fromPEMBytes($0) }
+            anchors = try authorities.map {
+                try TrustAnchors(der: $0.map { try $0.toDERBytes() }, from: "controlPlane.etcd.tls")
             }
             tls = try .client(trusting: anchors, minimumVersion: TLSPolicy.legacyVersion)
-            if let certificate = credentials.certificate, let key = credentials.key {
-                tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(certificate).map {
-                    .certificate($0)
-                }
-                tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: key, format: .pem))
-                // Fails while only one of the two files has been renewed.
-                _ = try NIOSSLContext(configuration: tls)
+            let chain = try credentials.certificate.map { try NIOSSLCertificate.fromPEMBytes($0) } ?? []
+            tls.certificateChain = chain.map { .certificate($0) }
+            tls.privateKey = try credentials.key.map {
+                .privateKey(try NIOSSLPrivateKey(bytes: $0, format: .pem))
             }
+            // Creating the context fails while only one of the certificate and the key has been renewed.
+            certificates = try EtcdCertificates(
+                context: NIOSSLContext(configuration: tls), client: chain, authorities: authorities ?? [])
         } catch {
             throw EtcdFailure(
                 "controlPlane.etcd.tls must name PEM certificates and a matching, unencrypted key",

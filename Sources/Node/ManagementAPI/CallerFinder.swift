@@ -37,13 +37,15 @@ struct CallerFinder: Sendable {
         if let header = request.headers[.authorization] {
             return try await caller(ofToken: header, from: channel.remoteAddress?.ipAddress ?? "")
         }
+        let isNew = holders[channel] == nil
         guard let certificate = try await certificate(of: channel) else { return nil }
         // The handshake checked this only when the connection was opened.
         guard now() <= certificate.expiresAt else {
             throw ManagementError(
                 .unauthorized, detail: "The certificate has expired.", whatToDo: "Renew it.")
         }
-        try await service.access.admit(certificate.id, expiresAt: certificate.expiresAt)
+        try await service.access.admit(
+            certificate.id, expiresAt: certificate.expiresAt, from: certificate.host, isNew: isNew)
         let (identity, credential) = (
             certificate.identity, CallerCredential.certificate(key: certificate.key)
         )
@@ -75,7 +77,7 @@ struct CallerFinder: Sendable {
         let shown = ShownCertificate(
             identity: identity, id: CertificateID(holder: identity, serial: certificate.serialNumber),
             key: Hex.encode(SHA256.hash(try certificate.extractPublicKey().toSPKIBytes())),
-            expiresAt: Int64(certificate.notValidAfter))
+            expiresAt: Int64(certificate.notValidAfter), host: channel.remoteAddress?.ipAddress ?? "")
         holders.note(shown, of: channel)
         return shown
     }
@@ -111,6 +113,7 @@ private struct ShownCertificate {
     /// The fingerprint of its public key.
     var key: String
     var expiresAt: Int64
+    var host: String
 }
 
 /// Whom the certificates of open connections name: a certificate is read once, not for each request.

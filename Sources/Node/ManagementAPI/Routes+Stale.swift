@@ -47,8 +47,9 @@ extension Routes {
 
     /// The node's catalog as a file.
     private func backup(_ request: Request, _ context: ManagementContext) async throws -> Response {
+        let isProvisional = try API.getBackup.parameters.read(RequestArguments(queryOf: request))
         let backup = try await read(through: statusGate) {
-            try await service.node.backup()
+            try await service.node.backup(isProvisional: isProvisional)
         }
         await service.access.record(
             context.event(.action, "cluster.backup", "log index \(backup.index), \(backup.file.count) bytes"))

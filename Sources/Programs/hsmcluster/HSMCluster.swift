@@ -41,6 +41,7 @@ struct HSMCluster: AsyncParsableCommand {
             """,
         version: "hsmcluster \(SoftwareVersion.current)",
         groupedSubcommands: [
+            CommandGroup(name: "Installation", subcommands: [Setup.self, RenewCommand.self]),
             CommandGroup(
                 name: "Cluster",
                 subcommands: [Status.self, Doctor.self, Nodes.self, Sites.self, ControlPlaneCommand.self]),

@@ -44,13 +44,8 @@ struct InitialOptions: ParsableArguments {
 
     /// The hosts by their nodes' numbers.
     private func numbered() throws -> [UInt64: String] {
-        var all: [UInt64: String] = [:]
-        for (position, text) in hosts.enumerated() {
-            let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            let number = parts.count == 2 ? UInt64(parts[0]) : UInt64(position + 1)
-            guard let number, let host = parts.last, !host.isEmpty,
-                all.updateValue(String(host), forKey: number) == nil
-            else { throw ValidationError("--hosts: use 10.0.0.1 or 4=10.0.0.4, with unique node numbers.") }
+        guard let all = InitialConfiguration.hosts(from: hosts) else {
+            throw ValidationError("--hosts: use 10.0.0.1 or 4=10.0.0.4, with unique node numbers.")
         }
         guard let node, all[node] != nil else {
             throw ValidationError("--hosts does not include this node.")

@@ -75,6 +75,7 @@ struct NodeProgram: AsyncParsableCommand {
             } catch {
                 throw Self.fail("\(error)", code: EX_CONFIG)
             }
+            if let problem = configuration.connectionProblem() { throw Self.fail(problem, code: EX_CONFIG) }
             for warning in configuration.loopbackWarnings() { print("warning: \(warning)") }
             print("\(configurationFile): valid")
             return

@@ -198,7 +198,9 @@ extension ScriptedCluster {
 
     package func confirmExport(_ mark: AuditMark, requestID: RequestID) async throws(ManagementError) {}
 
-    package func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError) {}
+    package func admit(_ certificate: CertificateID, expiresAt: Int64, from host: String, isNew: Bool)
+        async throws(ManagementError)
+    {}
 
     package func setSuspended(_ name: String, _ isSuspended: Bool, requestID: RequestID)
         async throws(ManagementError) -> AccountInfo

@@ -18,7 +18,8 @@ extension ScriptedCluster {
                     calls: ["sign": calls])
             ], elections: 1, leaderChanges: 2,
             audit: AuditMeasures(records: 12, signedAt: 1_700_000_000, unsignedSince: 1_700_000_060),
-            certificateEnds: ["node": 1_800_000_000, "authority": 1_900_000_000])
+            certificateEnds: ["node": 1_800_000_000, "authority": 1_900_000_000],
+            expiries: [CredentialExpiry(.client, "cms", id: "01", expiresAt: 1_850_000_000)])
     }
 
     /// None.

@@ -18,6 +18,10 @@ extension ScriptedCluster {
         service.handle(API.declareSiteUp) { [self] in
             try await declareSite($0.parameters, isDown: false, requestID: $0.id)
         }
+        service.handle(API.completeBackup) { [self] _ in
+            try await act()
+            return MachineStatus(clockMilliseconds: 0, freeBytes: 1 << 40, backupAt: 0)
+        }
         service.handle(API.promoteNode) { [self] in try await promoteNode($0.parameters, requestID: $0.id) }
         service.handle(API.removeNode) { [self] in try await removeNode($0.parameters, requestID: $0.id) }
         service.handle(API.convertWitness) { [self] in try await promoteNode($0.parameters, requestID: $0.id)

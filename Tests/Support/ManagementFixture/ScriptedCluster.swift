@@ -165,7 +165,7 @@ package actor ScriptedCluster: LocalNode, AccessControl {
     }
 
     /// Holds nothing.
-    package func backup() async throws(ManagementError) -> Backup {
+    package func backup(isProvisional: Bool) async throws(ManagementError) -> Backup {
         try await act()
         return Backup(file: BackupEnvelope.seal([]), index: LogIndex(41), ageMilliseconds: age)
     }

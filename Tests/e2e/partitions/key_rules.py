@@ -204,7 +204,7 @@ REQUESTS_WITHOUT_RULE = {
     "creates a key without using one": "generateKey generateMasterKey importMasterKey listCeremonies startCeremony "
     "enterComponent cancelCeremony",
     "replicates keys in every state": "addEndpoint enableEndpoint shareEndpoint removeEndpoint createKeyStore "
-    "activateKeyStore changePassphrase removeKeyStore getBackup addRecoveryKey removeRecoveryKey "
+    "activateKeyStore changePassphrase removeKeyStore getBackup completeBackup addRecoveryKey removeRecoveryKey "
     "takeOverEndpoints refillEndpoints getSealing setSealing checkSealing",
     "reads or annotates the catalog": "listKeyStores listMasterKeys activateMasterKey commentMasterKey listKeys "
     "findKey getRecovery listKeyStates",

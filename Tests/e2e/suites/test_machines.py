@@ -2,10 +2,12 @@
 
 import pytest
 
-pytestmark = [pytest.mark.short, pytest.mark.stream(3), pytest.mark.root]
+pytestmark = [pytest.mark.long, pytest.mark.stream(3), pytest.mark.root]
 
 
 @pytest.mark.limit(1800)
-def test_package_on_machines(script, programs, pytestconfig):
+@pytest.mark.parametrize("debian", [12, 13])
+def test_package_on_machines(script, programs, pytestconfig, debian):
     package = pytestconfig.option.package
-    script("Tests/machines", *(["--package", package.resolve()] if package else ["--bin", programs]), "--yes")
+    source = ["--package", package.resolve()] if package else ["--bin", programs]
+    script("Tests/machines", *source, "--debian", debian, "--yes")

@@ -3,8 +3,14 @@
 Installs the HSMCluster PKCS#11 provider in the system path.
 .DESCRIPTION
 Run it in this folder, in a 64-bit PowerShell as an administrator:
-    powershell -ExecutionPolicy Bypass -File install.ps1 -Name cryptoki.dll
-Then write the cluster's nodes into %ProgramData%\HSMCluster\provider.conf. Running it again replaces the library.
+    powershell -ExecutionPolicy Bypass -File install.ps1 -Bundle cms.bundle -Name cryptoki.dll
+Running it again replaces the library if it has changed.
+.PARAMETER Bundle
+A bundle from 'hsmcluster setup application --system windows' to install and test. Without one, write the cluster's nodes
+into %ProgramData%\HSMCluster\provider.conf yourself.
+.PARAMETER Edited
+What to do with an edited provider.conf or PIN file: keep or replace. By default, it is kept while the bundle's version
+stays the same.
 .PARAMETER Name
 The installed file name, for applications that expect a specific vendor's library.
 .PARAMETER Directory
@@ -19,7 +25,9 @@ param(
     [ValidatePattern('^[A-Za-z0-9._-]+\.dll$')] [string] $Name = 'hsmcluster-pkcs11.dll',
     [string] $Account,
     [string] $Directory = [Environment]::SystemDirectory,
-    [switch] $Remove
+    [switch] $Remove,
+    [string] $Bundle,
+    [ValidateSet('keep', 'replace')] [string] $Edited
 )
 $ErrorActionPreference = 'Stop'
 
@@ -32,8 +40,12 @@ if ($Remove) {
     Remove-Item $library
     return
 }
+. (Join-Path $PSScriptRoot 'bundle.ps1')
+if ($Bundle) { $files = Read-Bundle $Bundle }
 New-Item -ItemType Directory -Force $Directory | Out-Null
-Copy-Item (Join-Path $PSScriptRoot 'hsmcluster-pkcs11.dll') $library
+# Windows locks a loaded library, and a renewed certificate must install while the application runs.
+$new = Join-Path $PSScriptRoot 'hsmcluster-pkcs11.dll'
+if (-not (Test-Path $library) -or (Get-FileHash $new).Hash -ne (Get-FileHash $library).Hash) { Copy-Item $new $library }
 
 # The private key lies here, too: nobody else may read it.
 $folder = Join-Path $env:ProgramData 'HSMCluster'
@@ -54,3 +66,17 @@ New-ItemProperty $source -Name TypesSupported -PropertyType DWord -Value 7 | Out
 
 "Installed: $library"
 "Configuration: $configuration"
+if ($Bundle) {
+    $application = Install-Bundle $files $folder $Edited
+    $pin = Join-Path $folder "$($application.name).pin"
+    "Slot: $($application.slot)"
+    "PIN: in $pin"
+    'Delete this copy of the bundle; it contains the key and the PIN.'
+    $scratch = Join-Path $folder 'check.tmp'
+    # The provider's messages on standard error must not end the script.
+    $ErrorActionPreference = 'Continue'
+    $global:LASTEXITCODE = 1
+    & (Join-Path $PSScriptRoot 'hsmcluster-check.exe') $library $configuration $pin $application.slot $scratch
+    Remove-Item $scratch -ErrorAction SilentlyContinue
+    exit $LASTEXITCODE
+}

@@ -6,7 +6,8 @@ extension API {
     static let nodes = OperationGroup(
         "Nodes",
         [
-            listNodes, addNode, listSites, declareSiteDown, declareSiteUp, getBackup, promoteNode, removeNode,
+            listNodes, addNode, listSites, declareSiteDown, declareSiteUp, getBackup, completeBackup,
+            promoteNode, removeNode,
             convertWitness, transferLeadership, migrateControlPlane,
         ])
 
@@ -31,14 +32,19 @@ extension API {
         "declareSiteUp", .post, "/v1/sites/{name}/up", .site, for: .administrator,
         "Withdraw the declaration that a site is down", result: "All sites.")
 
-    package static let getBackup = ManagementOperation<Void, NoBody, NoBody>(
-        "getBackup", .get, "/v1/backup", .none, for: .rolesOrNode([.administrator]),
+    package static let getBackup = ManagementOperation<Bool, NoBody, NoBody>(
+        "getBackup", .get, "/v1/backup", .provisional, for: .rolesOrNode([.administrator]),
         "Download a catalog backup; no leader required",
         description: """
             The headers HSMCluster-As-Of and HSMCluster-Age-Milliseconds give the log index and age of the \
             backup. Without a quorum, its manifest has `"confirmed": false`. Restore it with 'hsmclusterd restore'.
             """, result: "The file.", options: .local, mediaTypes: ["application/octet-stream"],
         errors: [.notReady])
+
+    package static let completeBackup = ManagementOperation<Void, NoBody, MachineStatus>(
+        "completeBackup", .post, "/v1/backup/complete", .none, for: .rolesOrNode([.administrator]),
+        "Record that a provisional backup has been stored",
+        description: "Resets the backup age of the responding node.")
 
     package static let promoteNode = ManagementOperation<NodeID, NoBody, [NodeStatus]>(
         "promoteNode", .post, "/v1/nodes/{id}/promote", .node, for: .administrator,

@@ -139,6 +139,19 @@ extension OperationParameters where Value == PolicyDetail {
     }
 }
 
+extension OperationParameters where Value == Bool {
+    static var provisional: Self {
+        Self([.init("provisional", .boolean, "Count the backup only after POST /v1/backup/complete.")]) {
+            guard let value = Bool($0["provisional"] ?? "false") else {
+                throw ManagementError.invalid("provisional must be true or false", "Use provisional=true.")
+            }
+            return value
+        } write: {
+            RequestArguments(query: [("provisional", $0 ? "true" : nil)])
+        }
+    }
+}
+
 extension CredentialListPage: PagedResponse {
     package var nextCursor: String? { next }
 }

@@ -7,7 +7,9 @@ import NodeCore
 // Taking access away, and reviewing whether enough of it is left.
 
 extension ClusterAccess {
-    package func admit(_ certificate: CertificateID, expiresAt: Int64) async throws(ManagementError) {
+    package func admit(_ certificate: CertificateID, expiresAt: Int64, from host: String, isNew: Bool)
+        async throws(ManagementError)
+    {
         guard !loop.access.revoked.contains(certificate) else {
             throw ManagementError(
                 .unauthorized, detail: "The certificate (\(certificate)) is revoked.",
@@ -17,9 +19,7 @@ extension ClusterAccess {
         let name = String(certificate.holder.dropFirst("client ".count))
         let rights = loop.access.rights(of: .certificate(name))
         if rights?.isSuspended == true { throw .suspended(name) }
-        if rights?.roles.contains(.administrator) == true || configuration.bootstrap?.contains(name) == true {
-            loop.audit.saw(certificate, expiresAt: expiresAt)
-        }
+        handle.clientCertificates.record(certificate, expiresAt: expiresAt, from: host, isNew: isNew)
     }
 
     package func setSuspended(_ name: String, _ isSuspended: Bool, requestID: RequestID)
@@ -41,14 +41,14 @@ extension ClusterAccess {
 
     package func review() async -> SecurityReview {
         let (registry, unexported) = await onLoop { ($0.catalog.access, $0.catalog.unexportedAuditRecords) }
-        let (accounts, revoked) = (Array(registry.accounts.values), loop.access.revoked)
+        let accounts = Array(registry.accounts.values)
+        let known = handle.clientCertificates.expiries(except: loop.access.revoked)
         var review = SecurityReview()
+        review.bootstrap = configuration.bootstrap
         review.settings = configuration.sharedSettings
         for name in people(.administrator, accounts) {
-            let certificates = loop.audit.certificates.filter {
-                $0.key.holder == "client \(name)" && !revoked.contains($0.key)
-            }
-            let ends = certificates.values + (registry.accounts[name]?.tokens ?? []).map(\.expiresAt)
+            let certificates = known.filter { $0.name == name }.map(\.expiresAt)
+            let ends = certificates + (registry.accounts[name]?.tokens ?? []).map(\.expiresAt)
             review.administrators[name] = ends.max().map { Timestamp.text(secondsSince1970: $0) }
         }
         review.warnings = policy(registry.rules, accounts).shortages().map {

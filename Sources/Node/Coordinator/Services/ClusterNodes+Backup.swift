@@ -22,8 +22,15 @@ extension ClusterNodes {
         }
     }
 
+    func completeBackup() async throws(ManagementError) -> MachineStatus {
+        guard await Self.onOwnThread({ StateDirectory.noteBackup(configuration.stateDirectory) }) else {
+            throw ManagementError(.notReady, detail: "This node cannot write to its state directory.")
+        }
+        return await report().machine
+    }
+
     /// This node's catalog as a backup file. A node that knows that it is behind fails, so that another is asked.
-    package func backup() async throws(ManagementError) -> Backup {
+    package func backup(isProvisional: Bool) async throws(ManagementError) -> Backup {
         let committed = await confirmedIndex()
         let node =
             if let committed { try await self.node(reaching: committed) } else {
@@ -46,7 +53,9 @@ extension ClusterNodes {
                     RecoveryReport(node).manifest(of: backup)),
                 let file = try? backup.encoded(manifest: Array(manifest))
             else { return nil }
-            if committed != nil { StateDirectory.noteBackup(configuration.stateDirectory) }
+            if committed != nil, !isProvisional {
+                _ = StateDirectory.noteBackup(configuration.stateDirectory)
+            }
             return file
         }
         guard let file else {

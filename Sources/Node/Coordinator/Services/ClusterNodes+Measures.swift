@@ -53,7 +53,8 @@ extension ClusterNodes {
         return NodeMeasures(
             endpoints: names.map(measures), elections: elections.elections,
             leaderChanges: elections.leaderChanges, audit: audit,
-            certificateEnds: ["node": validity.endsAt, "authority": validity.authorityEndsAt])
+            certificateEnds: ["node": validity.endsAt, "authority": validity.authorityEndsAt],
+            expiries: expiries(in: await onLoop { $0.catalog }))
     }
 
     private func measures(_ name: EndpointName) -> EndpointMeasures {

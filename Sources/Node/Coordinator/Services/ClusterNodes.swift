@@ -17,6 +17,7 @@ struct ClusterNodes: LocalNode, ServicePart {
         service.handle(API.listNodes) { _ in await nodes() }
         service.handle(API.getStatus) { _ in await status() }
         service.handle(API.listSites) { _ in await status().sites ?? [] }
+        service.handle(API.completeBackup) { _ in try await completeBackup() }
         service.handle(API.addNode) { try await addNode($0.body, requestID: $0.id) }
         service.handle(API.declareSiteDown) {
             try await declareSite($0.parameters, isDown: true, requestID: $0.id)

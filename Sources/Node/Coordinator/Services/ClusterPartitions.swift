@@ -247,7 +247,10 @@ struct ClusterPartitions: ServicePart {
         guard label != DirectoryPublisher.label(configuration.cluster) else {
             throw ManagementError(PartitionRefusal.exists(Partition.defaultName), requestID: nil)
         }
-        guard try await currentCatalog().partitions.requiresLogin || !configured.isEmpty else {
+        guard
+            try await currentCatalog().partitions.requiresLogin || !configured.isEmpty
+                || request.requireLogin == true
+        else {
             throw .invalid(
                 "the default partition has no users, so any application could use its keys",
                 "Run 'hsmcluster users add NAME --partition default', and have its applications log in.")

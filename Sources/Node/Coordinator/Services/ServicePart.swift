@@ -20,6 +20,7 @@ struct NodeHandle: Sendable {
     let keyBoard: KeyBoard
     let activity: ActivityRecorder
     let logger: Logger
+    let clientCertificates: CertificateUseStore
     /// When this node's certificate ends, and what vouches for it.
     let validity: @Sendable () -> CertificateValidity
 }
@@ -41,7 +42,7 @@ extension ServicePart {
         let (node, health, haltReason) = await onLoop { ($0.snapshot, $0.health, $0.haltReason) }
         return StatusReport(
             configuration: configuration, node: node, health: health, haltReason: haltReason,
-            validity: handle.validity(), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints,
+            expiries: expiries(in: node.catalog), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints,
             outage: loop.serviceGuard.outage)
     }
 

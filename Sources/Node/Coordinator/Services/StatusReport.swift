@@ -6,7 +6,6 @@ import LogModel
 import ManagementModel
 import NodeCore
 import OperationWire
-import TransportSecurity
 
 // A node's view as a report for people: what is agreed (from the catalog), what is believed (from gossip), and
 // what is wrong (as warnings that say what to do).
@@ -16,7 +15,7 @@ struct StatusReport {
     var node: Node
     var health: NodeHealth
     var haltReason: String?
-    var validity: CertificateValidity
+    var expiries: [CredentialExpiry]
     var unreachableEtcdEndpoints: [String]
     var outage: ServiceOutage?
 
@@ -34,11 +33,9 @@ struct StatusReport {
             ageMilliseconds: node.leaderAge(at: Clock.moment.now).map {
                 UInt64(max(0, $0.wholeMilliseconds))
             },
-            machine: MachineStatus(
-                clockMilliseconds: Clock.wallClockMilliseconds,
-                freeBytes: StateDirectory.freeBytes(configuration.stateDirectory),
-                backupAt: StateDirectory.lastBackup(configuration.stateDirectory)))
+            machine: machine)
         let (sites, objects) = (sites, publicDataObjects)
+        status.expiries = dueExpiries
         status.controlPlane = controlPlane
         status.sites = sites.isEmpty ? nil : sites
         let recovery = RecoveryReport(node)
@@ -46,6 +43,17 @@ struct StatusReport {
         status.warnings += recovery.warnings(at: Clock.wallClockSeconds)
         status.publicDataObjects = objects.isEmpty ? nil : objects
         return status
+    }
+
+    var machine: MachineStatus {
+        MachineStatus(
+            clockMilliseconds: Clock.wallClockMilliseconds,
+            freeBytes: StateDirectory.freeBytes(configuration.stateDirectory),
+            backupAt: StateDirectory.lastBackup(configuration.stateDirectory))
+    }
+
+    private var dueExpiries: [CredentialExpiry] {
+        Array(expiries.prefix(CredentialExpiry.statusLimit).prefix { $0.isDue(at: Clock.wallClockSeconds) })
     }
 
     private var publicDataObjects: [PublicDataObject] {
@@ -307,7 +315,7 @@ struct StatusReport {
                     + "but the entries after \(node.log.lastIndex) are missing. "
                     + "It cannot become leader until the leader has resent them")
         }
-        warnings += validity.warnings(of: node.settings.id, at: Clock.wallClockSeconds)
+        warnings += dueExpiries.map { $0.warning(at: Clock.wallClockSeconds) }
         warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)
         warnings += accessWarnings + endpointWarnings + topologyWarnings + controlPlaneWarnings
         warnings += resultWarnings + replicaWarnings

@@ -58,7 +58,7 @@ struct MetricsText {
 
     private mutating func line(_ name: String, _ labels: Labels, _ value: Double) {
         let number = value == value.rounded() && abs(value) < 1e15 ? "\(Int64(value))" : "\(value)"
-        text += "\(name)\(Self.braces(labels)) \(number)\n"
+        text += "\(name)\(Self.braces(labels)) \(value == .infinity ? "+Inf" : number)\n"
     }
 
     private static func braces(_ labels: Labels) -> String {

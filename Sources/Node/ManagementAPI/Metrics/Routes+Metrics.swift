@@ -20,6 +20,20 @@ extension Routes {
             measures.certificateEnds.sorted { $0.key < $1.key }.map {
                 ([("certificate", $0.key)], Double($0.value))
             })
+        var series: Set<[String]> = []
+        text.write(
+            "hsmcluster_credential_expiry_timestamp_seconds", .gauge,
+            "Earliest expiry of each holder's certificates, tokens or passwords, in seconds since 1970.",
+            measures.expiries.filter { series.insert([$0.kind.rawValue, $0.name]).inserted }.map {
+                ([("kind", $0.kind.rawValue), ("name", $0.name)], Double($0.expiresAt))
+            })
+        if let machine = status.machine {
+            let now = Int64(machine.clockMilliseconds / 1_000)
+            text.write(
+                "hsmcluster_backup_age_seconds", .gauge,
+                "Age of the last complete backup that this node has recorded; +Inf if there is none.",
+                machine.backupAt.map { Double(max(0, now - $0)) } ?? .infinity)
+        }
         Self.write(requests.now, into: &text)
         text.write(
             "hsmcluster_event_streams", .gauge, "Open event streams.", Double(hub.count))

@@ -40,7 +40,7 @@ struct Certificates: ParsableCommand {
                 case .json: Output.json(made)
                 case .text:
                     for one in made {
-                        let key = one.key.map { ", \($0)" } ?? ""
+                        let key = (one.key ?? one.bundle).map { ", \($0)" } ?? ""
                         print("\(one.certificate)\(key): \(one.name), until \(one.expiresAt)".printable)
                     }
                 }
@@ -59,6 +59,8 @@ struct Certificates: ParsableCommand {
         var certificate: String
         /// The file with the private key, where one was made.
         var key: String?
+        /// The bundle that has received the certificate.
+        var bundle: String?
         var expiresAt: String
 
         /// Writes what was issued to `path` with `.pem` and `.key`.
@@ -115,6 +117,20 @@ struct AuthorityOptions: ParsableArguments {
             throw CommandFailure(error)
         }
     }
+
+    /// Replaces a certificate file, and its copy in the bundle of the same name.
+    func renew(_ file: String) throws(CommandFailure) -> Certificates.Made {
+        let old = try TextFile.text(of: file)
+        let issued = try issue { authority throws(CertificateProblem) in
+            try authority.renew(old, days: days, at: .now)
+        }
+        var made = Certificates.Made(
+            issued, named: issued.name.map { "\($0.holder)" } ?? "", certificate: file)
+        // The bundle comes first, so that the certificate is still due if this fails.
+        made.bundle = try SetupBundle.update(beside: file, certificate: issued.certificate)
+        try WholeFile.write(Data(issued.certificate.utf8), to: file, isSecret: false)
+        return made
+    }
 }
 
 /// Whose name a new certificate bears, and where it goes.
@@ -142,6 +158,22 @@ struct NewCertificateOptions: ParsableArguments {
 }
 
 extension Certificates {
+    static func makeAuthority(for cluster: String, days: Int, in folder: String) throws(CommandFailure)
+        -> Made
+    {
+        let issued: CertificateAuthority.Issued
+        do throws(CertificateProblem) {
+            issued = try CertificateAuthority.make(cluster: cluster, days: days, at: .now)
+        } catch {
+            throw CommandFailure(error)
+        }
+        if mkdir(folder, 0o700) != 0, errno != EEXIST {
+            throw .usage(
+                "The directory \(folder.printable) cannot be created: \(String(cString: strerror(errno))).")
+        }
+        return try Made(issued, named: "CA for cluster \(cluster)", to: folder + "/ca")
+    }
+
     struct Init: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create the CA for a new cluster.",
@@ -168,18 +200,7 @@ extension Certificates {
 
         func run() throws {
             try options.perform { () throws(CommandFailure) in
-                let issued: CertificateAuthority.Issued
-                do throws(CertificateProblem) {
-                    issued = try CertificateAuthority.make(cluster: cluster, days: days, at: .now)
-                } catch {
-                    throw CommandFailure(error)
-                }
-                if mkdir(to, 0o700) != 0, errno != EEXIST {
-                    throw .usage(
-                        "The directory \(to.printable) cannot be created: \(String(cString: strerror(errno)))."
-                    )
-                }
-                return [try Made(issued, named: "CA for cluster \(cluster)", to: to + "/ca")]
+                [try Certificates.makeAuthority(for: cluster, days: days, in: to)]
             }
         }
     }
@@ -267,7 +288,8 @@ extension Certificates {
             abstract: "Renew certificates, keeping their names and keys.",
             discussion: """
                 Each certificate file is replaced; its private key is not needed. Copy the file to its node \
-                or client, which reloads it without a restart.
+                or client, which reloads it without a restart. A bundle of the same name is updated too. \
+                'hsmcluster renew' selects the certificates that are due.
 
                 Examples:
                   hsmcluster certificates renew node-1.pem node-2.pem node-3.pem
@@ -282,17 +304,7 @@ extension Certificates {
 
         func run() throws {
             try options.perform { () throws(CommandFailure) in
-                var made: [Made] = []
-                for file in files {
-                    let old = try TextFile.text(of: file)
-                    let issued = try authority.issue { authority throws(CertificateProblem) in
-                        try authority.renew(old, days: self.authority.days, at: .now)
-                    }
-                    try WholeFile.write(Data(issued.certificate.utf8), to: file, isSecret: false)
-                    made.append(
-                        Made(issued, named: issued.name.map { "\($0.holder)" } ?? "", certificate: file))
-                }
-                return made
+                try files.map(authority.renew)
             }
         }
     }

@@ -28,7 +28,7 @@ struct ApplicationOptions: ParsableArguments {
 
     private static let usualFolders = [
         "/usr/lib/hsmcluster", "/usr/lib/pkcs11", "/usr/local/lib", "/usr/lib/x86_64-linux-gnu/pkcs11",
-        "/usr/lib/aarch64-linux-gnu/pkcs11",
+        "/usr/lib/aarch64-linux-gnu/pkcs11", "/usr/lib64/pkcs11",
     ]
     static let library = "libhsmcluster-pkcs11.so"
 

@@ -169,7 +169,8 @@ struct Doctor: AsyncParsableCommand {
             findings.append(
                 Finding(
                     "backup", age ?? "the nodes have no record of a backup",
-                    "Run 'hsmcluster backup FILE' now, and keep hsmcluster-backup.timer enabled."))
+                    "Run 'hsmcluster backup FILE' now, and check 'systemctl status hsmcluster-backup.timer hsmcluster-backup'."
+                ))
         }
         return findings
     }

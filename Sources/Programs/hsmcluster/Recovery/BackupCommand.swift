@@ -22,6 +22,9 @@ struct BackupCommand: AsyncParsableCommand {
             If the target is a directory, each backup gets a unique name, and --keep deletes the oldest \
             ones.
 
+            With --copy-command, the backup counts as complete only if that program succeeds. It receives \
+            the path of the file as its only argument.
+
             Examples:
               hsmcluster backup cluster.backup
               hsmcluster backup /var/backups/hsmcluster --keep 14
@@ -35,6 +38,15 @@ struct BackupCommand: AsyncParsableCommand {
 
     @Flag(help: "Succeed even if no quorum confirms that the backup is up to date.")
     var allowStale = false
+
+    @Option(
+        help: ArgumentHelp(
+            "A program that copies the backup off-site. Defaults to $HSMCLUSTER_BACKUP_COPY_COMMAND.",
+            valueName: "program"), completion: .file())
+    var copyCommand: String?
+
+    @Option(help: ArgumentHelp("The time limit of the copy command (default: 60m).", valueName: "time"))
+    var copyTimeout: TimeoutArgument?
 
     @OptionGroup var options: GlobalOptions
 
@@ -67,8 +79,8 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     /// The first confirmed backup, or else the newest. One node may be cut off from a quorum that the others have.
-    private func download() async throws -> Download {
-        var access = try options.resolved()
+    private func download(_ access: ManagementClientConfiguration) async throws -> Download {
+        var access = access
         let first = try await options.perform(access: access) { client throws(ManagementClientError) in
             try await client.backup()
         }
@@ -93,7 +105,8 @@ struct BackupCommand: AsyncParsableCommand {
         }
         let file = isFolder.boolValue ? "\(target)/\(Self.prefix)\(Self.now)\(Self.suffix)" : target
         try options.reading { () throws(CommandFailure) in try WholeFile.check(file, besides: "") }
-        let download = try await download()
+        let access = try options.resolved()
+        let download = try await download(access)
         let (backup, manifest) = (download.backup, download.manifest)
         try options.reading { () throws(CommandFailure) in
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)
@@ -110,13 +123,40 @@ struct BackupCommand: AsyncParsableCommand {
             print("\(file.printable): the catalog up to entry \(backup.index), \(backup.file.count) bytes")
             if let manifest { print(manifest.coverage) }
         }
-        guard !download.isConfirmed else { return }
+        if succeeds { try options.reading { () throws(CommandFailure) in try copy(file) } }
+        guard !download.isConfirmed else { return await reportCompletion(access) }
         let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
         Terminal.note(
             "The backup was written, but no quorum confirmed it. The node has had no contact with a leader \(age), "
                 + "so later changes may be missing." + (succeeds ? "" : " To accept this, use --allow-stale.")
         )
         guard succeeds else { throw ExitCode(ExitStatus.unavailable) }
+    }
+
+    private func copy(_ file: String) throws(CommandFailure) {
+        let variable = ProcessInfo.processInfo.environment["HSMCLUSTER_BACKUP_COPY_COMMAND"]
+        guard let program = copyCommand ?? variable, !program.isEmpty else { return }
+        let limit = copyTimeout?.duration ?? .seconds(3_600)
+        guard let problem = ExternalProgram.run([program, URL(filePath: file).path], within: limit) else {
+            return
+        }
+        throw .incomplete(
+            "The backup was written, but not copied: \(problem).",
+            whatToDo: "Correct the copy command, which must be the path of a program, and repeat the backup.")
+    }
+
+    /// The backup is safe even if this fails. An older node lacks the operation, and has counted the download.
+    private func reportCompletion(_ access: ManagementClientConfiguration) async {
+        do throws(ManagementClientError) {
+            _ = try await ManagementClient.with(access) { client throws(ManagementClientError) in
+                try await client.call(API.completeBackup)
+            }
+        } catch {
+            guard error.clusterError?.httpStatus != 404 else { return }
+            Terminal.note(
+                "warning: no node has recorded the backup, so its age is not reset: \(error.detail)".printable
+            )
+        }
     }
 
     private static let prefix = "hsmcluster-"

@@ -152,6 +152,18 @@ struct CommandFailure: Error, Encodable {
     }
 }
 
+extension OutputFormat {
+    /// Returns the result of `body`, or reports its failure and exits.
+    func reporting<Value>(_ body: () throws(CommandFailure) -> Value) throws -> Value {
+        do throws(CommandFailure) {
+            return try body()
+        } catch {
+            error.report(self)
+            throw ExitCode(error.exitStatus)
+        }
+    }
+}
+
 extension GlobalOptions {
     /// Runs `body` with a client; reports a failure and exits with its status.
     func perform<Value>(
@@ -181,12 +193,7 @@ extension GlobalOptions {
 
     /// What `body` makes; reports its failure and exits with its status.
     func reading<Value>(_ body: () throws(CommandFailure) -> Value) throws -> Value {
-        do throws(CommandFailure) {
-            return try body()
-        } catch {
-            error.report(output)
-            throw ExitCode(error.exitStatus)
-        }
+        try output.reporting(body)
     }
 
     /// Reports a failure and exits with its status.

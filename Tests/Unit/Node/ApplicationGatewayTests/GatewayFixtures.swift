@@ -90,6 +90,7 @@ final class TestPeers: Sendable {
         }
 
         func noteRevoked(_ certificate: CertificateID, from address: String) {}
+        func noteUse(of certificate: CertificateID, expiresAt: Int64, from address: String, isNew: Bool) {}
 
         func synchronize(completion: @escaping @Sendable (DirectoryFreshness) -> Void) {
             completion(peers.onRead.withLock { $0 }(node) ? .confirmed : .unconfirmed)

@@ -14,7 +14,10 @@ enum FloorPlan {
         // Atomics only: the shared router counts for many threads.
         "Core": ["Synchronization"],
         // CProcess: the C library's calls for processes that Swift cannot import as they are.
-        "Links": ["Glibc", "CProcess", "Dispatch", "NIOSSL", "Synchronization"],
+        "Links": [
+            "Glibc", "CProcess", "Dispatch", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS",
+            "Synchronization",
+        ],
         "Token": ["Glibc", "CProcess", "Dispatch", "Logging", "Synchronization"],
     ]
 

@@ -1,6 +1,6 @@
-// Runs TLS handshakes in memory, with either library on either side.
+// Runs TLS handshakes in memory, with either library on either side. Loading certificates does not show that
+// a peer accepts them: the libraries support different algorithms.
 
-import HTTPSSecurity
 import NIOCore
 import NIOEmbedded
 import NIOSSL
@@ -8,12 +8,12 @@ import NIOTLS
 import TransportSecurity
 
 /// Consumes the peer's bytes and returns its own. Throws if it rejects the peer.
-struct TLSPeer {
+package struct TLSPeer {
     let exchange: ([UInt8]) throws -> [UInt8]
     /// Whether the handshake is complete, and the peer presented a certificate.
     let hasAuthenticated: () -> Bool
 
-    func authenticates(with server: TLSPeer) -> Bool {
+    package func authenticates(with server: TLSPeer) -> Bool {
         var bytes: [UInt8] = []
         for _ in 0..<4 {
             guard let response = try? server.exchange(exchange(bytes)) else { return false }
@@ -23,10 +23,15 @@ struct TLSPeer {
     }
 }
 
-enum TLSLibrary: CaseIterable {
+package enum TLSLibrary: CaseIterable, Sendable {
     case openSSL, nioSSL
 
-    func peer(_ role: TLSEngine.Role, _ files: TransportIdentity) throws -> TLSPeer {
+    /// Whether a client and a server that both have these files accept each other.
+    package func accepts(_ files: TransportIdentity) -> Bool {
+        (try? peer(.client, files).authenticates(with: peer(.server, files))) ?? false
+    }
+
+    package func peer(_ role: TLSEngine.Role, _ files: TransportIdentity) throws -> TLSPeer {
         switch self {
         case .openSSL: return try TLSPeer(TLSEngine(context: TLSContext.client(files).context, role: role))
         case .nioSSL:
@@ -42,7 +47,7 @@ enum TLSLibrary: CaseIterable {
 }
 
 extension TLSPeer {
-    init(_ engine: TLSEngine) {
+    package init(_ engine: TLSEngine) {
         exchange = { bytes in
             try bytes.withUnsafeBytes { try engine.receive($0) }
             return engine.takeCiphertext(upTo: .max)
@@ -50,15 +55,20 @@ extension TLSPeer {
         hasAuthenticated = { engine.isHandshakeComplete }
     }
 
-    init(_ role: TLSEngine.Role, _ configuration: TLSConfiguration) throws {
+    /// Host names are not verified, because the connection has no address.
+    package init(_ role: TLSEngine.Role, _ configuration: TLSConfiguration) throws {
+        var configuration = configuration
+        if configuration.certificateVerification == .fullVerification {
+            configuration.certificateVerification = .noHostnameVerification
+        }
         let context = try NIOSSLContext(configuration: configuration)
         let tls: NIOSSLHandler =
             role == .server
             ? NIOSSLServerHandler(context: context)
-            : try NIOSSLClientHandler(context: context, serverHostname: "localhost")
+            : try NIOSSLClientHandler(context: context, serverHostname: nil)
         let observer = HandshakeObserver()
         let channel = EmbeddedChannel(handlers: [tls, observer])
-        try channel.connect(to: .init(ipAddress: "127.0.0.1", port: 1)).wait()
+        channel.connect(to: try .init(ipAddress: "127.0.0.1", port: 1), promise: nil)
         exchange = { bytes in
             if !bytes.isEmpty { try channel.writeInbound(ByteBuffer(bytes: bytes)) }
             var output: [UInt8] = []

@@ -1,0 +1,1 @@
+"""Packages, bundles and the expiry of credentials."""

@@ -2,7 +2,6 @@
 
 import shutil
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 import yaml
@@ -18,6 +17,14 @@ def metric(cluster, series):
         connection.request("GET", "/metrics")
         lines = connection.getresponse().read().decode().splitlines()
     return next(float(line.split()[-1]) for line in lines if line.startswith(f"hsmcluster_{series} "))
+
+
+def reissued(cluster, stem, authority, days):
+    """The certificate with another lifetime, which may be negative."""
+    x509 = ["openssl", "x509", "-copy_extensions", "copyall"]
+    request = cluster.run(*x509, "-x509toreq", "-in", f"{stem}.pem", "-key", f"{stem}.key").stdout
+    signer = ["-CA", f"{authority}/ca.pem", "-CAkey", f"{authority}/ca.key"]
+    return cluster.run(*x509, "-req", "-days", days, *signer, stdin=request).stdout
 
 
 def due(cluster):
@@ -110,18 +117,15 @@ def test_a_backup_counts_only_when_it_is_copied(cluster):
 
 
 def test_an_expired_certificate_is_reported_as_expired(cluster):
-    sign = ["openssl", "x509", "-days", -1, "-in"]
-    cluster.run(*sign, "client/admin.pem", "-CA", "ca/ca.pem", "-CAkey", "ca/ca.key", "-out", "old.pem")
+    cluster.write("old.pem", reissued(cluster, "client/admin", "ca", -1))
     assert "old.pem has expired" in cluster.cli("status", "--cert", "old.pem", ok=False).text
-    cluster.run(*sign, "ca/ca.pem", "-key", "ca/ca.key", "-out", "old-ca.pem")
+    cluster.write("old-ca.pem", reissued(cluster, "ca/ca", "ca", -1))
     assert "issued its certificate has expired" in cluster.cli("status", "--ca", "old-ca.pem", ok=False).text
 
 
 def shorten_etcd_certificates(cluster):
     for name in "member", "client":
-        file = Path("etcd", f"{name}.pem")
-        signer = ["-CA", "etcd/ca.pem", "-CAkey", "etcd/ca.key"]
-        cluster.write(file, cluster.run("openssl", "x509", "-days", 3, "-in", file, *signer).stdout)
+        cluster.write(f"etcd/{name}.pem", reissued(cluster, f"etcd/{name}", "etcd", 3))
     cluster.start()
 
 

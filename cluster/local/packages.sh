@@ -63,6 +63,7 @@ swtpm|swtpm|a TPM, whose keys never leave it
 libtpm2-pkcs11-1|=|the PKCS#11 module for the TPM
 libtss2-tcti-swtpm0|=|connects the PKCS#11 module to the software TPM
 shellcheck|shellcheck|checks the shell scripts
+patchelf|patchelf|runs the programs with an older C library
 strace|strace|counts the system calls of an operation
 curl|curl|calls the API as any client would
 pcscd|pcscd|the PC/SC service for card readers

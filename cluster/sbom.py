@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Prints a CycloneDX 1.5 bill of materials of the release build: its files, and what is statically linked into each.
 
-usage: cluster/sbom.py VERSION WINDOWS_DLL FILE...
+usage: cluster/sbom.py VERSION FILE...
 
 Shared libraries belong to the target system, and appear in the packages' own dependencies.
 """
@@ -62,11 +62,12 @@ def swift_packages(products: list[str]) -> list[Component]:
     return components
 
 
-def main(version: str, dll: str, *files: str) -> None:
+def main(version: str, *files: str) -> None:
     compiler = subprocess.check_output(["swift", "--version"], stderr=subprocess.STDOUT)
     runtime = library("generic", "swift", version_in(compiler, rb"Swift version ([\d.]+)"))
     icu = library("generic", "icu", version_in((BUILD / "linked/hsmclusterd").read_bytes(), rb"icudt(\d+)l"))
-    openssl = library("generic", "openssl", version_in(Path(dll).read_bytes(), rb"OpenSSL (\d+\.\d+\.\d+)"))
+    header = (BUILD / "provider-windows/headers/openssl/opensslv.h").read_bytes()
+    openssl = library("generic", "openssl", version_in(header, rb"OpenSSL (\d+\.\d+\.\d+)"))
     windows = [runtime, openssl, debian("mingw-w64-x86-64-dev"), debian("gcc-mingw-w64-base")]
     provider = [runtime, debian("libssl-dev"), *swift_packages(["hsmcluster-pkcs11"])]
     node = [*provider, icu, debian("libgfshare-dev"), *swift_packages(PROGRAMS)]
@@ -90,6 +91,6 @@ def main(version: str, dll: str, *files: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 4:
+    if len(sys.argv) < 3:
         sys.exit(__doc__)
     main(*sys.argv[1:])

@@ -82,7 +82,7 @@ extension EndpointBoard {
         // may, as long as somebody is still logging in after it lost its own.
         let mayChange =
             call.hasPassingFailure
-            || last.failureClass == .staleSession && call.round < RouterSettings.staleRounds
+            || last.failureClass == .staleSession && call.staleRounds < RouterSettings.staleRounds
         guard mayChange, call.hasRoundsLeft else {
             call.pending = .fail(.allFailed(last: last))
             return .fail(.allFailed(last: last))

@@ -124,6 +124,9 @@ package struct RoutedCall: Sendable {
     var marksSilence = true
     var hedgeAt: Int64 = 0
     var round = 0
+    /// The rounds in which every route responded. Those spent waiting for a connection must not count: the login often
+    /// has to be repeated just after an outage, once for each relay that takes over.
+    private(set) var staleRounds = 0
     var roundStartsAt: Int64 = 0
     var wasBusy = false
     var last: Classification?
@@ -177,6 +180,7 @@ package struct RoutedCall: Sendable {
     /// Makes the endpoints that have failed eligible again.
     mutating func beginRound() {
         round += 1
+        if !hasPassingFailure { staleRounds += 1 }
         failed = EndpointSet()
         repeated = EndpointSet()
         hasPassingFailure = false

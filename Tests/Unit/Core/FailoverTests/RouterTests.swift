@@ -329,6 +329,26 @@ import Testing
                 == .allFailed(last: Classification(returnValue: 0x60, failureClass: .staleSession)))
     }
 
+    @Test(arguments: [0, 5]) func anOutageDoesNotUseUpTheAttemptsToLogIn(undelivered: Int) {
+        let router = Router(endpoints: Self.names(1))
+        let notLoggedIn = Classification(returnValue: 0x101, failureClass: .staleSession)
+        var now = Self.at(1)
+        var call = router.begin(at: now)
+        var failure: CallFailure?
+        while failure == nil {
+            switch router.next(&call, at: now) {
+            case .wait(let until): now = until
+            case .fail(let reason): failure = reason
+            default:
+                let outcome: AttemptOutcome =
+                    call.attempts > undelivered ? .failure(notLoggedIn) : .notDelivered
+                _ = router.ended(&call, on: 0, outcome, at: now)
+            }
+        }
+        #expect(failure == .allFailed(last: notLoggedIn))
+        #expect(call.attempts == undelivered + 8)
+    }
+
     @Test func busyIsNotBroken() {
         let router = Router(endpoints: Self.names(2))
         guard let busy = FailureTable.standard.classify(0x31) else { return }

@@ -14,11 +14,24 @@ use_static() {
     done
 }
 
-# link_product BUILD_FOLDER PRODUCT OUTPUT OPTION...
-link_product() {
-    local objects=$1/$2.product/Objects.LinkFileList symbol
-    local -a wrapped=()
-    if [[ ! -f $objects ]]; then fail "$1 contains no build of $2"; fi
+# link_products BUILD_FOLDER 'PRODUCT...' OUTPUT OPTION...
+link_products() {
+    local objects=$scratch/objects object product symbol
+    local -a wrapped=() lists=()
+    for product in $2; do
+        lists+=("$1/$product.product/Objects.LinkFileList")
+        if [[ ! -f ${lists[-1]} ]]; then fail "$1 contains no build of $product"; fi
+    done
+    while read -r object; do
+        # Every asynchronous main has a weak symbol of the same name, so the first program would replace the others.
+        if grep -qF async_Main -- "$object"; then
+            nm --defined-only "$object" | awk -v suffix="${object##*/}" '/async_Main/ { print $3, $3 "." suffix }' \
+                >"$scratch/names"
+            objcopy --redefine-syms="$scratch/names" "$object" "$scratch/${object##*/}"
+            object=$scratch/${object##*/}
+        fi
+        printf '"%s"\n' "$object"
+    done < <(awk '!seen[$0]++' "${lists[@]}" | xargs printf '%s\n') >"$objects"
     cc -c -O2 -fPIC -ffunction-sections -fvisibility=hidden "$REPOSITORY/cluster/link/compatibility.c" \
         -o "$scratch/compatibility.o"
     while read -r symbol; do wrapped+=(-Xlinker "--wrap=$symbol"); done \

@@ -23,7 +23,7 @@ swift_tests() { printf '%s' "$REPOSITORY/.build/$1/HSMClusterPackageTests.xctest
 build_tests() {
     check_swift
     if [[ $1 == debug ]]; then export HSMCLUSTER_OPTIMIZE_CORE=1; fi
-    swift build -c "$1" --build-tests "${BUILD_OPTIONS[@]}"
+    "${SWIFT_BUILD[@]}" -c "$1" --build-tests "${BUILD_OPTIONS[@]}"
 }
 
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.

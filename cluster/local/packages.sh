@@ -193,11 +193,13 @@ check_swift() {
 # Debug information takes time to generate, and the package is stripped in any case. --disable-index-store would
 # save more, but SwiftPM cannot build tests with it.
 readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error -debug-info-format none)
+# With huge pages and larger allocator caches, the compiler needs about a sixth less time. Its output is the same.
+readonly SWIFT_BUILD=(env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=2000 swift build)
 
 # build_products CONFIGURATION 'PRODUCT...' [OPTION...]: builds the products in one invocation, so that their modules
 # compile in parallel, and prints the folder that contains them. Progress goes to standard error.
 build_products() {
-    local -a command=(env "HSMCLUSTER_PRODUCTS=$2" swift build --package-path "$REPOSITORY" -c "$1"
+    local -a command=(env "HSMCLUSTER_PRODUCTS=$2" "${SWIFT_BUILD[@]}" --package-path "$REPOSITORY" -c "$1"
         "${BUILD_OPTIONS[@]}" "${@:3}")
     "${command[@]}" >&2 || fail "the build failed; the compiler's messages are above"
     "${command[@]}" --show-bin-path

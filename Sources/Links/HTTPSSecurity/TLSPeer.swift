@@ -55,17 +55,17 @@ extension TLSPeer {
         hasAuthenticated = { engine.isHandshakeComplete }
     }
 
-    /// Host names are not verified, because the connection has no address.
-    package init(_ role: TLSEngine.Role, _ configuration: TLSConfiguration) throws {
+    /// The connection has no address, so a client verifies the host name only if it is given one.
+    package init(_ role: TLSEngine.Role, _ configuration: TLSConfiguration, host: String? = nil) throws {
         var configuration = configuration
-        if configuration.certificateVerification == .fullVerification {
+        if host == nil, configuration.certificateVerification == .fullVerification {
             configuration.certificateVerification = .noHostnameVerification
         }
         let context = try NIOSSLContext(configuration: configuration)
         let tls: NIOSSLHandler =
             role == .server
             ? NIOSSLServerHandler(context: context)
-            : try NIOSSLClientHandler(context: context, serverHostname: nil)
+            : try NIOSSLClientHandler(context: context, serverHostname: host)
         let observer = HandshakeObserver()
         let channel = EmbeddedChannel(handlers: [tls, observer])
         channel.connect(to: try .init(ipAddress: "127.0.0.1", port: 1), promise: nil)

@@ -34,19 +34,11 @@ struct Certificates: ParsableCommand {
 
         /// Runs `body` and shows what it has made; reports a failure and exits with its status.
         func perform(_ body: () throws(CommandFailure) -> [Made]) throws {
-            do throws(CommandFailure) {
-                let made = try body()
-                switch output {
-                case .json: Output.json(made)
-                case .text:
-                    for one in made {
-                        let key = (one.key ?? one.bundle).map { ", \($0)" } ?? ""
-                        print("\(one.certificate)\(key): \(one.name), until \(one.expiresAt)".printable)
-                    }
-                }
-            } catch {
-                error.report(output)
-                throw ExitCode(error.exitStatus)
+            let made = try output.reporting(body)
+            guard output == .text else { return Output.json(made) }
+            for one in made {
+                let key = (one.key ?? one.bundle).map { ", \($0)" } ?? ""
+                print("\(one.certificate)\(key): \(one.name), until \(one.expiresAt)".printable)
             }
         }
     }

@@ -6,8 +6,6 @@ import ManagementClient
 import ManagementModel
 
 extension Doctor {
-    private static let credentialNotice: Int64 = 30 * 86_400
-
     /// Empty for older nodes, and for callers that are neither administrators, auditors nor nodes.
     static func securityFindings(_ answers: [NodeAnswer], _ access: ManagementClientConfiguration) async
         -> [Finding]
@@ -35,7 +33,8 @@ extension Doctor {
                     "Use one value in every node.yaml, and restart the changed nodes one at a time."))
         }
         if let (name, end) = reviews.flatMap(\.review.administrators).max(by: { $0.value < $1.value }),
-            Timestamp.seconds(of: end) ?? .max < Int64(Date.now.timeIntervalSince1970) + credentialNotice
+            Timestamp.seconds(of: end) ?? .max < Int64(Date.now.timeIntervalSince1970)
+                + CredentialExpiry.noticeSeconds
         {
             findings.append(
                 Finding(

@@ -50,9 +50,11 @@ extension AuthorityOptions {
                 "\(path(certificate).printable) or its key exists, but this CA has not issued it for \(name.holder).",
                 whatToDo: "Move the files, or choose another name.")
         }
-        if let existing, has(key), host.map(existing.isValid) ?? true, !revoked.contains(existing) {
-            if existing.expiresAt < time(nil) { _ = try renew(path(certificate)) }
-        } else {
+        // An expired certificate gets a new key, because the caller may not know that it was revoked.
+        let isUsable = existing.map {
+            $0.expiresAt > time(nil) && host.map($0.isValid) ?? true && !revoked.contains($0)
+        }
+        if isUsable != true || !has(key) {
             let hosts = [host.flatMap(HostName.init)].compactMap(\.self)
             let issued = try issue { authority throws(CertificateProblem) in
                 try authority.issue(to: name, hosts: hosts, days: days, at: .now)

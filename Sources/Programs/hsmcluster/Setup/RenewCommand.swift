@@ -42,7 +42,7 @@ struct RenewCommand: AsyncParsableCommand {
         }
 
         var renewed: [Item] = []
-        /// Renewed earlier, but the cluster still knows the old credential.
+        /// A successor is here, but the cluster still knows the old credential.
         var notInstalled: [Item] = []
         var problems: [String] = []
     }
@@ -73,7 +73,7 @@ struct RenewCommand: AsyncParsableCommand {
             let lines =
                 report.renewed.map { "\($0.name): \(dryRun ? "would renew" : "renewed; install") \($0.file)" }
                 + report.notInstalled.map {
-                    "\($0.name): renewed earlier, but still in use; install \($0.file)"
+                    "\($0.name): an older credential is still in use; install \($0.file)"
                 }
                 + report.problems.map { "not renewed: \($0)" }
             print(lines.isEmpty ? "nothing is due" : lines.map(\.printable).joined(separator: "\n"))
@@ -91,11 +91,17 @@ struct RenewCommand: AsyncParsableCommand {
             try await client.call(API.listRevocations), try await client.call(API.listAccounts)
         )
         var due: [CredentialExpiry] = []
-        for node in try await client.call(API.listNodes) {
+        // A witness has no applications, and must not receive the caller's token.
+        for node in try await client.call(API.listNodes)
+        where node.witness != true && node.membership != .removed {
             let answer = await NodeAnswer.ask(node, access)
             if answer.status?.expiries == nil {
                 report.problems.append(
                     "what only node \(node.id) knows: \(answer.failure ?? "it runs an older version")")
+            } else if answer.status?.expiries?.count == CredentialExpiry.statusLimit {
+                report.problems.append(
+                    "node \(node.id) lists only the first \(CredentialExpiry.statusLimit): install these, then repeat the command"
+                )
             }
             for expiry in answer.status?.expiries ?? []
             where !due.contains(where: { ($0.kind, $0.name, $0.id) == (expiry.kind, expiry.name, expiry.id) })

@@ -18,7 +18,8 @@ extension Setup {
                 the cluster's master keys needs --partition default.
 
                 Repeating the command completes an interrupted run, or writes a bundle with the current \
-                nodes and the same password. Under dual control, add --wait.
+                nodes and the same password. It keeps the earlier --system, --site and --address, unless you \
+                delete the bundle first. Under dual control, add --wait.
 
                 Examples:
                   hsmcluster setup application payments
@@ -37,8 +38,8 @@ extension Setup {
         @Option(help: "The user's role (default: user).")
         var role: ApplicationUser.Role?
 
-        @Option(help: "The operating system of the application server.")
-        var system = System.linux
+        @Option(help: "The operating system of the application server (default: linux).")
+        var system: System?
 
         @Option(help: "The site whose nodes the application prefers.")
         var site: String?
@@ -86,7 +87,18 @@ extension Setup {
             }
         }
 
-        func run() async throws {
+        private var path: String { directory.path(name + ".bundle") }
+
+        mutating func run() async throws {
+            if let earlier = try? SetupBundle(path: path) {
+                system = system ?? System(rawValue: earlier.kind.rawValue)
+                site = site ?? earlier.settings("site").first
+                if address.isEmpty { address = earlier.settings("addresses") }
+            }
+            try await onboard()
+        }
+
+        private func onboard() async throws {
             let options = directory.client(global)
             try options.reading(directory.requireAuthority)
             let access = try options.resolved()
@@ -112,9 +124,14 @@ extension Setup {
                 return info
             }
             files["provider.conf"] = providerConfiguration(existing.status)
-            files["application"] = "name = \(name)\nslot = \(info.slot)\n"
-            let path = directory.path(name + ".bundle")
-            let bundle = SetupBundle(kind: system == .linux ? .linux : .windows, files: files)
+            files["application"] = """
+                name = \(name)
+                slot = \(info.slot)
+                site = \(site ?? "")
+                addresses = \(address.joined(separator: " "))
+
+                """
+            let bundle = SetupBundle(kind: system != .windows ? .linux : .windows, files: files)
             try options.reading { () throws(CommandFailure) in try bundle.write(to: path) }
             guard options.output == .text else {
                 return Output.json(
@@ -122,7 +139,7 @@ extension Setup {
                         name: name, bundle: path, partition: target, slot: info.slot,
                         tokenLabel: info.tokenLabel))
             }
-            let installer = system == .linux ? "hsmcluster-provider install" : "install.ps1 -Bundle"
+            let installer = system != .windows ? "hsmcluster-provider install" : "install.ps1 -Bundle"
             print(
                 "User \(name) is in partition \(target): slot \(info.slot), token label '\(info.tokenLabel)'."
                     .printable)
@@ -210,9 +227,11 @@ extension Setup {
                     "\(NetworkAddress(host: host, port: peer.port + InitialConfiguration.applicationOffset))"
             }
             // The installers replace this if they use another directory.
-            let folder = system == .linux ? "/etc/hsmcluster/" : #"C:\ProgramData\HSMCluster\"#
+            let folder = system != .windows ? "/etc/hsmcluster/" : #"C:\ProgramData\HSMCluster\"#
+            // On a node's machine, the provider would use shared memory, where it presents no certificate.
+            let onlyTLS = system == .windows ? "" : "run-directory = /nonexistent\n"
             return """
-                nodes = \((address.isEmpty ? listeners : address).joined(separator: ", "))
+                \(onlyTLS)nodes = \((address.isEmpty ? listeners : address).joined(separator: ", "))
                 ca = \(folder)ca.pem
                 certificate = \(folder)\(name).pem
                 key = \(folder)\(name).key

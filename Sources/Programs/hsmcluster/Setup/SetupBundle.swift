@@ -25,6 +25,12 @@ struct SetupBundle: Equatable {
             + "[end]\n"
     }
 
+    /// The words of a line `KEY = ...` in the file `application`.
+    func settings(_ key: String) -> [String] {
+        let line = files["application"]?.split(separator: "\n").first { $0.hasPrefix(key + " =") }
+        return line?.split(separator: " ").dropFirst(2).map(String.init) ?? []
+    }
+
     func write(to path: String) throws(CommandFailure) {
         try WholeFile.write(Data(text.utf8), to: path, isSecret: true)
     }

@@ -49,6 +49,16 @@ import TransportSecurity
         try expect(root.issue().issue(), under: root, acceptedBy: [])
     }
 
+    @Test(arguments: ["localhost", "other.invalid"])
+    func httpsClientVerifiesTheHostName(_ host: String) throws {
+        let (files, anchors) = (try root.issue().identity(trusting: root), try TrustAnchors(root.path))
+        defer { withExtendedLifetime(anchors) {} }
+        let client = try TLSPeer(
+            .client, .client(ExportedIdentity(files), trusting: anchors, minimumVersion: .tls13), host: host)
+        #expect(
+            try client.authenticates(with: TLSLibrary.nioSSL.peer(.server, files)) == (host == "localhost"))
+    }
+
     @Test func httpsStillAcceptsWhatReleasedVersionsDid() throws {
         try expect(root.issue(.rsa1024), under: root, acceptedBy: [.nioSSL])
         try expect(root.issue(digest: "sha1"), under: root, acceptedBy: [.nioSSL])

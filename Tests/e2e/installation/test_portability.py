@@ -18,6 +18,14 @@ def test_symbol_versions(programs):
     assert "needs GLIBC_2.3" in run(check, run("cc", "-print-file-name=libstdc++.so.6").stdout.strip(), ok=False).text
 
 
+@pytest.mark.short
+def test_three_programs_share_one_file(programs, tmp_path):
+    for number, name in enumerate(["hsmclusterd", "hsmcluster", "hsmcluster-bench"]):
+        assert (programs / name).samefile(programs / "hsmclusterd")
+        (link := tmp_path / str(number)).symlink_to(programs / name)
+        assert f"USAGE: {name} " in run(link, "--help").stdout
+
+
 @pytest.mark.long
 @pytest.mark.limit(900)
 @pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba")

@@ -11,6 +11,8 @@ into %ProgramData%\HSMCluster\provider.conf yourself.
 .PARAMETER Edited
 What to do with an edited provider.conf or PIN file: keep or replace. By default, it is kept while the bundle's version
 stays the same.
+.PARAMETER Force
+Replaces an existing configuration even if the bundle fails its test, for example while the cluster is unreachable.
 .PARAMETER Name
 The installed file name, for applications that expect a specific vendor's library.
 .PARAMETER Directory
@@ -27,7 +29,8 @@ param(
     [string] $Directory = [Environment]::SystemDirectory,
     [switch] $Remove,
     [string] $Bundle,
-    [ValidateSet('keep', 'replace')] [string] $Edited
+    [ValidateSet('keep', 'replace')] [string] $Edited,
+    [switch] $Force
 )
 $ErrorActionPreference = 'Stop'
 
@@ -67,16 +70,5 @@ New-ItemProperty $source -Name TypesSupported -PropertyType DWord -Value 7 | Out
 "Installed: $library"
 "Configuration: $configuration"
 if ($Bundle) {
-    $application = Install-Bundle $files $folder $Edited
-    $pin = Join-Path $folder "$($application.name).pin"
-    "Slot: $($application.slot)"
-    "PIN: in $pin"
-    'Delete this copy of the bundle; it contains the key and the PIN.'
-    $scratch = Join-Path $folder 'check.tmp'
-    # The provider's messages on standard error must not end the script.
-    $ErrorActionPreference = 'Continue'
-    $global:LASTEXITCODE = 1
-    & (Join-Path $PSScriptRoot 'hsmcluster-check.exe') $library $configuration $pin $application.slot $scratch
-    Remove-Item $scratch -ErrorAction SilentlyContinue
-    exit $LASTEXITCODE
+    exit (Install-Bundle $files $folder (Join-Path $PSScriptRoot 'hsmcluster-check.exe') $library $Edited -Force:$Force)
 }

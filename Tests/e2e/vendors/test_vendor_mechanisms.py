@@ -66,6 +66,7 @@ def prepare(cluster):
 
 
 pytestmark = [
+    pytest.mark.stream(3),
     pytest.mark.short,
     pytest.mark.cluster(shared=True, faults=True, endpoints=list(HSMS), change=configure, prepare=prepare),
 ]

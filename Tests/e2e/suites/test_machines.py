@@ -2,12 +2,12 @@
 
 import pytest
 
-pytestmark = [pytest.mark.long, pytest.mark.stream(3), pytest.mark.root]
+pytestmark = [pytest.mark.long, pytest.mark.stream(2), pytest.mark.root]
 
 
-@pytest.mark.limit(1800)
+@pytest.mark.limit(5400)
 @pytest.mark.parametrize("debian", [12, 13])
-def test_package_on_machines(script, programs, pytestconfig, debian):
+def test_package_on_machines(script, programs, previous_package, pytestconfig, debian):
     package = pytestconfig.option.package
     source = ["--package", package.resolve()] if package else ["--bin", programs]
-    script("Tests/machines", *source, "--debian", debian, "--yes")
+    script("Tests/machines", *source, "--previous", previous_package, "--debian", debian, "--yes")

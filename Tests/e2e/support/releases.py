@@ -30,6 +30,15 @@ def previous_programs(pytestconfig, request):
         return folder.resolve()
     sources = request.getfixturevalue("previous_sources")
     options = "-debug-info-format", "none", "--disable-index-store"
-    for product in "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-pkcs11":
+    for product in "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench", "hsmcluster-pkcs11":
         run("swift", "build", *options, "--product", product, cwd=sources, timeout=None)
     return sources / ".build/debug"
+
+
+@pytest.fixture(scope="session")
+def previous_package(previous_sources, previous_programs, tmp_path_factory):
+    """Built by that release's own script. It reported the version 0.1.0."""
+    folder = tmp_path_factory.mktemp("previous")
+    options = "--yes", "--bin", previous_programs, "--to", folder, "--version", f"0.1.0+{PREVIOUS_RELEASE}"
+    run(previous_sources / "cluster/package", *options, timeout=None, DEB_COMPRESSION="-Znone")
+    return next(folder.glob("*.deb"))

@@ -14,6 +14,8 @@ extension Certificates {
                 The nodes reject it on all ports, including on open connections. Name the certificate file, \
                 or the holder and the serial number from the audit log. Issue the replacement with a new key.
 
+                If the file has been renewed in this place, its earlier certificates are revoked too.
+
                 Examples:
                   hsmcluster certificates revoke anna.pem
                   hsmcluster certificates revoke --holder "client anna" --serial 5f3a09c2
@@ -46,13 +48,27 @@ extension Certificates {
                 }
                 guard Terminal.confirms("\(effect) Revoke it?") else { return try options.fail(.declined) }
             }
+            let history = try options.reading { () throws(CommandFailure) in
+                try file.flatMap(CertificateHistory.init)
+            }
+            let earlier = (history?.predecessors ?? []).compactMap {
+                try? Self.request(holder: $0.holder, serial: $0.serial)
+            }
             try await options.perform(access: access) { client throws(ManagementClientError) in
+                // These come first, because the caller may be revoking its own certificate.
+                for predecessor in earlier {
+                    _ = try await client.call(API.revokeCertificate, body: predecessor)
+                    Terminal.note("Revoked the earlier certificate of \(predecessor.certificate).")
+                }
                 let revoked = try await client.call(
                     API.revokeCertificate, body: body, requestID: request.idOrNew)
                 if options.output == .json {
                     Output.json(revoked)
                 } else {
                     print("Revoked the certificate of \(revoked).")
+                }
+                if let history, (try? history.record(revoked: true)) == nil {
+                    Terminal.note("note: the revocation cannot be recorded beside the file. Do not renew it.")
                 }
             }
         }

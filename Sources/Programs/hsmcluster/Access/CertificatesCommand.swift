@@ -110,12 +110,23 @@ struct AuthorityOptions: ParsableArguments {
         }
     }
 
+    static func renewableHistory(of file: String) throws(CommandFailure) -> CertificateHistory? {
+        let history = try CertificateHistory(of: file)
+        guard history?.isRevoked != true else {
+            throw .refusedHere(
+                "\(file) has been revoked, and renewing it would admit its key again.",
+                "Omit it, or issue a certificate with a new key.")
+        }
+        return history
+    }
+
     /// Replaces a certificate file, and its copy in the bundle of the same name.
     func renew(_ file: String) throws(CommandFailure) -> Certificates.Made {
         let old = try TextFile.text(of: file)
         let issued = try issue { authority throws(CertificateProblem) in
             try authority.renew(old, days: days, at: .now)
         }
+        try Self.renewableHistory(of: file)?.record(revoked: false)
         var made = Certificates.Made(
             issued, named: issued.name.map { "\($0.holder)" } ?? "", certificate: file)
         // The bundle comes first, so that the certificate is still due if this fails.
@@ -296,7 +307,8 @@ extension Certificates {
 
         func run() throws {
             try options.perform { () throws(CommandFailure) in
-                try files.map(authority.renew)
+                _ = try files.map(AuthorityOptions.renewableHistory)
+                return try files.map(authority.renew)
             }
         }
     }

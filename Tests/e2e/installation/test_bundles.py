@@ -63,7 +63,11 @@ def test_a_node_bundle_installs_whole_or_not_at_all(programs, tmp_path):
 
     file.write_text(edited := file.read_text() + "allowTLS12: true\n")
     setup(*install)
-    setup(*cluster, "--site", "west=1")
+    client = (tmp_path / "client.yaml").read_text()
+    setup("cluster", "test", "--site", "west=1", "--hsm", "b,label=B", "--no-bootstrap")
+    assert (tmp_path / "client.yaml").read_text() == client
+    setup("cluster", "test", "127.0.0.1", "--bootstrap")
+    node["endpoints"][1]["token"] = "pkcs11:token=B"
     assert "has been edited" in setup(*install, ok=False)
     assert file.read_text() == edited
     setup(*install, "--edited", "replace")
@@ -129,6 +133,22 @@ def test_an_application_is_onboarded_and_renewed(cluster, installer):
     assert done.returncode == 3 and f"FAILED  connection to {blocked}" in done.text
     cluster.write("server/web.pin", "web:wrong\n")
     assert "FAILED  login" in cluster.run(*install, ok=False).text
+
+
+@pytest.mark.short
+def test_a_revoked_key_stays_revoked_across_renewals(cluster, installer):
+    setup = "setup", "application", "leaked", "--authority", "ca"
+    renew = "certificates", "renew", "--authority", "ca", "ca/leaked.pem"
+    install = installer, "install", "ca/leaked.bundle", "--to", "leaked"
+    cluster.cli(*setup)
+    cluster.run(*install)
+    cluster.cli(*renew)
+    cluster.cli("certificates", "revoke", "ca/leaked.pem")
+    assert "revoked" in cluster.run(installer, "check", "--to", "leaked", ok=False).text
+    assert "has been revoked" in cluster.cli(*renew, ok=False).text
+    assert "gets a new key" in cluster.cli(*setup).text
+    cluster.cli(*renew)
+    cluster.run(*install)
 
 
 @pytest.mark.short

@@ -128,7 +128,8 @@ struct BackupCommand: AsyncParsableCommand {
         let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
         Terminal.note(
             "The backup was written, but no quorum confirmed it. The node has had no contact with a leader \(age), "
-                + "so later changes may be missing." + (succeeds ? "" : " To accept this, use --allow-stale.")
+                + "so later changes may be missing."
+                + (succeeds ? "" : " No copy command was run. To accept it, use --allow-stale.")
         )
         guard succeeds else { throw ExitCode(ExitStatus.unavailable) }
     }
@@ -142,7 +143,9 @@ struct BackupCommand: AsyncParsableCommand {
         }
         throw .incomplete(
             "The backup was written, but not copied: \(problem).",
-            whatToDo: "Correct the copy command, which must be the path of a program, and repeat the backup.")
+            whatToDo:
+                "Correct the copy command, which must be the path of a program, or raise --copy-timeout. Then repeat the backup."
+        )
     }
 
     /// The backup is safe even if this fails. An older node lacks the operation, and has counted the download.

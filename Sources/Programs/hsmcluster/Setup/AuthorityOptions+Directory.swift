@@ -21,8 +21,10 @@ extension AuthorityOptions {
     }
 
     /// The options with this directory's client.yaml, unless another file is named.
-    func client(_ options: GlobalOptions) -> GlobalOptions {
+    /// - Parameter waits: For commands that make several requests, and thus have no --request-id to resume with.
+    func client(_ options: GlobalOptions, waits: Bool = false) -> GlobalOptions {
         var options = options
+        if waits { options.wait = true }
         let named = options.config ?? ProcessInfo.processInfo.environment["HSMCLUSTER_CONFIG"] ?? ""
         if named.isEmpty, has("client.yaml") { options.config = path("client.yaml") }
         return options
@@ -48,19 +50,30 @@ extension AuthorityOptions {
         guard existing?.name == name || !has(certificate) && !has(key) else {
             throw .usage(
                 "\(path(certificate).printable) or its key exists, but this CA has not issued it for \(name.holder).",
-                whatToDo: "Move the files, or choose another name.")
+                whatToDo:
+                    "After a CA rotation, reissue it with 'hsmcluster certificates renew'. Otherwise move the files, or choose another name."
+            )
         }
         // An expired certificate gets a new key, because the caller may not know that it was revoked.
-        let isUsable = existing.map {
-            $0.expiresAt > time(nil) && host.map($0.isValid) ?? true && !revoked.contains($0)
-        }
-        if isUsable != true || !has(key) {
+        let history = try CertificateHistory(of: path(certificate))
+        let isValid =
+            existing.map { $0.expiresAt > time(nil) && !revoked.contains($0) } == true
+            && history?.isRevoked != true
+        if !isValid || !has(key) || host.flatMap({ existing?.isValid(for: $0) }) == false {
             let hosts = [host.flatMap(HostName.init)].compactMap(\.self)
             let issued = try issue { authority throws(CertificateProblem) in
                 try authority.issue(to: name, hosts: hosts, days: days, at: .now)
             }
             // The replaced certificate is needed to revoke it.
-            for file in [certificate, key] { rename(path(file), path("\(file).replaced-\(time(nil))")) }
+            let mark = ".replaced-\(existing?.id?.serial.prefix(8) ?? "")"
+            for (file, suffix) in [(key, ""), (certificate, ""), (certificate, CertificateHistory.suffix)] {
+                rename(path(file + suffix), path(file + mark + suffix))
+            }
+            if existing != nil {
+                let advice =
+                    " Once the old one is unused, run 'hsmcluster certificates revoke \(path(certificate + mark))'."
+                Terminal.note("note: \(name.holder) gets a new key.\(isValid ? advice : "")".printable)
+            }
             _ = try Certificates.Made(issued, named: stem, to: path(stem))
         }
         var files: [String: String] = [:]

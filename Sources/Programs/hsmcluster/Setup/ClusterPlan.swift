@@ -17,6 +17,8 @@ struct ClusterPlan: Codable {
     }
 
     static let file = "cluster.json"
+    /// The name of the certificate in client.yaml.
+    static let clientName = "admin"
 
     var cluster: String
     var basePort = InitialConfiguration.usualBasePort
@@ -68,9 +70,18 @@ struct ClusterPlan: Codable {
         }
     }
 
-    /// Rejects HSMs that are assigned to a node that does not exist.
-    func checkPlacement(of endpoints: [InitialConfiguration.Endpoint]) throws(CommandFailure) {
-        for endpoint in endpoints {
+    /// Adds or changes HSMs. Their order stays, because PINs are read in that order.
+    mutating func update(_ hsms: HSMOptions) throws(CommandFailure) {
+        let changed = try hsms.endpoints(changing: endpoints)
+        guard Set(changed.map(\.name)).count == changed.count else {
+            throw .usage("Two --hsm options have the same name.")
+        }
+        for endpoint in changed {
+            if let index = endpoints.firstIndex(where: { $0.name == endpoint.name }) {
+                endpoints[index] = endpoint
+            } else {
+                endpoints.append(endpoint)
+            }
             for id in endpoint.nodes ?? [] where !nodes.contains(where: { $0.id == id && !$0.witness }) {
                 throw .usage(
                     "HSM \(endpoint.name.printable) names node \(id), which is unknown or a witness.")
@@ -106,11 +117,10 @@ struct ClusterPlan: Codable {
 
     private var clientConfiguration: String {
         let addresses = nodes.filter { !$0.witness }.map { "\"\(apiAddress(of: $0))\"" }
-        let identity = administrator.map { ", certificate: \($0).pem, key: \($0).key" } ?? ""
         return """
             cluster: \(cluster)
             nodes: [\(addresses.joined(separator: ", "))]
-            tls: { authority: ca.pem\(identity) }
+            tls: { authority: ca.pem, certificate: \(Self.clientName).pem, key: \(Self.clientName).key }
 
             """
     }

@@ -21,11 +21,19 @@ struct HSMOptions: ParsableArguments {
         guard module == nil || !hsm.isEmpty else { throw ValidationError("--module requires --hsm.") }
     }
 
-    func endpoints() throws(CommandFailure) -> [InitialConfiguration.Endpoint] { try hsm.map(endpoint) }
+    /// An HSM that is already known keeps the values that are not given.
+    func endpoints(changing known: [InitialConfiguration.Endpoint]) throws(CommandFailure)
+        -> [InitialConfiguration.Endpoint]
+    {
+        try hsm.map { argument throws(CommandFailure) in try endpoint(argument, known) }
+    }
 
-    private func endpoint(_ argument: String) throws(CommandFailure) -> InitialConfiguration.Endpoint {
+    private func endpoint(_ argument: String, _ known: [InitialConfiguration.Endpoint]) throws(CommandFailure)
+        -> InitialConfiguration.Endpoint
+    {
         let parts = argument.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
-        var endpoint = InitialConfiguration.Endpoint(name: parts[0])
+        let earlier = known.first { $0.name == parts[0] }
+        var endpoint = earlier ?? InitialConfiguration.Endpoint(name: parts[0])
         // Values are not quoted in errors, because one could be a PIN.
         func invalid(_ problem: String) -> CommandFailure {
             .usage(
@@ -45,22 +53,25 @@ struct HSMOptions: ParsableArguments {
         guard values["label"] == nil || values["token"] == nil else {
             throw invalid("give either label or token")
         }
+        let kept = values["label"] == nil ? earlier?.token : nil
         let unreserved = CharacterSet.alphanumerics.union(CharacterSet(charactersIn: "-._"))
         let label = (values.removeValue(forKey: "label") ?? endpoint.name).addingPercentEncoding(
             withAllowedCharacters: unreserved)
-        endpoint.token = values.removeValue(forKey: "token") ?? "pkcs11:token=\(label ?? "")"
-        endpoint.module = values.removeValue(forKey: "module") ?? module ?? ""
+        endpoint.token = values.removeValue(forKey: "token") ?? kept ?? "pkcs11:token=\(label ?? "")"
+        endpoint.module = values.removeValue(forKey: "module") ?? module ?? earlier?.module ?? ""
         guard endpoint.module.hasPrefix("/") else {
             throw invalid("give the module's absolute path, here or with --module")
         }
-        endpoint.site = values.removeValue(forKey: "site")
+        endpoint.site = values.removeValue(forKey: "site") ?? endpoint.site
         if let nodes = values.removeValue(forKey: "nodes") {
             guard let list = NodeListArgument(argument: nodes.replacing("+", with: ",")) else {
                 throw invalid("nodes must be numbers joined by '+'")
             }
             endpoint.nodes = list.nodes.map(\.rawValue)
         }
-        endpoint.environment = VendorTemplate.ofModule(endpoint.module)?.environment ?? [:]
+        endpoint.environment.merge(VendorTemplate.ofModule(endpoint.module)?.environment ?? [:]) { own, _ in
+            own
+        }
         for (key, value) in values {
             guard key.hasPrefix("env.") else { throw invalid("unknown key '\(key)'") }
             endpoint.environment[String(key.dropFirst("env.".count))] = value

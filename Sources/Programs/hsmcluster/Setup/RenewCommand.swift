@@ -29,7 +29,10 @@ struct RenewCommand: AsyncParsableCommand {
     @Flag(help: "Only list what would be renewed.")
     var dryRun = false
 
-    @Flag(help: "Do not contact the cluster. Revoked certificates are then renewed too, and tokens are not.")
+    @Flag(
+        help:
+            "Do not contact the cluster. Tokens are not renewed, and only revocations made with these files are known."
+    )
     var offline = false
 
     @OptionGroup var directory: AuthorityOptions
@@ -132,14 +135,20 @@ struct RenewCommand: AsyncParsableCommand {
         var open = reported
         var current: [Report.Item] = []
         for file in names.filter({ $0.hasSuffix(".pem") }).sorted().map(directory.path) + files {
+            let history = try? CertificateHistory(of: file)
+            if history?.isRevoked == true { continue }
             guard let certificate = directory.ownCertificate(in: file), let id = certificate.id else {
                 if files.contains(file) || (try? CertificateChain(path: file))?.name != nil {
                     report.problems.append(
-                        "\(file): it is unreadable, or its CA is not this one or has expired")
+                        "\(file): it is unreadable, or its CA is another or has expired; after a CA rotation, use 'hsmcluster certificates renew'"
+                    )
                 }
                 continue
             }
-            if revoked.contains(certificate) { continue }
+            if revoked.contains(certificate) {
+                if !dryRun { try? history?.record(revoked: true) }
+                continue
+            }
             let bundle = String(file.dropLast(".pem".count)) + ".bundle"
             let item = Report.Item(
                 name: id.holder, file: FileManager.default.fileExists(atPath: bundle) ? bundle : file)
@@ -163,7 +172,8 @@ struct RenewCommand: AsyncParsableCommand {
                 report.notInstalled.append(item)
             } else {
                 report.problems.append(
-                    "\(expiry.holder): its certificate is not here; give a copy as an argument")
+                    "\(expiry.holder): its certificate\(expiry.id.map { " (serial \($0))" } ?? "") is not here; give a copy as an argument, or revoke it"
+                )
             }
         }
     }
@@ -191,6 +201,8 @@ struct RenewCommand: AsyncParsableCommand {
                 try WholeFile.write(Data("\(issued.token)\n".utf8), to: item.file, isSecret: true)
             }
             report.renewed.append(item)
+        } catch let error as ManagementClientError where error.clusterError?.code == .approvalNeeded {
+            report.problems.append("\(item.name): it needs approval; repeat the command with --wait")
         } catch {
             report.problems.append("\(item.name): \((error as? CommandFailure)?.detail ?? "\(error)")")
         }

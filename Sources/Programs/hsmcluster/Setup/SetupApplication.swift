@@ -19,7 +19,7 @@ extension Setup {
 
                 Repeating the command completes an interrupted run, or writes a bundle with the current \
                 nodes and the same password. It keeps the earlier --system, --site and --address, unless you \
-                delete the bundle first. Under dual control, add --wait.
+                delete the bundle first. It waits for any approvals.
 
                 Examples:
                   hsmcluster setup application payments
@@ -99,7 +99,7 @@ extension Setup {
         }
 
         private func onboard() async throws {
-            let options = directory.client(global)
+            let options = directory.client(global, waits: true)
             try options.reading(directory.requireAuthority)
             let access = try options.resolved()
             let existing = try await options.perform(access: access, read)

@@ -25,10 +25,10 @@ struct SetupBundle: Equatable {
             + "[end]\n"
     }
 
-    /// The words of a line `KEY = ...` in the file `application`.
-    func settings(_ key: String) -> [String] {
-        let line = files["application"]?.split(separator: "\n").first { $0.hasPrefix(key + " =") }
-        return line?.split(separator: " ").dropFirst(2).map(String.init) ?? []
+    /// The words of a line `KEY = ...`.
+    func settings(_ key: String, in file: String = "application") -> [String] {
+        let line = files[file]?.split(separator: "\n").first { $0.hasPrefix(key + " =") }
+        return line?.split(whereSeparator: ", ".contains).dropFirst(2).map(String.init) ?? []
     }
 
     func write(to path: String) throws(CommandFailure) {

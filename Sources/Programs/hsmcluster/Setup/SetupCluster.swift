@@ -11,7 +11,7 @@ extension Setup {
             abstract: "Create the CA, the first administrator and one bundle per node.",
             discussion: """
                 Contacts no node. To correct a mistake, repeat the command and install the bundles again. It \
-                keeps the CA, the keys, and the earlier value of each option that you omit.
+                keeps the CA, the keys, and every node, HSM and option that you omit.
 
                 Examples:
                   hsmcluster setup cluster production 10.0.0.1 10.0.0.2 10.0.0.3 \\
@@ -21,15 +21,16 @@ extension Setup {
                     --hsm hsm-a,nodes=1 --hsm hsm-b,nodes=1 --hsm hsm-c,nodes=2 --hsm hsm-d,nodes=2
                 """)
 
-        private static let administrator = "admin"
-
         @Argument(help: "The cluster name: letters, digits, '.', '_' and '-'.")
         var cluster: String
 
         @Argument(help: "The nodes' IP addresses or host names, in order from node 1 or as NUMBER=HOST.")
-        var hosts: [String]
+        var hosts: [String] = []
 
         @OptionGroup var hsms: HSMOptions
+
+        @Option(help: ArgumentHelp("Forget an HSM of an earlier run; may be repeated.", valueName: "name"))
+        var forgetHsm: [String] = []
 
         @Option(help: ArgumentHelp("A site and its nodes; may be repeated.", valueName: "name=1,2"))
         var site: [VariableArgument] = []
@@ -48,7 +49,10 @@ extension Setup {
                 valueName: "port"))
         var basePort: UInt16?
 
-        @Flag(inversion: .prefixedNo, help: "Give every role to a certificate named admin (default: yes).")
+        @Flag(
+            inversion: .prefixedNo,
+            help:
+                "Give every role to the certificate admin.pem (default: yes). Otherwise it needs an account.")
         var bootstrap: Bool?
 
         @OptionGroup var directory: AuthorityOptions
@@ -69,25 +73,27 @@ extension Setup {
             guard CertificateName.isCluster(cluster) else { throw CommandFailure(.clusterNameUnfit) }
             let previous = try ClusterPlan.read(from: directory)
             guard previous?.cluster ?? cluster == cluster else { throw CommandFailure(.otherCluster) }
-            var plan = previous ?? ClusterPlan(cluster: cluster, administrator: Self.administrator)
+            var plan = previous ?? ClusterPlan(cluster: cluster, administrator: ClusterPlan.clientName)
             plan.nodes = try members(previous?.nodes)
-            if let bootstrap { plan.administrator = bootstrap ? Self.administrator : nil }
+            if let bootstrap { plan.administrator = bootstrap ? ClusterPlan.clientName : nil }
             if let basePort { plan.basePort = Int(basePort) }
             if let settings {
                 plan.settings = String(try TextFile.text(of: settings).trimmingPrefix("---\n"))
             }
-            if !hsms.hsm.isEmpty { plan.endpoints = try hsms.endpoints() }
+            for name in forgetHsm where !plan.endpoints.contains(where: { $0.name == name }) {
+                throw .usage("--forget-hsm: no HSM is named '\(name.printable)'.")
+            }
+            plan.endpoints.removeAll { forgetHsm.contains($0.name) }
+            try plan.update(hsms)
             // Nothing is written unless all arguments are valid.
-            try plan.checkPlacement(of: plan.endpoints)
             _ = try plan.nodes.map(plan.configuration)
             if previous == nil, !directory.has("ca.pem") {
                 _ = try Certificates.makeAuthority(
                     for: cluster, days: Certificates.authorityDays, in: directory.authority)
             }
             try directory.requireAuthority()
-            if let name = plan.administrator {
-                _ = try directory.identity(CertificateName(clusterName: cluster, client: name), stem: name)
-            }
+            let name = ClusterPlan.clientName
+            _ = try directory.identity(CertificateName(clusterName: cluster, client: name), stem: name)
             var written: [Written] = []
             for member in plan.nodes { written.append(try plan.writeBundle(of: member, in: directory)) }
             try plan.save(in: directory, replacing: previous)
@@ -96,8 +102,19 @@ extension Setup {
 
         private func members(_ previous: [ClusterPlan.Member]?) throws(CommandFailure) -> [ClusterPlan.Member]
         {
-            guard let hosts = InitialConfiguration.hosts(from: hosts) else {
+            guard
+                var hosts = hosts.isEmpty
+                    ? previous.map({ _ in [:] }) : InitialConfiguration.hosts(from: hosts)
+            else {
                 throw .usage("Give each node as 10.0.0.1 or 4=10.0.0.4, with unique node numbers.")
+            }
+            for known in previous ?? [] {
+                if let host = hosts[known.id], host != known.host {
+                    Terminal.note(
+                        "note: node \(known.id) was at \(known.host). To move a node of a running cluster, use 'hsmcluster setup node'."
+                            .printable)
+                }
+                hosts[known.id] = hosts[known.id] ?? known.host
             }
             var sites: [UInt64: String] = [:]
             for entry in site {
@@ -121,7 +138,7 @@ extension Setup {
                 }
                 members.append(
                     ClusterPlan.Member(
-                        id: id, host: host, site: site.isEmpty ? known?.site : sites[id],
+                        id: id, host: host, site: sites[id] ?? known?.site,
                         witness: witnesses?.contains(id) ?? known?.witness ?? false,
                         join: known?.join ?? false))
             }

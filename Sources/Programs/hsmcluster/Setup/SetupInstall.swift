@@ -138,7 +138,8 @@ extension Setup {
             guard generated == previous || edited == .keep else {
                 throw .refusedHere(
                     "\(file) has been edited, and the bundle contains a new version.",
-                    "Compare them, and choose with --edited keep or --edited replace.")
+                    "Compare it with node.yaml in the bundle, a text file. Then choose with --edited keep or --edited replace."
+                )
             }
             Terminal.note("Keeping the edited \(file.printable).")
             return installed
@@ -176,7 +177,11 @@ extension Setup {
                     )
                 }
                 let name = endpoint.name.rawValue
-                if isNew || pinFile.contains(where: { $0.name == name }) { paths.append((name, path)) }
+                if isNew || pinFile.contains(where: { $0.name == name }) {
+                    paths.append((name, path))
+                } else {
+                    Terminal.note("Keeping the stored PIN of \(name); --pin-file \(name)=FILE replaces it.")
+                }
             }
             for source in pinFile where !paths.contains(where: { $0.hsm == source.name }) {
                 throw .usage(

@@ -3,6 +3,7 @@
 import ArgumentParser
 import ClusterConfiguration
 import ClusterModel
+import Foundation
 import ManagementClient
 import ManagementModel
 
@@ -12,7 +13,7 @@ extension Setup {
             abstract: "Write the bundle of a new or replacement node, and make it a voter.",
             discussion: """
                 The command writes the bundle, waits until you have installed it, then adds the node and \
-                promotes it. You can interrupt the command and repeat it. Under dual control, add --wait.
+                promotes it. You can interrupt the command and repeat it. It waits for any approvals.
 
                 To replace a failed machine, give its number. If you have revoked its certificate or the \
                 address is new, it gets a new key.
@@ -43,7 +44,7 @@ extension Setup {
         private static let patience = Duration.seconds(3_600)
 
         func run() async throws {
-            let options = directory.client(global)
+            let options = directory.client(global, waits: true)
             guard
                 let previous = try options.reading({ () throws(CommandFailure) in
                     try ClusterPlan.read(from: directory)
@@ -78,9 +79,25 @@ extension Setup {
                 try await options.perform(access: access) { client throws(ManagementClientError) in
                     try await admit(request, client, access)
                 }
+                if !member.witness { noteOutdatedApplications() }
             }
             guard options.output == .text else { return Output.json(written) }
             if !bundleOnly { print("Node \(number) is a voter.") }
+        }
+
+        private func noteOutdatedApplications() {
+            let names = (try? FileManager.default.contentsOfDirectory(atPath: directory.authority)) ?? []
+            for file in names.sorted() where file.hasSuffix(".bundle") {
+                guard let bundle = try? SetupBundle(path: directory.path(file)),
+                    let name = bundle.settings("name").first,
+                    !bundle.settings("nodes", in: "provider.conf").contains(where: {
+                        NetworkAddress($0)?.host == host
+                    })
+                else { continue }
+                Terminal.note(
+                    "note: \(name) does not know this address: repeat 'hsmcluster setup application \(name)' and install its bundle."
+                        .printable)
+            }
         }
 
         private func updated(_ previous: ClusterPlan, _ status: ClusterStatus) throws(CommandFailure)
@@ -99,7 +116,9 @@ extension Setup {
                 return member
             }
             let current = plan.nodes.first { $0.id == number }
-            if let current, current.host != host,
+            // Once the replacement has started, the node counts as alive although its address is still the old one.
+            let isResumed = previous.nodes.contains { $0.id == number && $0.host == host }
+            if let current, current.host != host, !isResumed,
                 status.nodes.contains(where: { $0.id.rawValue == number && $0.state == .alive })
             {
                 throw .refusedHere(
@@ -111,14 +130,14 @@ extension Setup {
                 host, site ?? member.site, witness || member.witness
             )
             if current == nil { member.join = true }
-            plan.nodes = (plan.nodes.filter { $0.id != number } + [member]).sorted { $0.id < $1.id }
-            let added = try hsms.endpoints()
-            try plan.checkPlacement(of: added)
-            plan.endpoints.removeAll { endpoint in
-                added.contains { $0.name == endpoint.name }
-                    || status.endpoints.contains { $0.name.rawValue == endpoint.name && $0.state == .removed }
+            if member.site == nil, !member.witness, plan.nodes.contains(where: { $0.site != nil }) {
+                Terminal.note("note: the cluster has sites, but node \(number) is in none; see --site.")
             }
-            plan.endpoints += added
+            plan.nodes = (plan.nodes.filter { $0.id != number } + [member]).sorted { $0.id < $1.id }
+            plan.endpoints.removeAll { endpoint in
+                status.endpoints.contains { $0.name.rawValue == endpoint.name && $0.state == .removed }
+            }
+            try plan.update(hsms)
             return (plan, member)
         }
 

@@ -10,7 +10,7 @@ readonly REPORT_OPTIONS=(--verbosity=1 --durations=20)
 readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4
 # Equal to STREAMS in runner.py.
-readonly STREAMS=3
+readonly STREAMS=4
 # Below the ports of Tests/ClusterTests.
 readonly DEFAULT_BASE_PORT=9100
 # The process IDs of the streams in the background, by stream number.

@@ -19,6 +19,8 @@ from e2e.support.commands import REPOSITORY
 
 # The Swift test program's exit code if no test matches.
 NO_SWIFT_TESTS = 69
+# Runs a program only on idle processors. Linux may share time by session first, so its own session is lowered too.
+WHEN_IDLE = ["sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec chrt --idle 0 "$@"', "sh"]
 
 
 def stop(process):
@@ -141,13 +143,15 @@ def read_events(file):
 def swift_tests(execute, record_property, swift_program, scratch, pytestconfig):
     """Runs the Swift test functions whose names start with a match of `pattern`, in one process."""
 
-    def swift_tests(pattern, silence, **environment):
+    def swift_tests(pattern, silence, when_idle=False, **environment):
         events, only = scratch / "events.jsonl", pytestconfig.option.swift_filter
         events.touch()
         # Not swift test, which locks the build database: two of these can run at once. Several --filter options would
         # select the union. The parenthesis restricts the match to functions; a matching suite includes all its tests.
         command = [swift_program, "--testing-library", "swift-testing", "--event-stream-output-path", events]
         command += ["--filter", rf"^(?={pattern})(?=.*(?:{only or '.'})).*\("]
+        if when_idle:
+            command = WHEN_IDLE + command
         tail, status = execute(command, silence, {"HSMCLUSTER_TEST_DIR": scratch, **environment})
         outcomes, issues = read_events(events)
         counts = collections.Counter(outcomes.values())

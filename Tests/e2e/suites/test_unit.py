@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.short, pytest.mark.basic, pytest.mark.unit]
+pytestmark = [pytest.mark.short, pytest.mark.basic]
 
 # Targets that wait for threads, processes or sockets. Each group has its own process: the tests that only compute all
 # start at once, and would delay these until their timeouts expire.
@@ -16,14 +16,26 @@ WAITING = [
     "ManagementAPITests",
     "CommandLineTests",
     "PKCS11ProviderTests",
+    "CoordinatorTests|ReleasedTests|ScriptTests",
 ]
 
 
-@pytest.mark.limit(1200)
+@pytest.mark.unit
+@pytest.mark.stream(4)
+@pytest.mark.limit(2400)
 def test_computing(swift_tests):
-    swift_tests(rf"(?!(?:{'|'.join(['ClusterTests', *WAITING])})\.)", silence=480)
+    others = "|".join(["ClusterTests", "SimulationTests", *WAITING])
+    swift_tests(rf"(?!(?:{others})\.)", silence=1200, when_idle=True)
 
 
+@pytest.mark.stream(4)
+@pytest.mark.limit(3600)
+def test_simulation(swift_tests):
+    """Not marked unit, so that it runs in the time that the cluster tests leave idle."""
+    swift_tests(r"SimulationTests\.", silence=2400, when_idle=True)
+
+
+@pytest.mark.unit
 @pytest.mark.limit(600)
 @pytest.mark.parametrize("targets", WAITING)
 def test_waiting(swift_tests, targets):

@@ -9,7 +9,7 @@ import pytest
 from e2e.support.commands import locked
 
 # Equal to those that Tests/Support/testing.sh starts.
-STREAMS = (1, 2, 3)
+STREAMS = (1, 2, 3, 4)
 
 
 def pytest_addoption(parser):

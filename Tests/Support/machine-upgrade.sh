@@ -43,7 +43,7 @@ cd /etc/hsmcluster
 cp /srv/shared/authority/{ca.pem,node-$machine.*} .
 (umask 077; head -n 1 /srv/shared/pins >credentials/hsm.pin)
 hsmclusterd --init --config /etc/hsmcluster/node.yaml --cluster production --node $machine --hosts $NETWORK.{1,2,3}
-sed -i '/^listen:/s/ }/, applications: "$NETWORK.$machine:7300" }/' node.yaml
+sed -i '/^listen:/a\\  applications: "$NETWORK.$machine:7300"' node.yaml
 systemctl daemon-reload
 timeout 60 systemctl enable --now hsmclusterd
 SCRIPT

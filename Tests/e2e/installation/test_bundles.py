@@ -72,6 +72,10 @@ def test_a_node_bundle_installs_whole_or_not_at_all(programs, tmp_path):
     assert file.read_text() == edited
     setup(*install, "--edited", "replace")
     assert yaml.safe_load(file.read_text()) == node | {"site": "west"}
+    assert "HSM b names node 2" in setup("cluster", "test", "--witness", 2, ok=False)
+    setup("cluster", "test", "--witness", 2, "--forget-hsm", "b")
+    setup(*install)
+    assert yaml.safe_load(file.read_text())["endpoints"] == node["endpoints"][:1]
 
 
 @pytest.mark.short

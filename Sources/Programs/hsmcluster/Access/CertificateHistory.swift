@@ -29,7 +29,8 @@ struct CertificateHistory {
         else { return nil }
         path = target.path + Self.suffix
         current = Entry(id: found.id, key: found.key, expiresAt: end, revoked: false)
-        guard let data = FileManager.default.contents(atPath: path) else { return }
+        guard FileManager.default.fileExists(atPath: path) else { return }
+        let data = Data(try TextFile.text(of: path).utf8)
         guard let stored = try? JSONDecoder().decode([Entry].self, from: data) else {
             throw .usage("\(path.printable) is damaged.", whatToDo: "Restore it from a backup, or delete it.")
         }

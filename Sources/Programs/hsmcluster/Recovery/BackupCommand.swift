@@ -129,7 +129,7 @@ struct BackupCommand: AsyncParsableCommand {
         Terminal.note(
             "The backup was written, but no quorum confirmed it. The node has had no contact with a leader \(age), "
                 + "so later changes may be missing."
-                + (succeeds ? "" : " No copy command was run. To accept it, use --allow-stale.")
+                + (succeeds ? "" : " No copy command was run. To accept the backup, use --allow-stale.")
         )
         guard succeeds else { throw ExitCode(ExitStatus.unavailable) }
     }

@@ -82,7 +82,11 @@ struct ClusterPlan: Codable {
             } else {
                 endpoints.append(endpoint)
             }
-            for id in endpoint.nodes ?? [] where !nodes.contains(where: { $0.id == id && !$0.witness }) {
+        }
+        for endpoint in endpoints {
+            // An unchanged HSM may name a node that has been removed since.
+            let isChanged = changed.contains { $0.name == endpoint.name }
+            for id in endpoint.nodes ?? [] where nodes.first(where: { $0.id == id })?.witness ?? isChanged {
                 throw .usage(
                     "HSM \(endpoint.name.printable) names node \(id), which is unknown or a witness.")
             }

@@ -262,7 +262,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "HTTPSSecurity",
                 "ManagementAPI",
-                "ManagementModel", "SystemdNotify", "TransportSecurity", "CProcess",
+                "ManagementModel", "PasswordHash", "PKCS11", "SystemdNotify", "TransportSecurity", "CProcess",
                 arguments, logging, lifecycle, nioCore,
             ], path: "Sources/Programs/hsmclusterd"),
         .executableTarget(

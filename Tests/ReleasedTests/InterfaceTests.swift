@@ -15,9 +15,27 @@ import Testing
         return Promises(answer.standardOutput)
     }
 
+    /// Help does not show former spellings, so the program is asked which command each of them selects.
+    private func respelled(_ text: String) async throws -> String {
+        var lines: [String] = []
+        for line in text.split(separator: "\n") {
+            let subject = line.prefix { $0 != " " }
+            let words = subject.split(separator: "_").dropFirst().map(String.init)
+            let help = try await Command.run(Command.built("hsmcluster"), words + ["--help"]).standardOutput
+            let usage = try #require(
+                help.split(separator: "\n").first { $0.hasPrefix("USAGE: ") }, "\(subject)")
+            // Tests/e2e/visibility/test_command_line.py runs these two options.
+            let options = line.dropFirst(subject.count).replacing(" --algorithm=", with: " --type=")
+                .replacing(" --master=", with: " --master-key=")
+            let name = usage.split(separator: " ").dropFirst().prefix(words.count + 1).joined(separator: "_")
+            lines.append((words == ["help"] ? String(subject) : name) + options)
+        }
+        return lines.joined(separator: "\n")
+    }
+
     @Test(arguments: Release.all)
     func theCommandLineTakesWhatItTook(release: Release) async throws {
-        let released = Promises(try release.text("command-line.txt"))
+        let released = Promises(try await respelled(release.text("command-line.txt")))
         #expect(released.subjects.count == release.commands)
         let help = try await Command.run(Command.built("hsmcluster"), ["--experimental-dump-help"])
         let today = try await promises("command-line", of: help.standardOutput)

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -71,4 +72,11 @@ ssize_t pwrite(int descriptor, const void *bytes, size_t count, off_t offset) {
 int posix_fallocate(int descriptor, off_t offset, off_t length) {
     int (*real)(int, off_t, off_t) = (int (*)(int, off_t, off_t))dlsym(RTLD_NEXT, "posix_fallocate");
     return current() == FULL ? ENOSPC : real(descriptor, offset, length);
+}
+
+int statvfs(const char *path, struct statvfs *status) {
+    int (*real)(const char *, struct statvfs *) = (int (*)(const char *, struct statvfs *))dlsym(RTLD_NEXT, "statvfs");
+    int result = real(path, status);
+    if (result == 0 && current() == FULL) status->f_bavail = 0;
+    return result;
 }

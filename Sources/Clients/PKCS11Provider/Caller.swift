@@ -61,6 +61,7 @@ extension Library {
                 placed: nearest ?? placed, isBound: only != nil, check: chosen, deadline: deadline)
             defer { journey.end() }
             if let done = try journey.run(operation, unless: { needs.advance(to: directories.view()) }) {
+                reportIfDue(to: done.endpoint, of: view)
                 return done
             }
             deadline = journey.deadline

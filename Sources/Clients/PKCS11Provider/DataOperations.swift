@@ -52,7 +52,7 @@ extension Library {
                 if case .token(let number) = source, let key = view.key(number: number),
                     let flag = function.keyFlag, !key.flags.contains(flag)
                 {
-                    throw Refusal(CKR_KEY_FUNCTION_NOT_PERMITTED)
+                    throw Refusal(forbiddenUseOf: key)
                 }
                 operation.key = self.usable(source, in: view)
                 operation.lacksLogin = self.asksForLogin(source, in: view)

@@ -175,6 +175,9 @@ final class DirectoryKeeper: Sendable {
     /// The epoch now; a view of it need not be fetched again.
     func epoch() -> UInt64 { network.epoch() &+ installed.load(ordering: .acquiring) << 32 }
 
+    /// Unlike `view()`, it never waits for a node.
+    var knownView: DirectoryView? { state.withLockIfAvailable { $0.view } ?? nil }
+
     var hasObjectList: Bool { state.withLock { $0.objects != nil } }
 
     /// Uses a list from now on, unless it is older than the one in use.

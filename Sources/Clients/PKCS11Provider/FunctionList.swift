@@ -16,20 +16,29 @@ public typealias MechanismPointer = UnsafeMutablePointer<CK_MECHANISM>?
 public typealias AttributePointer = UnsafeMutablePointer<CK_ATTRIBUTE>?
 
 /// Runs a function's body and turns what it throws into its return value.
-func call(_ body: (Library) throws(Refusal) -> Void) -> CK_RV {
+func call(
+    in session: CK_SESSION_HANDLE? = nil, function: StaticString = #function,
+    _ body: (Library) throws(Refusal) -> Void
+) -> CK_RV {
+    guard let root = try? Library.entered() else { return Refusal.notInitialized.code }
+    root.network.beginCall()
+    defer { root.network.endCall() }
+    let library = session.map { root.library(ofSession: $0) } ?? root
     do throws(Refusal) {
-        let library = try Library.entered()
-        library.network.beginCall()
-        defer { library.network.endCall() }
         try body(library)
         return CKR_OK
-    } catch { return error.code }
+    } catch {
+        library.record(error, in: function)
+        return error.code
+    }
 }
 
 /// Runs a function's body with the session and the library of its slot.
-func call(_ handle: CK_SESSION_HANDLE, _ body: (Library, Session) throws(Refusal) -> Void) -> CK_RV {
-    call { first throws(Refusal) in
-        let library = first.library(ofSession: handle)
+func call(
+    _ handle: CK_SESSION_HANDLE, function: StaticString = #function,
+    _ body: (Library, Session) throws(Refusal) -> Void
+) -> CK_RV {
+    call(in: handle, function: function) { library throws(Refusal) in
         try body(library, try library.session(handle))
     }
 }

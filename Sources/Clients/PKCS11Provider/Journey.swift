@@ -42,6 +42,8 @@ struct Journey {
     private var tried = EndpointSet()
     /// What an endpoint said that is well, and could not do it.
     private var unsuitable: Refusal?
+    /// The latest error of any route, for its explanation.
+    private var lastError: Refusal?
     /// Known once the operation itself has been sent.
     private var keyUse: KeyUse?
     private var isRefusedByPolicy = false
@@ -108,19 +110,27 @@ struct Journey {
                 // Unreachable routes must not hide a withdrawn login. A minority may merely not know the user yet.
                 if 2 * rejecting.count > routeCount {
                     library.login.isRejected.store(true, ordering: .relaxed)
-                    throw .notLoggedIn
+                    throw .loginWithdrawn
                 }
-                if case .deadlineExceeded = failure, !check.isOptional {
-                    Notice.timeout(after: view.directory.deadlineMilliseconds, at: now)
-                }
-                if failure == .crashedHosts { Notice.crashedHosts() }
                 let refusal = refusal(failure)
                 if refusal == .notLoggedIn, unsuitable == .notLoggedIn {
                     library.login.isRejected.store(true, ordering: .relaxed)
                 }
-                throw refusal
+                throw explained(refusal, after: failure)
             }
         }
+    }
+
+    private func explained(_ refusal: Refusal, after failure: CallFailure) -> Refusal {
+        guard refusal.reason == nil else { return refusal }
+        if let lastError, lastError == refusal { return lastError }
+        guard case .deadlineExceeded = failure, refusal == .device || refusal == .busy else { return refusal }
+        // The return value alone does not tell overload from a failed HSM.
+        return Refusal(
+            refusal.code,
+            "no HSM completed a call within \(view.directory.deadlineMilliseconds) ms. If a node is reachable and "
+                + "'hsmcluster status' shows no failure, the cluster is overloaded: use fewer threads, or raise "
+                + "deadline-milliseconds in provider.conf")
     }
 
     /// A route has one request of a call at a time, so one that is stuck in a silent relay must make way for the next.
@@ -149,7 +159,7 @@ struct Journey {
             discardObjects()
             // A token host runs such an operation only once, because it counts on a second HSM.
             guard !reply.isInferred || check.rule != .paired || answers.count > 1 else { throw .device }
-            throw Refusal(CK_RV(clamping: reply.returnValue))
+            throw Refusal(reply).final
         }
         var done = Performed(reply: reply, endpoint: answers[position].route)
         for (index, answer) in answers.enumerated() {
@@ -328,6 +338,7 @@ struct Journey {
     /// Counts the endpoints that were tried in vain.
     private func noteFailovers(to winner: Int) {
         guard tried.count > 1 || !tried.contains(winner) else { return }
+        library.failures.noteFailover(at: library.network.now())
         for endpoint in tried where endpoint != winner {
             let count = view.endpoints[endpoint].failovers.add(1, ordering: .relaxed).newValue
             library.network.note(failovers: count, from: view.routes[endpoint])
@@ -366,7 +377,7 @@ struct Journey {
         switch flight.step {
         case .login where isWrongPassword, .authentication where isWrongPassword:
             // A password that this token host has rejected is not sent to it again in this call.
-            unsuitable = .notLoggedIn
+            unsuitable = .loginWithdrawn
             rejecting.insert(endpoint)
             ended(endpoint, .unsuitable)
         case .placement where CK_RV(clamping: reply.returnValue) == CKR_FUNCTION_NOT_SUPPORTED:
@@ -389,7 +400,7 @@ struct Journey {
         default:
             if endsWithLocalRefusal(flight.step, reply, on: endpoint) { break }
             try failed(
-                Refusal(CK_RV(clamping: reply.returnValue)), on: endpoint, origin: reply.origin, reply: reply)
+                Refusal(reply).final, on: endpoint, origin: reply.origin, reply: reply)
         }
         return nil
     }
@@ -414,6 +425,7 @@ struct Journey {
     private mutating func failed(
         _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin, reply: OperationReply? = nil
     ) throws(Refusal) {
+        lastError = refusal
         if origin.isUnsuitable(UInt64(refusal.code)) {
             if !isRefusedByPolicy { unsuitable = refusal }
             return ended(endpoint, .unsuitable)
@@ -455,7 +467,8 @@ struct Journey {
         case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy
         case .unsuitable: unsuitable ?? .keyHandle
-        case .noEndpoint, .disagreement: .device
+        case .noEndpoint: .device
+        case .disagreement: Refusal(CKR_DEVICE_ERROR, "the HSMs returned different results")
         case .unconfirmed: .unconfirmed
         case .crashedHosts: .crash
         }

@@ -56,7 +56,7 @@ extension Library {
             }
             key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: length))
         }
-        if let problem = key.problem { throw Refusal(CK_RV(clamping: problem.returnValue)) }
+        if let problem = key.problem { throw Refusal(problem) }
         if isCarrierUsable || key.template.value(CKA.CHECK_VALUE) != nil {
             // A copy of a session key may encrypt for this purpose even if its original may not.
             let source: KeySource =

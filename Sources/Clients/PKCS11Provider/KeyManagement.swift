@@ -26,7 +26,7 @@ extension Library {
     ) throws(Refusal) -> KeySource {
         let source = try source(handle, in: view, otherwise: otherwise)
         if case .token(let number) = source, let key = view.key(number: number), !key.flags.contains(flag) {
-            throw Refusal(CKR_KEY_FUNCTION_NOT_PERMITTED)
+            throw Refusal(forbiddenUseOf: key)
         }
         return usable(source, in: view)
     }

@@ -37,6 +37,7 @@ final class Library: Sendable {
     let readKeys = ReadKeys()
     let generations = Mutex(GenerationHistory())
     let unfinished = UnfinishedRequests()
+    let failures = FailureReports()
     /// CKA_CHECK_VALUE of keys of the cluster, by their numbers; see CheckValues.swift.
     let checkValues = Mutex<[UInt64: [UInt8]]>([:])
     private let process: pid_t
@@ -123,6 +124,7 @@ final class Library: Sendable {
             return libraries
         }
         for other in others.values { try? other.finish() }
+        reportFailures()
         closeAllSessions(tellHosts: true)
         finishLogout()
         if !others.values.contains(where: { $0.network === network }) { network.close() }
@@ -203,7 +205,9 @@ final class Library: Sendable {
         let first = ProviderLimits.firstSessionObject
         let handle = first + Self.next(slots.nextObject) { objects[first + $0] != nil }
         let object = SessionObject(handle: handle, owner: owner, recipe: recipe)
-        guard objects.insert(object, at: handle) else { throw Refusal(CKR_DEVICE_MEMORY) }
+        guard objects.insert(object, at: handle) else {
+            throw Refusal(CKR_DEVICE_MEMORY, "the application has too many session objects")
+        }
         return object
     }
 

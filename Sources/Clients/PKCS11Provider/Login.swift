@@ -80,12 +80,18 @@ extension Library {
         default: throw Refusal(CKR_USER_TYPE_INVALID)
         }
         guard !login.isAccepted else { throw Refusal(CKR_USER_ALREADY_LOGGED_IN) }
+        // Token hosts count reported errors for the user who is logged in.
+        reportFailures()
         logOutEverywhere()
         let view = try anyView()
         guard view.directory.loginRequired else { return login.set(nil) }
         guard pin.count <= OperationLimits.userNameBytes + OperationLimits.passwordBytes,
             var credential = credential(pin)
-        else { throw Refusal(CKR_PIN_INCORRECT) }
+        else {
+            throw Refusal(
+                CKR_PIN_INCORRECT,
+                "the PIN must have the form USER:PASSWORD, unless provider.conf names a default-user")
+        }
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
         // Many may log in at once, as after a restart, and hashing takes its time.
         let deadline = max(view.directory.deadlineMilliseconds, ProviderLimits.loginMilliseconds)
@@ -102,13 +108,16 @@ extension Library {
         finishLogout()
         guard outcome == CKR_OK else {
             credential.password.wipe()
-            throw Refusal(outcome)
+            throw outcome == CKR_PIN_INCORRECT ? .loginRejected : Refusal(outcome)
         }
         login.set(credential)
         // A token whose objects are unknown must not look empty.
         guard (try? updateObjects()) == true || directories.hasObjectList else {
             logOutEverywhere()
             throw .device
+        }
+        if let route = view.router.nearest(view.usable).first(where: { _ in true }) {
+            reportIfDue(to: route, of: view)
         }
     }
 
@@ -223,6 +232,7 @@ extension Library {
     /// C_Logout: private session objects are destroyed, private keys no longer seen.
     func logOut() throws(Refusal) {
         guard login.isLoggedIn else { throw .notLoggedIn }
+        reportFailures()
         logOutEverywhere()
     }
 

@@ -1,11 +1,12 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 
 // Inside the provider a failed call is a thrown return value (PKCS#11 v2.40 §5.1); the exported functions
 // turn it back into a number. Typed throws keep that free of allocation.
 
 /// A return value other than CKR_OK.
-struct Refusal: Error, Hashable {
+struct Refusal: Error, Equatable {
     let code: CK_RV
     /// The request crashed a token host.
     private(set) var isCrash = false
@@ -13,11 +14,42 @@ struct Refusal: Error, Hashable {
     private(set) var isInferred = false
     /// It comes from the policy or the replica of one HSM, and another may allow the request.
     var concernsOneHSM = false
-    init(_ code: CK_RV) { self.code = code }
+    /// The cause, where the code does not tell it. It must hold no secret.
+    private(set) var reason: String?
+    /// Who gave the code; nil for this provider.
+    private(set) var origin: OperationReply.Origin?
+
+    init(_ code: CK_RV, _ reason: String? = nil) {
+        self.code = code
+        self.reason = reason
+    }
+
+    init(_ problem: ObjectProblem) { self.init(CK_RV(clamping: problem.returnValue), problem.reason) }
+
+    /// For a token key whose entry in the directory lacks a use.
+    init(forbiddenUseOf key: Directory.Key) {
+        self.init(
+            CKR_KEY_FUNCTION_NOT_PERMITTED,
+            "key '\(key.label)' was not created with this use, or is not active; see 'hsmcluster keys show'")
+    }
 
     init(_ reply: OperationReply) {
         code = CK_RV(clamping: reply.returnValue)
         isInferred = reply.isInferred
+        (reason, origin) = (reply.reason, reply.origin)
+    }
+
+    /// Without the marks that ask for another HSM.
+    var final: Refusal {
+        var refusal = Refusal(code, reason)
+        refusal.origin = origin
+        return refusal
+    }
+
+    /// The explanation has no effect on how a failure is handled.
+    static func == (left: Self, right: Self) -> Bool {
+        (left.code, left.isCrash, left.isInferred, left.concernsOneHSM)
+            == (right.code, right.isCrash, right.isInferred, right.concernsOneHSM)
     }
 
     var isAboutLength: Bool { code == CKR_DATA_LEN_RANGE || code == CKR_ENCRYPTED_DATA_LEN_RANGE }
@@ -35,15 +67,25 @@ struct Refusal: Error, Hashable {
     static let readOnly = Refusal(CKR_SESSION_READ_ONLY)
     static let device = Refusal(CKR_DEVICE_ERROR)
     static let crash = {
-        var refusal = Refusal.device
+        var refusal = Refusal(
+            CKR_DEVICE_ERROR,
+            "a call crashed the HSM's module in two token hosts and was not sent to another. Check the call's "
+                + "mechanism and parameters; the audit log has details under token-host.crash")
         refusal.isCrash = true
         return refusal
     }()
     /// For a result that needs a second HSM and has none.
-    static var unconfirmed: Refusal {
-        Notice.unconfirmed()
-        return .device
-    }
+    static let unconfirmed = Refusal(
+        CKR_DEVICE_ERROR,
+        "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
+            + "requires. Two HSMs in service must have the key and the mechanism")
+    static let loginWithdrawn = Refusal(
+        CKR_USER_NOT_LOGGED_IN, "the login is no longer accepted; the audit log has the cause")
+    /// The same for every cause, so that it does not reveal which users exist.
+    static let loginRejected = Refusal(
+        CKR_PIN_INCORRECT,
+        "the user or the password is wrong, or the user may not use this partition from this client; "
+            + "the audit log has the cause")
     static let busy = Refusal(CKR_DEVICE_MEMORY)
     static let dataLength = Refusal(CKR_DATA_LEN_RANGE)
     static let unsupported = Refusal(CKR_FUNCTION_NOT_SUPPORTED)

@@ -105,12 +105,11 @@ extension Library {
             operation.wasRestarted = true
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
-                Notice.crashedHosts()
                 throw .crash
             }
             if refusal.isInferred {
                 operation.blamingHSMs.append(stream.view.table.routes[stream.endpoint].name.endpoint)
-                guard !operation.hasInvalidInput else { throw Refusal(refusal.code) }
+                guard !operation.hasInvalidInput else { throw refusal.final }
                 continue
             }
             if refusal.isAboutLength, operation.kept != nil {

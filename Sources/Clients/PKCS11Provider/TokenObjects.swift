@@ -50,7 +50,7 @@ extension Library {
             mechanism: mechanism.mechanism.type, template: try Self.flat(template),
             publicTemplate: try publicTemplate.map { part throws(Refusal) in try Self.flat(part) }
         ).completed()
-        if let problem = key.problem { throw Refusal(CK_RV(clamping: problem.returnValue)) }
+        if let problem = key.problem { throw Refusal(problem) }
         let numbers = try askCluster(.generate(key), in: view)
         guard numbers.count == (publicTemplate == nil ? 1 : 2) else { throw .device }
         awaitDirectory { view in
@@ -95,7 +95,7 @@ extension Library {
             attributes = try sealing(attributes, session: session.handle, in: view)
         }
         if let problem = ApplicationObject.problem(attributes) {
-            throw Refusal(CK_RV(clamping: problem.returnValue))
+            throw Refusal(problem)
         }
         let numbers = try askCluster(.create(attributes), in: view)
         guard let number = numbers.first else { throw .device }
@@ -109,7 +109,7 @@ extension Library {
         try mayChange(number, session, in: view)
         let attributes = try Self.flat(template)
         if let problem = ApplicationObject.problem(ofChange: attributes) {
-            throw Refusal(CK_RV(clamping: problem.returnValue))
+            throw Refusal(problem)
         }
         for attribute in attributes where attribute.isPermission {
             guard case .value(let old)? = view.key(number: number)?.answer(attribute.type) else {
@@ -144,7 +144,9 @@ extension Library {
 
     /// Master keys of the CMS are administered in the cluster.
     private func mayChange(_ number: UInt64, _ session: Session, in view: DirectoryView) throws(Refusal) {
-        guard number >= ApplicationObjectLimits.firstNumber else { throw .writeProtected }
+        guard number >= ApplicationObjectLimits.firstNumber else {
+            throw Refusal(CKR_TOKEN_WRITE_PROTECTED, "only custodians can change or destroy a master key")
+        }
         try mayChangeToken(session, in: view)
     }
 
@@ -245,8 +247,7 @@ extension Library {
             guard refusal.isCrash else { return }
             crashes += 1
             guard crashes < RoutedCall.crashLimit else {
-                Notice.crashedHosts()
-                throw .device
+                throw refusal.final
             }
             let others = view.router.candidates(
                 hosts.reduce(EndpointSet()) { $0.union(EndpointSet($1)) }, afterCrashOn: host)
@@ -254,14 +255,18 @@ extension Library {
         }
         while let host = hosts.first {
             let now = network.now().nanoseconds
-            guard now < end else { throw .device }
+            guard now < end else {
+                throw Refusal(
+                    CKR_DEVICE_ERROR,
+                    "the cluster did not complete the change in time; see 'hsmcluster status'")
+            }
             let until = min(end, now + ProviderLimits.clusterExchangeNanoseconds)
             let operation: Operation
             do throws(Refusal) {
                 operation = try self.operation(id, request, value, on: host, of: view, until: until)
             } catch {
                 guard mayDoBetterElsewhere(error, than: host, of: view) else { throw error }
-                last = Refusal(error.code)
+                last = error.final
                 try giveUp(on: host, after: error)
                 continue
             }
@@ -302,9 +307,9 @@ extension Library {
                 return []
             case (CKR_DEVICE_ERROR, _):
                 // No node, or no leader: another token host's node may do better.
-                last = .device
+                last = Refusal(reply).final
                 hosts.removeFirst()
-            case (let value, _): throw Refusal(value)
+            default: throw Refusal(reply).final
             }
         }
         throw last

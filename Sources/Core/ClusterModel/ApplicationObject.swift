@@ -23,6 +23,22 @@ package enum ObjectProblem: String, Error, Hashable, Sendable, Codable {
 }
 
 extension ObjectProblem {
+    /// For the provider's log.
+    package var reason: String {
+        switch self {
+        case .mechanism: "keys of this mechanism cannot be replicated"
+        case .incomplete: "the template lacks a required attribute"
+        case .inconsistent:
+            "the template contradicts itself, or has an attribute that the cluster cannot enforce"
+        case .value: "an attribute of the template has an invalid value"
+        case .useless: "the template permits no use with which a replica could be verified"
+        case .tooLarge: "the template has too many attributes or bytes"
+        case .secret: "the object has a secret value that would be stored outside the HSMs"
+        case .readOnly: "the attribute cannot be changed"
+        case .masterLabel: "the label is reserved for master keys, and this object cannot be one"
+        }
+    }
+
     /// The CKR_ value that tells an application (PKCS#11 v2.40 §5.1).
     package var returnValue: UInt64 {
         switch self {

@@ -103,6 +103,8 @@ package struct ApplicationCaller: Hashable, Sendable, Codable {
     package var partition: SlotNumber
     /// The client's certificate and address, or its local user ID.
     package var source: String?
+    /// Why its login failed. Only the audit log may show this.
+    package var loginFailure: String?
 
     package init(user: String?, partition: SlotNumber = Partition.defaultSlot, source: String? = nil) {
         self.user = user

@@ -3,7 +3,7 @@
 
 /// The bytes around the content of a backup.
 package enum BackupEnvelope {
-    private static let title = Array("hsmcluster backup 1\n".utf8)
+    private static let title = Array("hsmcluster backups save 1\n".utf8)
     private static let hashBytes = 32
 
     /// The content as a file.
@@ -33,7 +33,7 @@ package enum BackupProblem: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .foreign: "it is not a backup created by 'hsmcluster backup'"
+        case .foreign: "it is not a backup created by 'hsmcluster backups save'"
         case .damaged: "it is damaged or truncated: use another copy or an older backup"
         }
     }

@@ -23,7 +23,7 @@ extension Catalog {
                 if let existing = access.accounts[name] {
                     guard existing.roles == roles else { throw .accountExists(name) }
                     guard binding == nil || existing.binding == binding else {
-                        throw .invalid("the account exists with other keys; use 'hsmcluster access bind'")
+                        throw .invalid("the account exists with other keys; use 'hsmcluster accounts bind'")
                     }
                     return .done
                 }

@@ -42,3 +42,14 @@ extension Catalog {
         return isTaken ? .labelTaken(label) : nil
     }
 }
+
+extension Catalog {
+    /// Names a key for people.
+    /// - Parameter hidesLabel: The reader may not see the labels of the key's partition.
+    package func qualifiedName(of key: ManagedKey, hidesLabel: Bool = false) -> String {
+        guard key.application != nil, !key.isInternal else { return key.displayName }
+        let name =
+            hidesLabel || key.applicationLabel.isEmpty ? "key \(key.number)" : key.applicationLabel.quoted
+        return "\(name) in partition \(partitions.name(of: key.partition))"
+    }
+}

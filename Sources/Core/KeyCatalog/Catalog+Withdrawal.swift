@@ -75,7 +75,7 @@ extension Catalog {
         guard endpoint.withdrawal != .removed else { return .done }
         let needing = keysNeeding(name)
         guard isForced || needing.isEmpty else {
-            let labels = needing.prefix(CatalogLimits.labelsNamed).map(\.label)
+            let labels = needing.prefix(CatalogLimits.labelsNamed).map { qualifiedName(of: $0) }
             throw .keysNeedEndpoint(name, labels: Array(labels), count: needing.count)
         }
         for var key in keysInOrder where key.replicas[name] != nil {

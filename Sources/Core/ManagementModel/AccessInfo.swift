@@ -162,6 +162,8 @@ package struct AuditList: Codable, Hashable, Sendable {
     package var next: UInt64?
     /// The number of the oldest record that the cluster keeps.
     package var oldest: UInt64
+    /// True if a filter was applied. Older nodes ignore filters.
+    package var filtered: Bool?
     /// The key that signs the audit, as PEM; absent before there is one.
     package var publicKey: String?
 
@@ -221,6 +223,7 @@ package struct AuditQuestion: Hashable, Sendable {
     package var limit: Int
     /// The latest of them instead of the first.
     package var isNewest: Bool
+    package var filter = AuditFilter()
     package init(after: UInt64 = 0, limit: Int = 100, isNewest: Bool = false) {
         self.after = after
         self.limit = limit

@@ -67,6 +67,12 @@ package struct ExcludedKey: Hashable, Sendable, Codable {
     package var number: UInt64
     package var label: String
     package var reason: String
+    /// Absent in responses and backups of earlier versions.
+    package var partition: String?
+
+    package var name: String {
+        label + (partition.map { $0 == Partition.defaultName ? "" : " in partition \($0)" } ?? "")
+    }
 
     package init(number: UInt64, label: String, reason: String) {
         self.number = number

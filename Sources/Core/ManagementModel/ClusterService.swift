@@ -99,7 +99,10 @@ extension ManagementError {
 
 /// This node's own view, for health checks, metrics, events and stale reads. It is cheap and needs no quorum.
 package protocol LocalNode: Sendable {
-    func status() async -> ClusterStatus
+    /// - Parameter showsInventory: The caller may read the labels of keys in every partition.
+    func status(showsInventory: Bool) async -> ClusterStatus
+
+    func load() async -> LoadReport
 
     /// Whether it is a witness, which handles no keys.
     var isWitness: Bool { get }
@@ -116,6 +119,11 @@ package protocol LocalNode: Sendable {
     /// Its catalog as a file. Throws `not-ready` before it has a catalog.
     /// A provisional backup counts as complete only after `API.completeBackup`.
     func backup(isProvisional: Bool) async throws(ManagementError) -> Backup
+}
+
+extension LocalNode {
+    /// The status that every role may read.
+    package func status() async -> ClusterStatus { await status(showsInventory: false) }
 }
 
 /// What the server needs to authenticate and audit requests.

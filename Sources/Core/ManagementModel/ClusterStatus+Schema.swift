@@ -8,7 +8,9 @@ extension ClusterStatus: DocumentedType {
         .member("publicDataObjects", "The first 100 data objects that can be read without login."),
         .member("expiries", "The first 100 credentials that expire within 30 days or have just expired."),
         .member("orphans", "The number of orphaned objects on endpoints.", .minimum(0)),
-        .member("warnings", "Warnings for operators."),
+        .member("warnings", "The responding node's critical conditions and warnings, as sentences."),
+        .member("conditions", "Everything that is wrong, the most severe first."),
+        .member("lastBackupAt", "The last backup that a reachable node has recorded.", .dateTime),
         .member("ageMilliseconds", "Time since the last contact with a leader that had a quorum."),
     ]
 }
@@ -53,6 +55,7 @@ extension NodeStatus: DocumentedType {
             .examples(["voter", "learner", "removed", "none"])),
         .member("witness", "True for a node that opens no HSM."),
         .member("unconfirmed", "True if it has not confirmed a withdrawal of access."),
+        .member("links", "The peers that it hears; absent if that is unknown."),
         .member("matchIndex", "The last log entry known to be stored there."),
     ]
 }
@@ -71,9 +74,11 @@ extension EndpointStatus: DocumentedType {
             "state", "The state. Newer nodes may return other values.",
             .examples([
                 "in service", "out of service", "unreachable", "credential error", "starting", "zeroized",
-                "swapped", "receiving keys", "drained", "faulty", "removed",
+                "swapped", "receiving keys", "drained", "faulty", "removed", "unknown",
             ])),
-        .member("inService", "Whether it is in service in the cluster's view."),
+        .member(
+            "inService",
+            "Whether the leader has it in service. Without a quorum, a node must also see it work."),
         .member("error", "Why it is not in service."),
         .member("nodes", "The nodes that are configured to open it."),
         .member("routes", "The nodes through which the responding node reaches it, shortest route first."),
@@ -88,7 +93,7 @@ extension EndpointObservation: DocumentedType {
         "An endpoint's health as seen by one node.",
         .member(
             "state", "The state on that node. Newer nodes may return other values.",
-            .examples(["in service", "unreachable", "starting", "credential error"])),
+            .examples(["in service", "unreachable", "starting", "credential error", "unknown"])),
         .member("latencyMicroseconds", "The duration of a recent call."),
     ]
 }

@@ -49,6 +49,12 @@ package struct ClusterStatus: Hashable, Sendable {
     package var publicDataObjects: [PublicDataObject]?
     /// The credentials that are due for renewal; nil from an older node.
     package var expiries: [CredentialExpiry]?
+    /// Nil from an older node.
+    package var availability: ClusterAvailability?
+    /// The most severe first; nil from an older node.
+    package var conditions: [Condition]?
+    /// The last backup that a reachable node has recorded.
+    package var lastBackupAt: String?
 
     package init(
         cluster: String, node: NodeID, quorum: Bool, leader: NodeID?, term: Term, commitIndex: LogIndex,
@@ -79,7 +85,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus: Codable {
     private enum Keys: String, CodingKey {
         case cluster, node, quorum, leader, term, commitIndex, appliedIndex, version, nodes, endpoints
-        case controlPlane, recovery, expiries
+        case controlPlane, recovery, expiries, availability, conditions, lastBackupAt
         case keyStores, masterKeys, orphans, warnings, ageMilliseconds, machine, sites, publicDataObjects
     }
 
@@ -105,6 +111,9 @@ extension ClusterStatus: Codable {
         controlPlane = try members.decodeIfPresent(ControlPlaneStatus.self, forKey: .controlPlane)
         recovery = try members.decodeIfPresent(RecoverySummary.self, forKey: .recovery)
         expiries = try members.decodeIfPresent([CredentialExpiry].self, forKey: .expiries)
+        availability = try members.decodeIfPresent(ClusterAvailability.self, forKey: .availability)
+        conditions = try members.decodeIfPresent([Condition].self, forKey: .conditions)
+        lastBackupAt = try members.decodeIfPresent(String.self, forKey: .lastBackupAt)
         sites = try members.decodeIfPresent([SiteStatus].self, forKey: .sites)
         publicDataObjects = try members.decodeIfPresent([PublicDataObject].self, forKey: .publicDataObjects)
     }
@@ -131,6 +140,9 @@ extension ClusterStatus: Codable {
         try members.encodeIfPresent(controlPlane, forKey: .controlPlane)
         try members.encodeIfPresent(recovery, forKey: .recovery)
         try members.encodeIfPresent(expiries, forKey: .expiries)
+        try members.encodeIfPresent(availability, forKey: .availability)
+        try members.encodeIfPresent(conditions, forKey: .conditions)
+        try members.encodeIfPresent(lastBackupAt, forKey: .lastBackupAt)
         try members.encodeIfPresent(sites, forKey: .sites)
         try members.encodeIfPresent(publicDataObjects, forKey: .publicDataObjects)
     }
@@ -194,6 +206,8 @@ package struct NodeStatus: Hashable, Sendable, Codable {
     package var health: String?
     /// True if it has not confirmed a withdrawal of access; otherwise nil.
     package var unconfirmed: Bool?
+    /// The peers that it hears; nil if that is unknown.
+    package var links: [NodeID]?
 
     package init(
         id: NodeID, role: NodeRole, state: MemberState, address: String, api: String? = nil,
@@ -218,7 +232,7 @@ package struct EndpointStatus: Hashable, Sendable, Codable {
     package var name: EndpointName
     /// Its state as the view and the observations together tell.
     package var state: EndpointState
-    /// True when the agreed view has it in service.
+    /// True when the agreed view has it in service. Without a quorum, a node must also see it work.
     package var inService: Bool
     /// The token's label, once it has been seen.
     package var tokenLabel: String?

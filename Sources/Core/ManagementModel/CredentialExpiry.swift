@@ -39,7 +39,9 @@ package struct CredentialExpiry: Hashable, Sendable, Codable {
     package func isDue(at now: Int64) -> Bool { expiresAt < now + Self.noticeSeconds }
 
     /// Names the credential, the date and the remedy.
-    package func warning(at now: Int64) -> String {
+    package func warning(at now: Int64) -> String { condition(at: now).text }
+
+    package func condition(at now: Int64) -> Condition {
         let id = id ?? ""
         let hosts = usedFrom.map { ", used from " + $0.joined(separator: ", ") } ?? ""
         let renewal = "renew it with 'hsmcluster renew' and install it"
@@ -56,13 +58,15 @@ package struct CredentialExpiry: Hashable, Sendable, Codable {
             case .token:
                 (
                     "token \(id) of account \(name)",
-                    renewal + ", then run 'hsmcluster access revoke \(name) \(id)'"
+                    renewal + ", then run 'hsmcluster accounts revoke \(name) \(id)'"
                 )
             case .password:
                 ("the previous password of application user \(name)", "give its applications the new PIN")
             default: ("the \(kind.rawValue) credential of \(name)", "renew it")
             }
         let date = Timestamp.text(secondsSince1970: expiresAt).prefix(10)
-        return "\(subject) \(expiresAt <= now ? "expired" : "expires") on \(date): \(remedy)"
+        return Condition(
+            .credentialExpires, .warning, "\(subject) \(expiresAt <= now ? "expired" : "expires") on \(date)",
+            remedy: remedy, affected: [.credential("\(kind.rawValue) \(name)")])
     }
 }

@@ -50,7 +50,7 @@ package struct ManagementError: Error, Hashable, Sendable {
     package static func suspended(_ name: String) -> ManagementError {
         ManagementError(
             .unauthorized, detail: "The account '\(name)' is suspended.",
-            whatToDo: "An administrator can resume it with 'hsmcluster access resume \(name)'.")
+            whatToDo: "An administrator can resume it with 'hsmcluster accounts resume \(name)'.")
     }
 
     /// The prefix of `type` in problem details.

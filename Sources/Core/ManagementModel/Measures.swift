@@ -44,24 +44,6 @@ package struct LatencyHistogram: Hashable, Sendable {
         return bounds.last
     }
 
-    /// What was added since `earlier`; everything when the counters began anew meanwhile.
-    package func since(_ earlier: LatencyHistogram?) -> LatencyHistogram {
-        guard let earlier, earlier.bounds == bounds, earlier.counts.count == counts.count,
-            zip(counts, earlier.counts).allSatisfy({ $0 >= $1 })
-        else { return self }
-        return LatencyHistogram(
-            bounds: bounds, counts: zip(counts, earlier.counts).map { $0 - $1 },
-            nanoseconds: nanoseconds &- earlier.nanoseconds,
-            failures: failures >= earlier.failures ? failures - earlier.failures : 0)
-    }
-
-    /// Adds the calls of another one with the same classes.
-    package mutating func add(_ other: LatencyHistogram) {
-        guard other.bounds == bounds, other.counts.count == counts.count else { return }
-        for position in counts.indices { counts[position] &+= other.counts[position] }
-        nanoseconds &+= other.nanoseconds
-        failures &+= other.failures
-    }
 }
 
 /// What the token host of one endpoint has done on the answering node's machine.
@@ -102,6 +84,8 @@ package struct NodeMeasures: Hashable, Sendable {
     package var certificateEnds: [String: Int64]
     /// The earliest first.
     package var expiries: [CredentialExpiry]
+    /// The calls on its own token hosts, by partition and by application user.
+    package var usage: [UsageSeries.Dimension: [String: LatencyHistogram]] = [:]
 
     package init(
         endpoints: [EndpointMeasures] = [], elections: UInt64 = 0, leaderChanges: UInt64 = 0,
@@ -132,44 +116,6 @@ package struct AuditMeasures: Hashable, Sendable {
         self.records = records
         self.signedAt = signedAt
         self.unsignedSince = unsignedSince
-    }
-}
-
-/// The load of a node's endpoints in one stretch of time, as the event `load` shows it.
-package struct LoadReport: Hashable, Sendable, Codable {
-    package struct Endpoint: Hashable, Sendable, Codable {
-        package var name: EndpointName
-        /// Calls that ended, a second.
-        package var operationsPerSecond: Double
-        /// Half of them took no longer; nil without calls.
-        package var p50Microseconds: Int64?
-        /// All but one in a hundred took no longer; nil without calls.
-        package var p99Microseconds: Int64?
-        /// Calls that are being carried out now.
-        package var outstanding: Int
-        /// How many calls failed.
-        package var failures: UInt64
-    }
-    /// The endpoints of the answering node, by name.
-    package var endpoints: [Endpoint]
-
-    /// What happened between two looks that are `seconds` apart.
-    package init(from earlier: NodeMeasures, to later: NodeMeasures, seconds: Double) {
-        endpoints = later.endpoints.map { endpoint in
-            let before = earlier.endpoints.first { $0.name == endpoint.name }
-            var all: LatencyHistogram?
-            // Without earlier numbers there is no telling when something happened.
-            for (kind, calls) in endpoint.calls where before != nil {
-                let new = calls.since(before?.calls[kind])
-                if all == nil { all = new } else { all?.add(new) }
-            }
-            let rate = Double(all?.count ?? 0) / max(seconds, 0.001)
-            return Endpoint(
-                name: endpoint.name, operationsPerSecond: (rate * 10).rounded() / 10,
-                p50Microseconds: all?.quantile(0.5).map { $0 / 1_000 },
-                p99Microseconds: all?.quantile(0.99).map { $0 / 1_000 }, outstanding: endpoint.outstanding,
-                failures: all?.failures ?? 0)
-        }
     }
 }
 

@@ -11,7 +11,7 @@ extension DeclareMechanism: DocumentedType {
             "vendors", "The vendors whose HSMs mean this by the number.", .minimumCount(1),
             .items(.examples(["acme"]))),
         .member(
-            "layout", "The fields of the parameter; see `hsmcluster mechanisms declare --help`.",
+            "layout", "The fields of the parameter; see `hsmcluster mechanisms add --help`.",
             .examples(["ulong, pointer, length"])),
     ]
 }

@@ -23,7 +23,7 @@ package struct DeclareMechanism: CheckedBody {
         let mechanism = VendorMechanism(
             type: try Self.number(type), name: name, vendors: Set(vendors).sorted(), layout: layout)
         if let problem = mechanism.problem {
-            throw .invalid(problem, "Correct the declaration; see 'hsmcluster mechanisms declare --help'.")
+            throw .invalid(problem, "Correct the declaration; see 'hsmcluster mechanisms add --help'.")
         }
         return mechanism
     }

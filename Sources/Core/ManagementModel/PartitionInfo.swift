@@ -75,6 +75,8 @@ package struct InventoryItem: Hashable, Sendable, Codable {
     package var publicKey: String?
     package var lastUsedAt: String?
     package var useCounts: [UserUseCount] = []
+    /// Only on request.
+    package var lifecycle: KeyLifecycleInfo?
 
     package init(id: UInt64, partition: String, label: String, kind: String, createdAt: String) {
         self.id = id
@@ -125,6 +127,9 @@ package struct KeySelector: Hashable, Sendable {
 package struct KeyListQuery: Hashable, Sendable {
     /// Includes certificates, public keys and data objects.
     package var includesAll: Bool
+    /// Includes every key that has a lifecycle state.
+    package var includesLifecycle = false
+    package var search: String?
     package var partition: String?
     package var label: String?
     package var ids: Set<UInt64>?

@@ -76,6 +76,8 @@ package struct EndpointState: RawRepresentable, Hashable, Sendable, Codable, Cus
     package static let faulty = EndpointState(rawValue: "faulty")
     /// Taken out of the cluster by an operator.
     package static let removed = EndpointState(rawValue: "removed")
+    /// No reachable node observes it.
+    package static let unknown = EndpointState(rawValue: "unknown")
     package var description: String { rawValue }
 }
 

@@ -38,7 +38,7 @@ extension Node {
     }
 
     /// A link stays open for a while after its peer has frozen or lost power, so it is not evidence by itself.
-    func isReachable(peer: NodeID) -> Bool {
+    package func isReachable(peer: NodeID) -> Bool {
         linkedPeers.contains(peer) && monitor.silence(of: peer) < settings.routeReportPeriod * 3 / 2
     }
 

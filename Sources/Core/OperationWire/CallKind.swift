@@ -38,7 +38,7 @@ extension Operation {
         case .unwrap, .generateKey, .generateKeyPair, .generatePackaged, .restore: .generate
         case .randomBytes: .random
         case .clients, .listObjects, .listPublicObjects, .cancel, .objects, .keep, .logIn, .logOut,
-            .closeSession, .reportResult:
+            .closeSession, .reportResult, .report:
             nil
         default: .other
         }

@@ -100,6 +100,17 @@ package struct OperationReply: Hashable, Sendable {
         if case .number = body { returnValue != CKR.OK } else { false }
     }
 
+    /// Why the token host rejected the request. It is the body of an error, which older providers ignore.
+    package var reason: String? {
+        get {
+            guard returnValue != CKR.OK, origin == .tokenHost, case .bytes(let text) = body else {
+                return nil
+            }
+            return String(decoding: text, as: UTF8.self)
+        }
+        set { body = newValue.map { .bytes(Array($0.logText(limit: FailedCall.reasonBytes).utf8)) } ?? .none }
+    }
+
     /// The reply as bytes.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
     package func encode() throws(WireError) -> [UInt8] {

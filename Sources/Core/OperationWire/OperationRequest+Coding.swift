@@ -95,6 +95,7 @@ private enum Tag: UInt8 {
     case listObjects
     case fingerprint, reportResult
     case listPublicObjects
+    case report
 }
 
 extension Operation {
@@ -253,6 +254,9 @@ extension Operation {
         case .fingerprint(let reference):
             tag(.fingerprint)
             try reference.encode(into: &writer)
+        case .report(let report):
+            tag(.report)
+            report.encode(into: &writer)
         case .reportResult(let receipt, let isDisputed):
             tag(.reportResult)
             try data(receipt, limit: OperationLimits.receiptBytes)
@@ -373,6 +377,7 @@ extension Operation {
             self = .listPublicObjects(slot: try reader.uint32(), page: try reader.uint32())
         case .clients: self = .clients
         case .fingerprint: self = .fingerprint(try ObjectReference(from: &reader))
+        case .report: self = .report(try ProviderReport(from: &reader))
         case .reportResult:
             let receipt = try reader.bytes(limit: OperationLimits.receiptBytes)
             self = .reportResult(receipt: receipt, isDisputed: try reader.bool())

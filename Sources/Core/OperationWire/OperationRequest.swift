@@ -118,6 +118,8 @@ package enum Operation: Hashable, Sendable {
     case fingerprint(ObjectReference)
     /// Returns the receipt of a result that differs from another HSM's, or that no other HSM has confirmed.
     case reportResult(receipt: [UInt8], isDisputed: Bool)
+    /// Needs no login. Older token hosts ignore it.
+    case report(ProviderReport)
 }
 
 extension Operation {

@@ -52,7 +52,7 @@ extension Operation {
             .generateKeyPair,
             .createObject, .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel,
             .generatePackaged, .restore, .sealData, .openData, .listObjects, .listPublicObjects,
-            .reportResult:
+            .reportResult, .report:
             []
         }
     }

@@ -31,6 +31,10 @@ package struct RingTally: Hashable, Sendable {
         }
         return Array(bounds.dropFirst(2)) + [decade]
     }()
+
+    package static func latencyClass(of nanoseconds: Int64) -> Int {
+        bounds.firstIndex { nanoseconds <= $0 } ?? bounds.count
+    }
 }
 
 /// A call that was carried out, for the tally.
@@ -58,7 +62,7 @@ extension HealthPage {
     /// Counts a call.
     func count(_ deed: RingDeed, nanoseconds: Int64) {
         guard (0..<RingTally.kinds).contains(deed.kind) else { return }
-        let place = RingTally.bounds.firstIndex { nanoseconds <= $0 } ?? RingTally.bounds.count
+        let place = RingTally.latencyClass(of: nanoseconds)
         memory.add64(Self.offset(deed.kind, place), 1)
         memory.add64(Self.offset(deed.kind, Self.nanoseconds), UInt64(max(0, nanoseconds)))
         if deed.hasFailed { memory.add64(Self.offset(deed.kind, Self.failures), 1) }

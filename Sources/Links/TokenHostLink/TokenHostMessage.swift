@@ -45,6 +45,8 @@ package struct TokenHostVitals: Hashable, Sendable, Codable {
     package var residentKibibytes: UInt64
     /// Nil if nothing has happened since the last pong.
     package var activity: ApplicationActivity?
+    /// Likewise.
+    package var usage: HostUsage?
     /// The terms of the ping that is answered. They apply to all later requests.
     package var terms: ServiceTerms?
     package init(

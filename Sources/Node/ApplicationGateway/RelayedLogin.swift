@@ -68,7 +68,7 @@ extension OperationWire.Operation {
         case .listPublicObjects: return false
         // Providers cannot repeat these after a login, so an open operation would fail when its path changes.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .closeSession, .cancel, .destroyObject,
-            .fingerprint, .reportResult, .randomBytes:
+            .fingerprint, .reportResult, .report, .randomBytes:
             return false
         default: return isLoggedIn
         }

@@ -40,7 +40,9 @@ final class ActivityRecorder: Sendable {
     /// Counts an operation that did not pass through a token host's data path.
     func recordAPIUse(of key: OperationID) { add(1, key, Self.apiUser) }
 
-    func record(_ activity: ApplicationActivity, on endpoint: EndpointName) {
+    func record(_ vitals: TokenHostVitals, on endpoint: EndpointName) {
+        loop.monitor.record(vitals, of: endpoint)
+        guard let activity = vitals.activity else { return }
         // A token host speaks for its own HSM only.
         results.record((activity.results ?? []).filter { $0.endpoint == endpoint })
         for (use, count) in activity.uses where use.isCheck != true {
@@ -56,7 +58,7 @@ final class ActivityRecorder: Sendable {
             loop.audit.record(
                 AuditEvent(
                     .failedLogin, actor: caller.user == nil ? AuditEvent.unknownActor : caller.actor,
-                    action: "application.login",
+                    action: "application.login", subject: caller.loginFailure ?? "",
                     outcome: "refused: invalid-credentials", source: caller.source, count: count))
         }
         loop.queue.async { [loop] in

@@ -1,6 +1,7 @@
 import ClusterConfiguration
 import ClusterModel
 import KeyCatalog
+import ManagementModel
 import OperationWire
 
 // What the key policy and the directory say about users, partitions and the history of keys.
@@ -65,11 +66,13 @@ extension ManagedKey {
 
 extension PartitionRegistry {
     /// Set while the default partition is visible to other partitions without an administrator having decided that.
-    var directoryWarning: String? {
+    var directoryCondition: Condition? {
         guard all.count > 1, publicDirectory == nil, hasOlderProvider else { return nil }
-        return
+        return Condition(
+            .accessOpen, .warning,
             "an older provider has logged in, so all applications can read the labels and public attributes of the "
-            + "default partition's keys: upgrade the providers, then run "
-            + "'hsmcluster partitions change default --public-directory false'"
+                + "default partition's keys",
+            remedy: "upgrade the providers, then run "
+                + "'hsmcluster partitions change default --public-directory false'")
     }
 }

@@ -46,6 +46,10 @@ final class CertificateUseStore: Sendable {
         uses.withLock { $0.record(certificate, expiresAt: expiresAt, from: host, isNew: isNew, at: now) }
     }
 
+    func expiry(of holder: String, at host: String) -> Int64? {
+        uses.withLock { $0.expiry(of: holder, at: host) }
+    }
+
     func expiries(except revoked: Set<CertificateID>) -> [CredentialExpiry] {
         uses.withLock { $0 }.expiries(except: revoked)
     }

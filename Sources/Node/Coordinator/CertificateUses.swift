@@ -62,6 +62,8 @@ struct CertificateUses: Codable, Equatable {
         }
     }
 
+    func expiry(of holder: String, at host: String) -> Int64? { uses[holder]?[host]?.expiresAt }
+
     func expiries(except revoked: Set<CertificateID>) -> [CredentialExpiry] {
         let revoked = Set(revoked.map { [$0.holder, $0.serial] })
         return uses.flatMap { holder, hosts in

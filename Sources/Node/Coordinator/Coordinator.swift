@@ -33,6 +33,7 @@ package final class Coordinator: Sendable {
     private let gateway: ApplicationGateway
     private let ownRings: OwnRings
     private let elections = ElectionCount()
+    private let nodes: ClusterNodes
     private let cards: ClusterCards
     private let keys: ClusterKeys
     private let access: ClusterAccess
@@ -152,7 +153,7 @@ package final class Coordinator: Sendable {
         cards = ClusterCards(handle: handle)
         keys = ClusterKeys(handle: handle)
         access = ClusterAccess(handle: handle)
-        let nodes = ClusterNodes(
+        nodes = ClusterNodes(
             handle: handle, elections: elections, rings: ownRings, auditReader: auditReader)
         let parts: [any ServicePart] = [
             nodes, ClusterEndpoints(handle: handle, tokenHostProgram: tokenHostProgram), keys, cards.keyUse,
@@ -288,6 +289,7 @@ package final class Coordinator: Sendable {
         loop.queue.sync { publisher.consider(loop.snapshot) }
         publisher.flush()
         try gateway.start(in: bridge)
+        nodes.startReporting(through: transport)
     }
 
     /// Takes renewed certificates up from now on. `reload` has whoever else uses the files read them anew.

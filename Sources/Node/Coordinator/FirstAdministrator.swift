@@ -77,7 +77,7 @@ final class FirstAdministrator: Sendable {
         guard isOpen else { return false }
         logger.notice(
             """
-            the cluster has no administrator yet: run 'hsmcluster access enrol NAME --enrolment-file \
+            the cluster has no administrator yet: run 'hsmcluster accounts enrol NAME --enrolment-file \
             \(file)'; the token in that file is replaced every hour
             """)
         return true

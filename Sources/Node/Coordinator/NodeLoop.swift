@@ -30,6 +30,7 @@ final class NodeLoop: @unchecked Sendable {
     let audit: AuditSpool
     let serviceGuard: ServiceGuard
     let components = ComponentStore()
+    let monitor: ClusterMonitor
     private var outside: Outside?
     private var timer: (any DispatchSourceTimer)?
     private var waiting: [ClientRequestID: Waiting] = [:]
@@ -91,6 +92,7 @@ final class NodeLoop: @unchecked Sendable {
         self.node = node
         self.serviceGuard = serviceGuard
         self.etcd = etcd
+        monitor = ClusterMonitor(node: node.settings.id)
         pacer = TickPacer(heartbeatTicks: node.settings.heartbeatTicks)
         self.access = access
         self.audit = audit
@@ -207,6 +209,7 @@ final class NodeLoop: @unchecked Sendable {
         case .linkDown(let peer, let reason):
             logger.warning("link down: \(reason)", metadata: ["peer": "\(peer)", "reason": "\(reason.name)"])
             outside?.gateway.linkChanged(peer, isUp: false)
+            monitor.forget(peer)
             take(.linkChanged(peer, isUp: false))
         case .frame(let frame, let peer) where frame.kind == RelayMessage.kind:
             // A removed node keeps its link, so that it can learn of its removal, but may not use keys.
@@ -215,6 +218,8 @@ final class NodeLoop: @unchecked Sendable {
             if node.sharesSecrets(with: peer), let held = ComponentStore.Held(payload: frame.payload) {
                 components.add(held)
             }
+        case .frame(let frame, let peer) where frame.kind == NodeReport.frameKind:
+            if node.log.configuration.isMember(peer) { monitor.receive(frame.payload, from: peer) }
         case .frame(let frame, let peer): take(frame, from: peer)
         case .rejected(_, .overtakenLineage), .dialFailed(_, _, .overtakenLineage): overtaken()
         case .rejected(let remote, let reason):

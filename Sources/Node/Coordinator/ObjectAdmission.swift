@@ -25,7 +25,7 @@ extension ObjectRequest {
             Self.unencrypted(attributes) ?? Self.unenforceable(attributes, isPrivateKey: false)
         case .change(_, let attributes):
             ApplicationObject.problem(ofChange: attributes).map {
-                .refused(returnValue: $0.returnValue, reason: "invalid change: \($0.rawValue)")
+                .refused(returnValue: $0.returnValue, reason: "invalid change: \($0.reason)")
             }
         case .destroy: nil
         }
@@ -33,7 +33,7 @@ extension ObjectRequest {
 
     private static func unencrypted(_ attributes: [ObjectAttribute]) -> ObjectOutcome? {
         if let problem = ApplicationObject.problem(attributes) {
-            return .refused(returnValue: problem.returnValue, reason: "invalid template: \(problem.rawValue)")
+            return .refused(returnValue: problem.returnValue, reason: "invalid template: \(problem.reason)")
         }
         guard attributes.number(CKA.CLASS) == CKO.DATA,
             attributes.value(CKA.PRIVATE) == nil,

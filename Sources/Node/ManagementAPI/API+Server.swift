@@ -32,7 +32,7 @@ extension API {
         "watchEvents", .get, "/v1/events", .none, for: .everyRole, "Stream events",
         description: """
             Server-sent events. `status`: the JSON of /v1/status, on connection and after each change. \
-            `load`: every second, for each endpoint of this node, `name`, `operationsPerSecond`, \
+            `load`: every second, for each endpoint of the cluster, `name`, `operationsPerSecond`, \
             `p50Microseconds`, `p99Microseconds`, `outstanding`, `failures`. `operation`: the JSON of \
             /v1/operations/{id}, after each change. A comment line is sent every second as a heartbeat.
             """, mediaTypes: ["text/event-stream"], errors: [.busy])

@@ -13,7 +13,7 @@ import ServiceLifecycle
 /// Serves the management API of one node until it is cancelled or shut down gracefully.
 package struct ManagementServer: Service {
     private let application: Application<KnownMethods>
-    private let events: EventHub
+    private let events: EventHubs
     private let identity: ServerIdentity
     /// What it serves, such as `GET /v1/nodes/{id}`.
     package let resources: [String]
@@ -33,7 +33,7 @@ package struct ManagementServer: Service {
         self.identity = identity
         let handshakes = HandshakeLog(logger: logger)
         let statusGate = CallGate(limit: configuration.maximumCalls)
-        events = EventHub(
+        events = EventHubs(
             service: service, limit: configuration.maximumStreams, patience: configuration.streamPatience)
         let router = Router(context: ManagementContext.self, options: .autoGenerateHeadEndpoints)
         let callers = CallerFinder(
@@ -49,7 +49,7 @@ package struct ManagementServer: Service {
         router.add(middleware: RequestTerms())
         resources = Routes(
             service: service, gate: CallGate(limit: configuration.maximumCalls),
-            statusGate: statusGate, hub: events,
+            statusGate: statusGate, hubs: events,
             keyGate: CallGate(limit: configuration.maximumConnections), requests: requests,
             refusals: refusals, rates: rates,
             longest: configuration.requestDeadline,

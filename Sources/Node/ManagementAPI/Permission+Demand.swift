@@ -25,3 +25,8 @@ extension Permission {
         }
     }
 }
+
+extension ManagementContext {
+    /// Whether the status and the metrics may name the keys and users of every partition.
+    var showsInventory: Bool { (try? Permission.inventory.demand(of: caller, hasTicket: false)) != nil }
+}

@@ -19,11 +19,19 @@ extension Routes {
             (API.isAlive.info, { _, _ in try JSONResponse.make(Health(status: "alive")) }),
             (API.isReady.info, ready),
             (API.isLeader.info, leader), (API.getStatus.info, status), (API.watchEvents.info, watch),
+            route(API.getUsage) { [service] call, context in
+                var report = try await service.call(API.getUsage, call)
+                let open = [UsageSeries.Dimension.cluster, .endpoint].map(\.rawValue)
+                if !context.showsInventory { report.series.removeAll { !open.contains($0.by) } }
+                return report
+            },
         ]
     }
 
     private func status(_ request: Request, _ context: ManagementContext) async throws -> Response {
-        let status = try await read(through: statusGate) { await service.node.status() }
+        let status = try await read(through: statusGate) {
+            await service.node.status(showsInventory: context.showsInventory)
+        }
         return try JSONResponse.make(status, unchanged: status.settled)
     }
 
@@ -60,8 +68,9 @@ extension Routes {
     }
 
     private func isAuthorized(_ request: Request, _ context: ManagementContext) async -> Bool {
+        let permission: Permission = context.showsInventory ? .inventory : .everyRole
         let caller = try? await callers.caller(of: request, on: context.channel)
-        return (try? Permission.everyRole.demand(of: caller, hasTicket: false)) != nil
+        return (try? permission.demand(of: caller, hasTicket: false)) != nil
     }
 
     /// What happens, as it happens.
@@ -69,7 +78,7 @@ extension Routes {
         let headers: HTTPFields = [.contentType: "text/event-stream"]
         // HEAD asks for no events.
         guard request.method == .get else { return Response(status: .ok, headers: headers) }
-        let hub = hub
+        let hub = context.showsInventory ? hubs.inventory : hubs.general
         let mailbox = try hub.open(context.channel)
         let body = ResponseBody { writer in
             defer { hub.close(mailbox) }

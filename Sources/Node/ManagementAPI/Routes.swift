@@ -11,7 +11,7 @@ struct Routes: Sendable {
     let gate: CallGate
     /// A gate of its own: an operator has to see the status just when everything else hangs.
     let statusGate: CallGate
-    let hub: EventHub
+    let hubs: EventHubs
     /// The most operations with keys at once; they keep their own time.
     let keyGate: CallGate
     let requests: RequestCount

@@ -13,6 +13,9 @@ struct HSMCluster: AsyncParsableCommand {
         commandName: "hsmcluster",
         abstract: "Manage a cluster of redundant HSMs.",
         discussion: """
+            Commands have the form 'hsmcluster NOUNS VERB'. The usual verbs are list, show, add, change and remove; \
+            keys have generate, import and destroy. --yes skips any confirmation.
+
             Any node accepts commands and forwards them to the leader. The configuration is read from the \
             first of --config, $HSMCLUSTER_CONFIG, ~/.config/hsmcluster/client.yaml, \
             /etc/hsmcluster/client.yaml and, on a node, node.yaml:
@@ -26,9 +29,9 @@ struct HSMCluster: AsyncParsableCommand {
 
             Examples:
               hsmcluster status
-              hsmcluster keystore add "HSM Keystore"
-              hsmcluster masterkey generate --algorithm aes256
-              hsmcluster masterkey list --output json | jq '.[] | select(.active)'
+              hsmcluster key-stores add "HSM Keystore"
+              hsmcluster master-keys generate --type aes256
+              hsmcluster master-keys list --output json | jq '.[] | select(.active)'
 
             Exit status:
               0   success
@@ -44,7 +47,9 @@ struct HSMCluster: AsyncParsableCommand {
             CommandGroup(name: "Installation", subcommands: [Setup.self, RenewCommand.self]),
             CommandGroup(
                 name: "Cluster",
-                subcommands: [Status.self, Doctor.self, Nodes.self, Sites.self, ControlPlaneCommand.self]),
+                subcommands: [
+                    Status.self, Doctor.self, Usage.self, Nodes.self, Sites.self, ControlPlaneCommand.self,
+                ]),
             CommandGroup(
                 name: "HSM", subcommands: [Endpoints.self, Connections.self, Mechanisms.self, Failures.self]),
             CommandGroup(
@@ -54,7 +59,8 @@ struct HSMCluster: AsyncParsableCommand {
             CommandGroup(
                 name: "Application",
                 subcommands: [
-                    Partitions.self, Users.self, Sessions.self, Sign.self, Verify.self, Derive.self,
+                    Partitions.self, Users.self, Applications.self, Sessions.self, Sign.self, Verify.self,
+                    Derive.self,
                     Random.self,
                 ]),
             CommandGroup(
@@ -73,7 +79,7 @@ struct HSMCluster: AsyncParsableCommand {
         _ = CProcess_forbid_dumps()
         let arguments = Array(CommandLine.arguments.dropFirst())
         do {
-            var command = try parseAsRoot(GlobalOptions.behindTheCommand(arguments))
+            var command = try command(for: arguments)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
@@ -84,6 +90,22 @@ struct HSMCluster: AsyncParsableCommand {
             guard exitCode(for: error).isSuccess else { fail(error, OutputFormat(requestedIn: arguments)) }
             let text = fullMessage(for: error)
             if !text.isEmpty { print(text) }
+        }
+    }
+
+    private static func command(for given: [String]) throws -> any ParsableCommand {
+        let arguments: [String]
+        do throws(CommandFailure) {
+            arguments = try CommandSpelling.current(GlobalOptions.behindTheCommand(given))
+        } catch {
+            error.report(OutputFormat(requestedIn: given))
+            throw ExitCode(ExitStatus.usage)
+        }
+        do {
+            return try parseAsRoot(arguments)
+        } catch  where message(for: error).hasPrefix("Unknown option '--yes'") {
+            // A script need not know which commands ask for confirmation.
+            return try parseAsRoot(arguments.filter { $0 != "--yes" })
         }
     }
 

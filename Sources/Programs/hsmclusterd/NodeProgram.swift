@@ -110,7 +110,8 @@ struct NodeProgram: AsyncParsableCommand {
             etcd: etcd, logger: logger)
         // Not only once there is a leader: that takes a majority, and a machine that boots must not wait for others.
         let server = try ManagementServer(
-            configuration: Self.api(configuration), service: coordinator.service, logger: logger,
+            configuration: Self.api(configuration), service: coordinator.service.hashingPasswords(),
+            logger: logger,
             onListening: { _ in notifier.ready() })
         try coordinator.start { summary in notifier.status(summary.statusLine) }
         coordinator.followCertificates { try server.reloadIdentity() }

@@ -63,13 +63,13 @@ struct Restore: ParsableCommand {
         discussion: """
             The configuration may name other machines, addresses, certificates and another cluster name than those of the \
             backup. Run it on one node only. The HSMs are read-only until 'hsmcluster endpoints take-over'. \
-            Keys that are newer than the backup are quarantined until 'hsmcluster masterkey recover'.
+            Keys that are newer than the backup are quarantined until 'hsmcluster master-keys recover'.
 
             Example:
               hsmclusterd restore cluster.backup --config /etc/hsmcluster/node.yaml
             """)
 
-    @Argument(help: "A file created by 'hsmcluster backup'.", completion: .file())
+    @Argument(help: "A file created by 'hsmcluster backups save'.", completion: .file())
     var file: String
 
     @Option(

@@ -41,9 +41,11 @@ final class ActivityLog: Sendable {
         }
     }
 
-    func noteFailedLogin(user: String?, source: String?) {
+    func noteFailedLogin(user: String?, source: String?, cause: String) {
         failedLogins.withLock {
-            $0[ApplicationCaller(user: user, source: $0.count < Self.sources ? source : nil), default: 0] += 1
+            var caller = ApplicationCaller(user: user, source: $0.count < Self.sources ? source : nil)
+            caller.loginFailure = cause
+            $0[caller, default: 0] += 1
         }
     }
 

@@ -20,3 +20,16 @@ extension ApplicationPeer {
         }
     }
 }
+
+extension ApplicationConnection {
+    /// - Parameter origin: `CLIENT[, account NAME], process ID, ADDRESS[, via node N]`. Nil for a node's own origin.
+    init?(origin: String) {
+        let parts = origin.split(separator: ",")
+        guard let position = parts.firstIndex(where: { $0.hasPrefix(" process ") }) else { return nil }
+        let address = parts.dropFirst(position + 1).first?.split(separator: " ").last
+        let host = address.flatMap { address in address.lastIndex(of: ":").map { address[..<$0] } }
+        self.init(
+            client: String(parts[0]), address: host.map { String($0.filter { $0 != "[" && $0 != "]" }) },
+            process: UInt32(parts[position].dropFirst(" process ".count)) ?? 0)
+    }
+}

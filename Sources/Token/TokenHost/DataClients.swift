@@ -85,6 +85,9 @@ final class DataClient: Sendable {
         /// Set by the first login. A connection never changes its partition, so its session objects cannot either.
         var partition: SlotNumber?
         var counter: UseCounter?
+        /// Reset whenever the login changes.
+        var usage: UsageCounter?
+        var provider: (version: String, failovers: UInt64)?
         /// Looked up once for the connection.
         var localAccount: ApplicationPeer?
         /// Its name for a crash record. Reset whenever the login changes.
@@ -273,6 +276,36 @@ final class DataClient: Sendable {
         return made
     }
 
+    /// - Parameter slot: Its partition until it has logged in.
+    func counter(in log: UsageLog, defaultSlot slot: @autoclosure () -> SlotNumber) -> UsageCounter {
+        if let known = shared.look({ $0.usage }) { return known }
+        let slot = slot()
+        return shared.change { state in
+            let counter = log.counter(
+                for: ApplicationCaller(user: state.login?.grant?.name, partition: state.partition ?? slot))
+            state.usage = counter
+            return counter
+        }
+    }
+
+    func note(_ report: ProviderReport) { shared.change { $0.provider = (report.version, report.failovers) } }
+
+    /// Its entry in the application list; nil for a node's own connection, and before the first request.
+    func connection(among nodes: Monitor<[UInt64: Int32]>) -> ApplicationConnection? {
+        guard requests.load(ordering: .relaxed) > 0 else { return nil }
+        var connection =
+            nodes.look { $0.values.contains(peer.process) }
+            ? ApplicationConnection(origin: notes.origin)
+            : ApplicationConnection(
+                client: "user \(peer.user)", address: nil, process: UInt32(bitPattern: peer.process))
+        let (user, partition, provider) = shared.look { ($0.login?.grant?.name, $0.partition, $0.provider) }
+        connection?.user = user
+        connection?.partition = partition
+        connection?.providerVersion = provider?.version
+        connection?.failovers = max(provider?.failovers ?? 0, notes.failovers)
+        return connection
+    }
+
     /// One page of `list`, or of the list that was passed with the first page.
     func page(_ page: Int, of list: [UInt8]?) -> [UInt8] {
         shared.change { state in
@@ -315,6 +348,7 @@ final class DataClient: Sendable {
         return shared.change { state in
             guard state.partition ?? login.claim.slot == login.claim.slot else { return false }
             (state.login, state.partition, state.counter, state.sender) = (login, login.claim.slot, nil, nil)
+            state.usage = nil
             if state.authenticated.count > DataLimits.sessions { state.authenticated = [] }
             state.authenticated.formUnion(state.awaitingAuthentication)
             state.awaitingAuthentication = []
@@ -343,6 +377,7 @@ final class DataClient: Sendable {
     func logOut() -> [Owned] {
         let (ended, streams) = shared.change { state in
             (state.login, state.counter, state.sender, state.objectList) = (nil, nil, nil, [])
+            state.usage = nil
             state.authenticated = []
             let ended = state.objects.filter(\.value.isPrivate)
             for number in ended.keys { state.objects[number] = nil }

@@ -113,7 +113,7 @@ extension DataWorker {
     {
         if let numbers = client.remember(records) { return numbers }
         destroy(records.map(\.handle), in: owner)
-        throw DataRefusal(.deviceMemory)
+        throw DataRefusal(.deviceMemory, "the application has too many session objects")
     }
 
     /// An object that cannot be destroyed now is unreachable and ends with its session.

@@ -84,6 +84,7 @@ final class DataPath: Sendable {
     /// Counts a request of the node.
     func count(_ request: EndpointRequest, nanoseconds: Int64, hasFailed: Bool) {
         guard let kind = request.kind else { return }
+        service.look { $0 }?.usage.counter(for: nil).addCall(nanoseconds: nanoseconds, hasFailed: hasFailed)
         shared.look {
             $0?.count(RingDeed(kind: kind.rawValue, hasFailed: hasFailed), nanoseconds: nanoseconds)
         }
@@ -93,6 +94,15 @@ final class DataPath: Sendable {
         guard let service = service.look({ $0 }) else { return nil }
         if service.clients.all.contains(where: \.usesOlderProvider) { service.activity.noteOlderProvider() }
         return service.activity.take(with: service.receipts.take())
+    }
+
+    /// - Parameter reported: The connections that the node already knows.
+    func takeUsage(after reported: inout [ApplicationConnection]?) -> HostUsage? {
+        guard let service = service.look({ $0 }) else { return nil }
+        var usage = service.usage.take()
+        let connections = service.clients.all.compactMap { $0.connection(among: nodes) }
+        if connections != reported { (usage.connections, reported) = (connections, connections) }
+        return usage == HostUsage() ? nil : usage
     }
 
     /// Call regularly: an HSM that is out of service receives no request that would notice it.
@@ -122,6 +132,7 @@ final class DataService: RingService {
     let login: DataLogin
     let clients = DataClients()
     let activity = ActivityLog()
+    let usage = UsageLog()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName

@@ -12,14 +12,19 @@ extension DataClient {
         guard role != .user else { return }
         guard role != nil else { throw DataRefusal(.userNotLoggedIn) }
         guard role == .observer else {
-            if operation.managesTokenObjects { throw DataRefusal(.actionProhibited) }
+            if operation.managesTokenObjects {
+                throw DataRefusal(
+                    .actionProhibited,
+                    "the user's role is use-only, which may not create, change, export or destroy token objects"
+                )
+            }
             return
         }
         switch operation {
         case .getAttributes, .listObjects, .objectSize, .data(.verify, key: _, _, input: _, signature: _),
             .streamBegin(_, .verify, key: _, _):
             return
-        default: throw DataRefusal(.keyFunctionNotPermitted)
+        default: throw .observer
         }
     }
 

@@ -16,7 +16,8 @@ extension DataService {
     ) {
         guard let accepted else {
             activity.noteFailedLogin(
-                user: login.users.user(named: claim.name)?.name, source: client.caller(among: nodes).source)
+                user: login.users.user(named: claim.name)?.name, source: client.caller(among: nodes).source,
+                cause: login.users.causeOfRejecting(claim))
             return answer(.pinIncorrect)
         }
         let finish: @Sendable () -> Void = {

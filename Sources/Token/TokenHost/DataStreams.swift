@@ -121,7 +121,9 @@ extension DataWorker {
                         on: token, publicKey: publicKey, identifier: identifier, using: mechanism)
                 }
             }
-            guard client.add(stream, number, of: request.session) else { throw DataRefusal(.deviceMemory) }
+            guard client.add(stream, number, of: request.session) else {
+                throw DataRefusal(.deviceMemory, "the application has too many multi-part operations")
+            }
             return .none
         case .streamUpdate(let number, let piece):
             return .bytes(try advance(number, client) { record(piece, try $0.take(piece), in: $0) })

@@ -56,12 +56,26 @@ extension [WireAttribute] {
 }
 
 /// The token host's own "no": the request does not reach the module.
-struct DataRefusal: Error, Hashable {
+struct DataRefusal: Error, Equatable {
     var returnValue: ReturnValue
-    init(_ returnValue: ReturnValue) { self.returnValue = returnValue }
+    /// For the provider's log, where the return value does not tell. It must reveal nothing of other partitions.
+    var reason: String?
+
+    init(_ returnValue: ReturnValue, _ reason: String? = nil) {
+        self.returnValue = returnValue
+        self.reason = reason
+    }
+
+    static func == (left: Self, right: Self) -> Bool { left.returnValue == right.returnValue }
+
+    static func notPermitted(_ reason: String) -> Self { Self(.keyFunctionNotPermitted, reason) }
+
+    static let observer = notPermitted(
+        "the user's role is observer, which may only read attributes and verify")
+    static let masterKeyUser = notPermitted(
+        "the cluster's policy does not let this user compute with master keys")
     static let parameter = DataRefusal(.mechanismParameterInvalid)
     static let attribute = DataRefusal(.attributeValueInvalid)
-    static let notPermitted = DataRefusal(.keyFunctionNotPermitted)
     static let keyHandle = DataRefusal(.keyHandleInvalid)
     static let objectHandle = DataRefusal(.objectHandleInvalid)
 }

@@ -83,7 +83,7 @@ extension DataWorker {
     /// Counts a master key result that is about to be returned unchecked, or refuses it.
     func admitUnchecked(_ key: [UInt8], _ client: DataClient) throws(DataRefusal) {
         guard service.policy?.current.resultChecks?.masterKeys != .required else {
-            throw DataRefusal(.deviceError)
+            throw DataRefusal(.deviceError, "resultChecks requires a second HSM to confirm this result")
         }
         service.receipts.noteUnchecked(key, by: client.caller(among: service.nodes))
     }

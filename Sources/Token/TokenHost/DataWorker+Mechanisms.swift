@@ -56,7 +56,9 @@ extension DataWorker {
     /// Refuses a mechanism that no HSM may perform, or whose outputs would be lost.
     func checkMechanism(of operation: OperationWire.Operation) throws(DataRefusal) {
         guard let wire = operation.mechanism else { return }
-        if StatefulSignatures.mechanisms.contains(wire.type) { throw DataRefusal(.mechanismInvalid) }
+        if StatefulSignatures.mechanisms.contains(wire.type) {
+            throw DataRefusal(.mechanismInvalid, "stateful signatures are unsafe with replicated keys")
+        }
         guard VendorMechanism.numbers.contains(wire.type), try layout(of: wire)?.hasOutputs == true else {
             return
         }
@@ -64,7 +66,9 @@ extension DataWorker {
         case .wrap, .unwrap, .data(.encrypt, _, _, _, _), .data(.decrypt, _, _, _, _),
             .streamBegin(_, .encrypt, _, _), .streamBegin(_, .decrypt, _, _):
             return
-        default: throw DataRefusal(.mechanismInvalid)
+        default:
+            throw DataRefusal(
+                .mechanismInvalid, "this function cannot return the outputs of the mechanism's parameter")
         }
     }
 
@@ -79,7 +83,7 @@ extension DataWorker {
         if definition.applies(to: service.vendor) { return definition.parameterLayout }
         // A built-in definition is in force only in clusters with its vendor. Elsewhere the number has none.
         guard wire.parameter == .none, !declared.contains(definition) else {
-            throw DataRefusal(.mechanismInvalid)
+            throw DataRefusal(.mechanismInvalid, "the mechanism is defined for another vendor's HSMs")
         }
         return nil
     }

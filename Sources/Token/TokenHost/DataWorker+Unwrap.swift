@@ -17,7 +17,10 @@ extension DataWorker {
         let given = requested.flattened.filter { $0.type != CKA.carrier }
         guard let required = try? [ObjectAttribute](packed: packed),
             let template = isCarrier ? given : given.requiring(required)
-        else { throw DataRefusal(.templateInconsistent) }
+        else {
+            throw DataRefusal(
+                .templateInconsistent, "the template contradicts the unwrapping key's CKA_UNWRAP_TEMPLATE")
+        }
         return try make(
             .unwrap(
                 unwrappingKey: key, mechanism, wrapped: wrapped,

@@ -83,10 +83,14 @@ final class DataWorker: RingWorker {
             return
         }
         defer { decoded.wipe() }
+        let start = RingClock.now()
         let answer = crashSlot.serve(
             in: lane, sender: client?.sender(among: service.nodes) ?? [],
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
+        if let client {
+            service.count(decoded.operation, answer, nanoseconds: RingClock.now() - start, by: client)
+        }
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)
         }
@@ -131,7 +135,8 @@ final class DataWorker: RingWorker {
                 return self.reply(to: request.number, failedWith: failure.value, blaming: failure.blamed)
                     ?? reply(failure.value, .module)
             } catch let refusal as DataRefusal {
-                let last = reply(refusal.returnValue, .tokenHost)
+                var last = reply(refusal.returnValue, .tokenHost)
+                last.reason = refusal.reason
                 // Without a login a token hides its keys, and another thread may have restored it since this one
                 // looked: a key is missing when it is not found by a session that was logged in before.
                 guard refusal == .keyHandle, !state.wasLoggedIn, !request.operation.advancesStream else {
@@ -366,6 +371,9 @@ final class DataWorker: RingWorker {
             guard service.receipts.redeem(receipt, isDisputed: isDisputed, for: caller) else {
                 throw DataRefusal(.argumentsBad)
             }
+            return .none
+        case .report(let report):
+            service.record(report, of: client)
             return .none
         case .clients: return .bytes(ClientReport.encode(service.reports(for: client)))
         case .listObjects(let page): return try service.listObjects(page: page, for: client)

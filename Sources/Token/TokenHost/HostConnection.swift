@@ -1,3 +1,4 @@
+import ClusterModel
 import Glibc
 import TokenHostLink
 
@@ -19,6 +20,7 @@ final class HostConnection {
     var process: Int32 = 0
     /// True once the other side has said an acceptable hello.
     var isGreeted = false
+    var reportedApplications: [ApplicationConnection]?
     /// The link is of no use any more, for this reason.
     private(set) var fault: String?
     private var reader = TokenHostFrameReader(bound: TokenHostLimits.requestBytes)

@@ -15,7 +15,7 @@ extension DataWorker {
         switch try service.desk.outcome(of: id, for: client.caller(among: service.nodes), request) {
         case .pending: return .none
         case .done(let numbers): return .handles(numbers, incarnation: 0)
-        case .refused(let value, _): throw DataRefusal(ReturnValue(rawValue: UInt(value)))
+        case .refused(let value, let reason): throw DataRefusal(ReturnValue(rawValue: UInt(value)), reason)
         }
     }
 
@@ -26,7 +26,9 @@ extension DataWorker {
         guard case .hostObject(let handle, let incarnation) = reference, incarnation == service.incarnation,
             var owned = client.owned(UInt(handle)), owned.handle.isValid
         else { throw DataRefusal.objectHandle }
-        guard !owned.isWeak || key.masterAlgorithm == nil else { throw DataRefusal(.actionProhibited) }
+        guard !owned.isWeak || key.masterAlgorithm == nil else {
+            throw DataRefusal(.actionProhibited, "the value is too weak for a master key")
+        }
         var key = key
         let isCopyOfTokenKey = owned.rulesOfOriginal != nil
         if let required = owned.requiredAttributes { try Self.impose(required, on: &key.template) }
@@ -72,7 +74,7 @@ extension DataWorker {
             stored.append(ObjectAttribute(CKA.storedAlwaysAuthenticate, true))
         }
         guard required.value(CKA.TOKEN) != [0], let complete = template.requiring(stored) else {
-            throw DataRefusal(.templateInconsistent)
+            throw DataRefusal(.templateInconsistent, "the template contradicts a CKA_UNWRAP_TEMPLATE")
         }
         template = complete
     }
@@ -117,11 +119,13 @@ extension DataWorker {
         let authentication = CKA.storedAlwaysAuthenticate
         guard uses.filter(template.flag).allSatisfy(rules.flag),
             template.flag(authentication) || !rules.flag(authentication)
-        else { throw DataRefusal(.attributeReadOnly) }
+        else {
+            throw DataRefusal(.attributeReadOnly, "a copy cannot have fewer restrictions than its original")
+        }
         if let allowed = rules.allowedMechanisms,
             template.allowedMechanisms?.allSatisfy(allowed.contains) != true
         {
-            throw DataRefusal(.attributeReadOnly)
+            throw DataRefusal(.attributeReadOnly, "a copy cannot have fewer restrictions than its original")
         }
     }
 

@@ -88,7 +88,7 @@ extension DataWorker {
                 ?? (client.owned(key.reference)?.needsAuthentication == true)
             guard needsAuthentication, operation.startsDataFunction else { continue }
             // The HTTP API has no per-operation login.
-            guard !isNode else { throw .notPermitted }
+            guard !isNode else { throw .notPermitted("the key requires a login for each use") }
             guard !service.login.isRequired || client.consumeAuthentication(of: request.session) else {
                 client.awaitAuthentication(for: request.session)
                 throw DataRefusal(.userNotLoggedIn)
@@ -180,27 +180,43 @@ extension DataWorker {
             let allowed = service.policy?.access.masterKeyUsers
         else { return }
         guard service.login.isRequired, let user = client.user, allowed.contains(user) else {
-            throw .notPermitted
+            throw .masterKeyUser
         }
     }
 
     private func check(_ role: KeyRole, _ rules: [ObjectAttribute]?) throws(DataRefusal) {
         switch role {
         case .key(let permission, let mechanism):
-            guard rules?.flag(permission) != false,
+            if let rules, !rules.flag(permission) {
+                throw .notPermitted(
+                    rules.keyState == .active
+                        ? "the key does not have \(CKA.name(of: permission) ?? "this use")"
+                        : "the key is \(rules.keyState.rawValue)")
+            }
+            guard
                 permission != CKA.DERIVE || Self.safeDerivations.contains(mechanism)
                     || service.policy?.current.allowedDerivations.contains(mechanism) == true
-            else { throw .notPermitted }
+            else {
+                throw .notPermitted(
+                    "this derivation could reveal the base key, and keyProtection in node.yaml does not allow it"
+                )
+            }
             guard rules?.allowedMechanisms?.contains(mechanism) != false else {
-                throw DataRefusal(.mechanismInvalid)
+                throw DataRefusal(
+                    .mechanismInvalid, "the mechanism is not in the key's CKA_ALLOWED_MECHANISMS")
             }
         case .copied:
-            guard rules?.value(CKA.COPYABLE) != [0] else { throw DataRefusal(.actionProhibited) }
+            guard rules?.value(CKA.COPYABLE) != [0] else {
+                throw DataRefusal(.actionProhibited, "the key's CKA_COPYABLE is false")
+            }
         case .inspected: break
-        case .parameter: throw .notPermitted
-        case .digested: throw DataRefusal(Self.keyIndigestible)
+        case .parameter: throw .notPermitted("a token key cannot be a mechanism parameter")
+        case .digested: throw DataRefusal(Self.keyIndigestible, "a token key cannot be digested")
         case .wrapped:
-            guard rules?.flag(CKA.EXTRACTABLE) == true else { throw DataRefusal(.keyUnextractable) }
+            guard rules?.flag(CKA.EXTRACTABLE) == true else {
+                throw DataRefusal(
+                    .keyUnextractable, "the key is not extractable, or its partition does not allow export")
+            }
         case .modified, .offered: throw DataRefusal(.actionProhibited)
         }
     }
@@ -243,7 +259,7 @@ extension OperationWire.Operation {
         // Steps of a multi-part operation are checked by `reauthorize`.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
             .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
-            .openData, .listObjects, .listPublicObjects, .reportResult:
+            .openData, .listObjects, .listPublicObjects, .reportResult, .report:
             return []
         }
     }

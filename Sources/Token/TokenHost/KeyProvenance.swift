@@ -61,29 +61,34 @@ extension DataWorker {
         // Packages of earlier versions name a user even if no login was required.
         for grant in provenance.users where service.login.isRequired {
             guard let role = service.login.users.role(of: grant, in: client.partition) else {
-                throw .notPermitted
+                throw .notPermitted("the user who created this session key has lost access")
             }
             // Any role may use public session keys that it has generated.
             if role == .observer, use != CKA.VERIFY, !provenance.sources.isEmpty {
-                throw .notPermitted
+                throw .observer
             }
         }
         guard !provenance.sources.isEmpty, let keys = service.policy?.current.keys else { return }
         for source in provenance.sources {
             guard let rules = keys[source.identifier] else {
                 // Applications destroy their own keys after deriving from them, as in an ephemeral key agreement.
-                if source.isMasterKey { throw .notPermitted }
+                if source.isMasterKey {
+                    throw .notPermitted("the session key comes from a master key that was destroyed")
+                }
                 continue
             }
             guard rules.partition == client.partition,
                 rules.keyState.permits(
                     source.isUnwrappingKey ? CKA.UNWRAP : use, ofMasterKey: source.isMasterKey)
-            else { throw .notPermitted }
+            else {
+                throw .notPermitted(
+                    "the session key comes from a key that is no longer active in this partition")
+            }
             guard source.isMasterKey, use != CKA.VERIFY,
                 let allowed = service.policy?.access.masterKeyUsers
             else { continue }
             guard !provenance.users.isEmpty, provenance.users.allSatisfy({ allowed.contains($0.name) }) else {
-                throw .notPermitted
+                throw .masterKeyUser
             }
         }
     }

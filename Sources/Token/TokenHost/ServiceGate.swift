@@ -77,7 +77,7 @@ extension OperationWire.Operation {
     /// Releases resources, or shows an operator who is still connected.
     fileprivate var needsNoAccess: Bool {
         switch self {
-        case .closeSession, .logOut, .cancel, .streamAbandon, .destroyObject, .clients: true
+        case .closeSession, .logOut, .cancel, .streamAbandon, .destroyObject, .clients, .report: true
         default: false
         }
     }

@@ -82,7 +82,9 @@ extension DataWorker {
         if service.login.isRequired, content.template.flag(CKA.PRIVATE) {
             guard client.role != nil else { throw DataRefusal(.userNotLoggedIn) }
             guard client.role != .observer, client.user == content.user else {
-                throw DataRefusal(.keyFunctionNotPermitted)
+                throw DataRefusal(
+                    .keyFunctionNotPermitted,
+                    "the session key belongs to another user, or the user's role is observer")
             }
         }
         try checkValidity(of: content, client)

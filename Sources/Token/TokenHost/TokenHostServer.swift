@@ -196,6 +196,7 @@ package final class TokenHostServer {
             if configuration.defersLogins == true { custodian.deferLogins() }
             var vitals = vitals()
             vitals.activity = dataPath.takeActivity()
+            vitals.usage = dataPath.takeUsage(after: &connection.reportedApplications)
             vitals.terms = terms
             _ = connection.send(.pong(sequence: sequence, vitals: vitals))
         case .request(let id, let request, let deadline, let pinned) where connection.isGreeted:
@@ -255,12 +256,12 @@ package final class TokenHostServer {
         guard let node = greeted.min(by: { $0.number < $1.number }) else {
             log.line("an application requested a token object, but no node is connected: start hsmclusterd")
             return desk.settle(
-                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "no node"))
+                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "the token host's node is not running"))
         }
         desk.sent(id, over: node.number)
         guard node.send(.objects(id, request, user: caller.user, caller: caller)) else {
             return desk.settle(
-                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "too large"))
+                id, .refused(returnValue: CKR.DEVICE_ERROR, reason: "the object is too large"))
         }
     }
 

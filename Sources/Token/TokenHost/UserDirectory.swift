@@ -46,6 +46,14 @@ struct UserDirectory {
         }
     }
 
+    /// For the audit log. It never quotes the claim, whose name may be a mistyped password.
+    func causeOfRejecting(_ claim: LoginClaim) -> String {
+        guard let user = user(named: claim.name) else { return "unknown user" }
+        if user.isDisabled == true { return "user is disabled" }
+        if user.partition != claim.slot { return "user belongs to slot \(user.partition), not \(claim.slot)" }
+        return candidates(for: claim).isEmpty ? "user is bound to another client" : "wrong password"
+    }
+
     /// The user's current role; nil if the user has left the partition, or was disabled or removed since the grant.
     func role(of grant: UserGrant, in slot: SlotNumber) -> ApplicationUser.Role? {
         guard let user = user(named: grant.name), user.isDisabled != true, user.partition == slot,

@@ -10,6 +10,9 @@ extension ScriptedCluster {
         var service = ClusterService(node: self, access: self)
         service.handle(API.listNodes) { [self] _ in await nodes() }
         service.handle(API.getStatus) { [self] _ in await status() }
+        service.handle(API.getUsage) { _ in UsageReport(series: [], missingNodes: []) }
+        service.handle(API.listApplications) { _ in ApplicationList(applications: [], missingNodes: []) }
+        service.handle(API.hashPassword) { _ in HashedPassword(passwordHash: "$y$scripted") }
         service.handle(API.listSites) { [self] _ in await status().sites ?? [] }
         service.handle(API.addNode) { [self] in try await addNode($0.body, requestID: $0.id) }
         service.handle(API.declareSiteDown) { [self] in

@@ -134,7 +134,7 @@ package actor ScriptedCluster: LocalNode, AccessControl {
     }
 
     /// Always answers; a script that hangs makes even this hang.
-    package func status() async -> ClusterStatus {
+    package func status(showsInventory: Bool) async -> ClusterStatus {
         calls += 1
         thread = (try? String(contentsOfFile: "/proc/thread-self/comm", encoding: .utf8)) ?? ""
         if case .hang = script { await hang() }
@@ -155,6 +155,12 @@ package actor ScriptedCluster: LocalNode, AccessControl {
         status.recovery = RecoverySummary()
         status.recovery?.recoveryKeys = 1
         status.recovery?.rotationDueAt = 4_000_000_000
+        status.conditions = [
+            Condition(.endpointUnavailable, .warning, "hsm-b needs an operator", remedy: "correct the PIN")
+        ]
+        status.availability = ClusterAvailability(
+            useKeys: .init(.yes, "On hsm-a."), createKeys: .init(.no, "Too few HSMs."),
+            nextFailure: .init(.keyUse, "Losing hsm-a."))
         return status
     }
 

@@ -119,7 +119,7 @@ CALLS_WITHOUT_RULE = {
     "reveals nothing about a key's value": "objectSize listObjects listPublicObjects",
     "only a node may send it; see the API's `diversify`": "diversify",
     "names no existing key": "generate create generateKey generateKeyPair generatePackaged createObject randomBytes "
-    "seedRandom logIn logOut closeSession clients cancel reportResult streamRest streamAbandon sealData openData",
+    "seedRandom logIn logOut closeSession clients cancel report reportResult streamRest streamAbandon sealData openData",
     "takes only session objects; see RevocationTests": "destroyObject setAttributes restore fingerprint",
 }
 
@@ -199,6 +199,7 @@ REQUESTS_WITHOUT_RULE = {
     "checkEndpoint drainEndpoint qualifyEndpoint retryLogin listConnectionTemplates scanModule listNodes addNode "
     "listSites declareSiteDown declareSiteUp promoteNode removeNode transferLeadership migrateControlPlane "
     "listPartitions createPartition getPartition changePartition removePartition listUsers addUser importUsers "
+    "getUsage listApplications hashPassword "
     "setUserPassword changeUser disableUser enableUser removeUser getStatus getOperation decideNumbering "
     "reserveLabels setLifecyclePolicy listMechanisms declareMechanism removeMechanism",
     "creates a key without using one": "generateKey generateMasterKey importMasterKey listCeremonies startCeremony "

@@ -54,7 +54,7 @@ extension Catalog {
         if transition == .destroy, key.keyState == .destroyed { return }
         guard !key.isInternal else { throw refusal("is used by the cluster itself", "Choose another key.") }
         guard !key.isDestroyed else {
-            throw refusal("has been purged", "Use 'hsmcluster backup restore FILE --only KEY'.")
+            throw refusal("has been purged", "Use 'hsmcluster backups restore FILE --only KEY'.")
         }
         guard key.state == .usable else { throw refusal("has not been activated", "Choose another key.") }
         switch transition {

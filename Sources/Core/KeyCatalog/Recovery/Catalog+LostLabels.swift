@@ -76,7 +76,7 @@ extension Catalog {
         let lost = unsearchableEndpoints
         let cause: String
         var advice =
-            "Give the highest label that was ever used with 'hsmcluster masterkey reserve-labels LABEL'."
+            "Give the highest label that was ever used with 'hsmcluster master-keys reserve-labels LABEL'."
         if isSoftware {
             guard hasUnnotedRecovery || recovery.settings?.lostLabels?.mayIncludeSoftwareKeys == true else {
                 return nil

@@ -44,7 +44,7 @@ extension Catalog {
             detail: "No master key can be created in partition \(name): the rollback may have lost labels, "
                 + "and reserve-labels has not been run for it.",
             advice: "Give the highest label that was ever used there with "
-                + "'hsmcluster masterkey reserve-labels LABEL --partition \(name)'.")
+                + "'hsmcluster master-keys reserve-labels LABEL --partition \(name)'.")
     }
 
     /// The same for the first such partition that is known to have master keys.

@@ -36,7 +36,7 @@ extension Catalog {
         var key = try knownKey(operation)
         guard key.lifecycle?.standbySources.contains(name) == true,
             lastingSources(of: key).count(where: { $0 != name }) >= max(1, key.repairSources)
-        else { throw .keysNeedEndpoint(name, labels: [key.label], count: 1) }
+        else { throw .keysNeedEndpoint(name, labels: [qualifiedName(of: key)], count: 1) }
         key.replicas[name]?.isExtractable = false
         store(key, &changes)
         return key

@@ -4,12 +4,12 @@ extension ManagementError.Code {
     package static let accountExists = Self(
         "account-exists", status: 409, topic: .access, title: "The account already exists",
         meaning: "An account with this name already exists.",
-        whatToDo: "Change its roles with 'hsmcluster access change NAME --role ROLE'.")
+        whatToDo: "Change its roles with 'hsmcluster accounts change NAME --role ROLE'.")
 
     package static let accountUnknown = Self(
         "account-unknown", status: 404, topic: .access, title: "No such account or token",
         meaning: "The account or token does not exist.",
-        whatToDo: "See 'hsmcluster access list'.")
+        whatToDo: "See 'hsmcluster accounts list'.")
 
     package static let approvalNeeded = Self(
         "approval-needed", status: 409, topic: .access, title: "Approval is required",

@@ -9,7 +9,7 @@ extension ManagementError.Code {
     package static let foreignKeyUnknown = Self(
         "foreign-key-unknown", status: 404, topic: .keys, title: "No such key on the endpoint",
         meaning: "The key was not found on the endpoint.",
-        whatToDo: "See 'hsmcluster masterkey discover' for labels, CKA_IDs and endpoints.")
+        whatToDo: "See 'hsmcluster master-keys discover' for labels, CKA_IDs and endpoints.")
 
     package static let generationFailed = Self(
         "generation-failed", status: 502, topic: .keys, title: "The key was not generated",
@@ -51,12 +51,12 @@ extension ManagementError.Code {
     package static let keyStoreNeeded = Self(
         "key-store-needed", status: 409, topic: .keys, title: "Some keys exist only in this key store",
         meaning: "Some keys exist only in this store.",
-        whatToDo: "Wait until 'hsmcluster masterkey list' shows enough verified replicas of them.")
+        whatToDo: "Wait until 'hsmcluster master-keys list' shows enough verified replicas of them.")
 
     package static let keyStoreUnfit = Self(
         "key-store-unfit", status: 409, topic: .keys, title: "The key cannot be created in this key store",
         meaning: "The key cannot currently be created in this kind of store.",
-        whatToDo: "See 'hsmcluster keystore list', and specify the kind of an existing key store.")
+        whatToDo: "See 'hsmcluster key-stores list', and specify the kind of an existing key store.")
 
     package static let keyUnknown = Self(
         "key-unknown", status: 404, topic: .keys, title: "No such key",
@@ -65,25 +65,25 @@ extension ManagementError.Code {
 
     package static let labelAmbiguous = Self(
         "label-ambiguous", status: 409, topic: .keys, title: "The tokens' key labels are ambiguous",
-        meaning: "The label numbering is ambiguous. Run `masterkey numbering`.",
-        whatToDo: "Set the numbering of the existing keys with 'hsmcluster masterkey numbering'.")
+        meaning: "The label numbering is ambiguous. Run `master-keys numbering`.",
+        whatToDo: "Set the numbering of the existing keys with 'hsmcluster master-keys numbering'.")
 
     package static let labelTaken = Self(
         "label-taken", status: 409, topic: .keys, title: "The label number is already in use",
         meaning: "A master key already has this number.",
         whatToDo:
-            "See 'hsmcluster masterkey list' and 'hsmcluster masterkey discover'. For a supplier's or an application's key, use another label."
+            "See 'hsmcluster master-keys list' and 'hsmcluster master-keys discover'. For a supplier's or an application's key, use another label."
     )
 
     package static let masterKeyUnknown = Self(
         "master-key-unknown", status: 404, topic: .keys, title: "No such master key",
         meaning: "No usable master key has this label.",
-        whatToDo: "See 'hsmcluster masterkey list' for the labels. Derivation requires a usable key.")
+        whatToDo: "See 'hsmcluster master-keys list' for the labels. Derivation requires a usable key.")
 
     package static let noKeyStore = Self(
         "no-key-store", status: 409, topic: .keys, title: "There is no key store",
-        meaning: "There is no key store. Run `keystore add`.",
-        whatToDo: "See 'hsmcluster keystore list', or create one with 'hsmcluster keystore add NAME'.")
+        meaning: "There is no key store. Run `key-stores add`.",
+        whatToDo: "See 'hsmcluster key-stores list', or create one with 'hsmcluster key-stores add NAME'.")
 
     package static let numberingDecided = Self(
         "numbering-decided", status: 409, topic: .keys, title: "The numbering is already set",
@@ -93,7 +93,7 @@ extension ManagementError.Code {
     package static let recoveryConflict = Self(
         "recovery-conflict", status: 409, topic: .keys, title: "The request cannot be carried out",
         meaning: "A precondition of a recovery operation is not met; the detail names it.",
-        whatToDo: "See 'hsmcluster backup status'.")
+        whatToDo: "See 'hsmcluster backups status'.")
 
     package static let rollbackRefused = Self(
         "rollback-refused", status: 409, topic: .keys, title: "An older master key cannot be reactivated",

@@ -35,7 +35,7 @@ extension API {
                     MK 4099", "method": "an10922"}}, {"problem": {"code": "master-key-unknown", "detail": "No \
                     usable master key is labelled 'CMS MK 1'.", "retryable": false, "status": 404, "title": \
                     "No such master key", "type": "urn:hsmcluster:problem:master-key-unknown", "whatToDo": \
-                    "See 'hsmcluster masterkey list' for the labels. Derivation requires a usable key."}}]
+                    "See 'hsmcluster master-keys list' for the labels. Derivation requires a usable key."}}]
                     """),
         ])
 

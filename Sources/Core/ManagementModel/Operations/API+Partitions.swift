@@ -7,7 +7,8 @@ extension API {
         "Partitions",
         [
             listPartitions, createPartition, getPartition, changePartition, removePartition, listUsers,
-            addUser, importUsers, setUserPassword, changeUser, disableUser, enableUser, removeUser, listKeys,
+            addUser, hashPassword, importUsers, setUserPassword, changeUser, disableUser, enableUser,
+            removeUser, listKeys,
             generateKey, moveKeys, findKey, getKey, destroyKey,
         ])
 
@@ -43,6 +44,11 @@ extension API {
             "$6$example$B35Di9lUfHr/1LEPlFaB5da.Ijoby47bD3HUM6y7NFngOH8XSkGQEfyqw.9HJDA14FPA0uQuizT8JjS/EQxfg/"}
             """
         ])
+
+    package static let hashPassword = ManagementOperation<Void, ApplicationPassword, HashedPassword>(
+        "hashPassword", .post, "/v1/password-hashes", .none, for: .administrator,
+        "Compute the hash of an application user's password",
+        examples: [#"{"password": "an example, not a secret"}"#])
 
     package static let importUsers = ManagementOperation<Void, NoBody, [ApplicationUserInfo]>(
         "importUsers", .post, "/v1/users/import", .none, for: .administrator,

@@ -101,12 +101,13 @@ extension OperationParameters where Value == RequestID {
 
     static var campaign: Self {
         uuid(.init("id", .uuid, "The request's Idempotency-Key.")) { _ in
-            .invalid("the id is not a UUID", "See 'hsmcluster credentials campaign list'.")
+            .invalid("the id is not a UUID", "See 'hsmcluster credentials campaigns list'.")
         }
     }
 
     static var ceremony: Self {
-        uuid(.init("id", .uuid)) { _ in .invalid("the ID is not a UUID", "See 'hsmcluster ceremony list'.") }
+        uuid(.init("id", .uuid)) { _ in .invalid("the ID is not a UUID", "See 'hsmcluster ceremonies list'.")
+        }
     }
 
     static var approval: Self {

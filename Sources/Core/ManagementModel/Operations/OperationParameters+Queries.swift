@@ -3,6 +3,30 @@
 import ClusterModel
 
 extension RequestArguments {
+    func flag(_ name: String) throws(ManagementError) -> Bool? {
+        guard let text = self[name] else { return nil }
+        guard let value = Bool(text) else {
+            throw .invalid("\(name) must be true or false", "Use \(name)=true.")
+        }
+        return value
+    }
+
+    func number(_ name: String) throws(ManagementError) -> UInt64? {
+        guard let text = self[name] else { return nil }
+        guard let value = UInt64(text) else {
+            throw .invalid("\(name) is not a number", "Use a whole number from 0.")
+        }
+        return value
+    }
+
+    func time(_ name: String) throws(ManagementError) -> Int64? {
+        guard let text = self[name] else { return nil }
+        guard let value = Timestamp.seconds(of: text) else {
+            throw .invalid("\(name) is not a time", "Use UTC, as in 2026-01-31T12:00:00Z.")
+        }
+        return value
+    }
+
     /// The parameter `limit` of a list.
     package func pageLimit() throws(ManagementError) -> Int? {
         guard let text = self["limit"] else { return nil }
@@ -39,12 +63,7 @@ extension OperationParameters where Value == ListCredentials {
                 type: arguments["type"], states: arguments.query.filter { $0.name == "state" }.map(\.value),
                 masterKey: arguments["masterKey"], holder: arguments["holder"], serial: arguments["serial"],
                 after: arguments["after"])
-            if let text = arguments["includeRetired"] {
-                guard let value = Bool(text) else {
-                    throw ManagementError.invalid("includeRetired is not a boolean", "Use true or false.")
-                }
-                query.includesRetired = value
-            }
+            query.includesRetired = try arguments.flag("includeRetired")
             if let text = arguments["limit"] {
                 guard let limit = Int(text) else {
                     throw ManagementError.invalid(
@@ -68,15 +87,18 @@ extension OperationParameters where Value == KeyListQuery {
     static var keyQuery: Self {
         let descriptions: [ParameterDescription] = [
             .init("partition"), .init("label"),
+            .init(
+                "search", .text(), "Only items whose label, ID or state contains this text, ignoring case."),
+            .init(
+                "lifecycle", .boolean,
+                "Add each key's lifecycle, and include deleted, quarantined and internal keys."),
             .init("all", .boolean, "Include certificates, public keys and data objects."),
             .init("after", .integer(minimum: 0)), .limit,
         ]
         return Self(descriptions) { arguments in
-            guard let includesAll = Bool(arguments["all"] ?? "false") else {
-                throw ManagementError.invalid(
-                    "'all' is neither true nor false", "Send all=true or leave it out.")
-            }
-            var query = KeyListQuery(includesAll: includesAll)
+            var query = KeyListQuery(includesAll: try arguments.flag("all") ?? false)
+            query.includesLifecycle = try arguments.flag("lifecycle") ?? false
+            query.search = arguments["search"]
             (query.partition, query.label) = (arguments["partition"], arguments["label"])
             query.after = try arguments["after"].map(OperationParameters<UInt64>.keyID(from:))
             query.limit = try arguments.pageLimit() ?? query.limit
@@ -84,7 +106,8 @@ extension OperationParameters where Value == KeyListQuery {
         } write: { query in
             RequestArguments(query: [
                 ("all", "\(query.includesAll)"), ("partition", query.partition), ("label", query.label),
-                ("after", query.after?.description), ("limit", "\(query.limit)"),
+                ("after", query.after?.description), ("limit", "\(query.limit)"), ("search", query.search),
+                ("lifecycle", query.includesLifecycle ? "true" : nil),
             ])
         }
     }
@@ -95,20 +118,49 @@ extension OperationParameters where Value == AuditQuestion {
         let descriptions: [ParameterDescription] = [
             .init("after", .integer(minimum: 0), "Records after this number."), .limit,
             .init("newest", .boolean, "Return the newest records instead of the oldest."),
+            .init("before", .integer(minimum: 0), "Records before this number."),
+            .init("since", .text(), "Records from this time on, such as 2026-01-31T12:00:00Z."),
+            .init("until", .text(), "Records up to this time."),
+            .init("actor", .text(), "Records whose actor contains these words, ignoring case."),
+            .init("action", .text(), "Records of this action, such as `key.use`, or group, such as `key`."),
+            .init("key", .text(), "Records that name a key with this label or ID."),
+            .init("search", .text(), "Records whose actor, action or subject contain each of these words."),
+            .init("done", .boolean, "Only successful, or only unsuccessful, actions."),
         ]
         return Self(descriptions) { arguments in
-            guard let after = UInt64(arguments["after"] ?? "0") else {
-                throw ManagementError.invalid("after is not a number", "Specify a record number.")
-            }
-            guard let isNewest = Bool(arguments["newest"] ?? "false") else {
-                throw ManagementError.invalid("newest must be true or false", "Use newest=true.")
-            }
-            var question = AuditQuestion(after: after, isNewest: isNewest)
+            var question = AuditQuestion(
+                after: try arguments.number("after") ?? 0, isNewest: try arguments.flag("newest") ?? false)
+            question.filter = try AuditFilter(arguments)
             question.limit = try arguments.pageLimit() ?? question.limit
             return question
         } write: {
+            RequestArguments(
+                query: [
+                    ("after", "\($0.after)"), ("limit", "\($0.limit)"), ("newest", "\($0.isNewest)"),
+                ] + $0.filter.parameters)
+        }
+    }
+}
+
+extension OperationParameters where Value == Int64 {
+    static var usageQuery: Self {
+        Self([.init("after", .integer(minimum: 0), "Only history after this time, in seconds since 1970.")]) {
+            Int64(clamping: try $0.number("after") ?? 0)
+        } write: {
+            RequestArguments(query: [("after", "\($0)")])
+        }
+    }
+}
+
+extension OperationParameters where Value == ApplicationQuery {
+    static var applicationQuery: Self {
+        Self([.init("user"), .init("partition"), .after, .limit]) { arguments in
+            var query = ApplicationQuery(user: arguments["user"], partition: arguments["partition"])
+            (query.after, query.limit) = (arguments["after"], try arguments.pageLimit() ?? query.limit)
+            return query
+        } write: {
             RequestArguments(query: [
-                ("after", "\($0.after)"), ("limit", "\($0.limit)"), ("newest", "\($0.isNewest)"),
+                ("user", $0.user), ("partition", $0.partition), ("after", $0.after), ("limit", "\($0.limit)"),
             ])
         }
     }
@@ -142,10 +194,7 @@ extension OperationParameters where Value == PolicyDetail {
 extension OperationParameters where Value == Bool {
     static var provisional: Self {
         Self([.init("provisional", .boolean, "Count the backup only after POST /v1/backup/complete.")]) {
-            guard let value = Bool($0["provisional"] ?? "false") else {
-                throw ManagementError.invalid("provisional must be true or false", "Use provisional=true.")
-            }
-            return value
+            try $0.flag("provisional") ?? false
         } write: {
             RequestArguments(query: [("provisional", $0 ? "true" : nil)])
         }

@@ -222,9 +222,7 @@ final class EndpointHosts: @unchecked Sendable {
                 requestSocket: requestSocket,
                 queue: DispatchQueue(label: "hsmcluster.tokenhost.\(endpoint.name)"),
                 onState: { state in queue.async { onState(endpoint, state) } },
-                onVitals: { [activity] in
-                    if let counted = $0.activity { activity.record(counted, on: endpoint.name) }
-                },
+                onVitals: { [activity] in activity.record($0, on: endpoint.name) },
                 onCrash: { [activity] in activity.record($0, on: endpoint.name) },
                 onObjects: onObjects(endpoint.name))
             var hasCopiedPIN = false

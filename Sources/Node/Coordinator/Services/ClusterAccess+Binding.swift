@@ -19,7 +19,8 @@ extension ClusterAccess {
             throw ManagementError(
                 .unauthorized,
                 detail: "The account '\(name)' is not bound to this certificate's key, \(key).",
-                whatToDo: "If the key is yours, ask an administrator to run 'hsmcluster access bind \(name)'."
+                whatToDo:
+                    "If the key is yours, ask an administrator to run 'hsmcluster accounts bind \(name)'."
             )
         }
         noteUse(of: .certificate(key: key), by: name)
@@ -52,7 +53,7 @@ extension ClusterAccess {
             $0.notBefore != nil && [.waiting, .approved].contains($0.state(at: now))
         }
         return unbound.sorted().map {
-            "any certificate with the name \($0) can approve: run 'hsmcluster access bind \($0)', or use the account once"
+            "any certificate with the name \($0) can approve: run 'hsmcluster accounts bind \($0)', or use the account once"
         }
             + recoveries.map {
                 "request \($0.id) of \($0.requestedBy) will change accounts with fewer approvals than the policy "

@@ -91,7 +91,7 @@ extension ClusterAccess {
     private func complete(_ ceremony: Ceremony, _ values: [SecretValue]) async throws(ManagementError) {
         let plan = ceremony.plan
         guard values.count == plan.custodians.count else {
-            throw .invalid("the ceremony was changed concurrently", "See 'hsmcluster ceremony list'.")
+            throw .invalid("the ceremony was changed concurrently", "See 'hsmcluster ceremonies list'.")
         }
         let components = values.map { value in
             var key = value.bytes()
@@ -163,7 +163,7 @@ extension ClusterAccess {
         guard let found = try await rules().ceremonies?.first(where: { $0.id == id }) else {
             throw ManagementError(
                 .notFound, detail: "No ceremony has the ID \(id).",
-                whatToDo: "See 'hsmcluster ceremony list'.")
+                whatToDo: "See 'hsmcluster ceremonies list'.")
         }
         return found
     }

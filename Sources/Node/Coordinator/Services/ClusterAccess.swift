@@ -245,6 +245,7 @@ struct ClusterAccess: AccessControl, ServicePart {
 
     /// A part of the audit.
     package func audit(_ question: AuditQuestion) async throws(ManagementError) -> AuditList {
+        guard question.filter.isEmpty else { return try await searchAudit(question) }
         let query = AuditQuery(after: question.after, limit: question.limit, isNewest: question.isNewest)
         let page = try await ask(.readAudit(query), requestID: nil, for: \.audit)
         let last = page.lines.last?.record.number

@@ -90,7 +90,7 @@ extension ClusterCards {
             guard key.isFactoryKey == true else {
                 throw .invalid(
                     "\(label.quotable) is a master key, not a factory key",
-                    "Import the supplier's key with 'hsmcluster masterkey import --supplier NAME'.")
+                    "Import the supplier's key with 'hsmcluster master-keys import --supplier NAME'.")
             }
             guard key.algorithm.rawValue == definition.keyKind.rawValue else {
                 throw .invalid(

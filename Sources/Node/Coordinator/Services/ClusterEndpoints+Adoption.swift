@@ -50,7 +50,7 @@ extension ClusterEndpoints {
         else {
             throw ManagementError(
                 .invalidRequest, detail: "This is a master key or an object of a cluster.",
-                whatToDo: "Use 'hsmcluster masterkey adopt' for master keys.", requestID: requestID)
+                whatToDo: "Use 'hsmcluster master-keys adopt' for master keys.", requestID: requestID)
         }
         var adopted = TokenObject(type: request.type, label: request.label, id: request.id, adopted: true)
         guard !catalog.namedObjects.contains(object) else { return adopted }

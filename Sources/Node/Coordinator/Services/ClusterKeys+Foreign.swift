@@ -26,7 +26,7 @@ extension ClusterKeys {
             throw ManagementError(
                 .keyStoreUnfit,
                 detail: "The active key store is a software key store, which cannot unwrap keys.",
-                whatToDo: "Create an HSM key store first ('hsmcluster keystore add NAME').",
+                whatToDo: "Create an HSM key store first ('hsmcluster key-stores add NAME').",
                 requestID: requestID)
         }
         let node = try await currentNode()

@@ -101,7 +101,7 @@ extension ClusterKeys {
                     .keyStoreUnfit,
                     detail: "The active key store \(active.name) is a software key store.",
                     whatToDo:
-                        "Create an HSM key store first ('hsmcluster keystore add NAME'), or omit the location."
+                        "Create an HSM key store first ('hsmcluster key-stores add NAME'), or omit the location."
                 )
             }
             return nil
@@ -170,7 +170,7 @@ extension ClusterKeys {
             throw ManagementError(
                 .rollbackRefused, detail: "\(key.label) is the factory key of a supplier's cards.",
                 whatToDo:
-                    "Specify it in the card type: see 'hsmcluster credentials types define --help'.")
+                    "Specify it in the card type: see 'hsmcluster credentials types add --help'.")
         }
         let current = try await masterKeys().first(where: \.active)?.label ?? "another key"
         throw ManagementError(

@@ -73,19 +73,24 @@ extension StatusReport {
             etcd: etcd)
     }
 
-    var controlPlaneWarnings: [String] {
-        guard let etcd = controlPlane.etcd else { return [] }
+    func addControlPlaneConditions(to list: inout ConditionList) {
+        guard let etcd = controlPlane.etcd else { return }
         let id = node.settings.id
-        guard node.controlPlane.engine == .etcd else {
-            return [
-                etcd.error.map { "node \(id) could not migrate to its configured etcd: \($0)" }
-                    ?? "etcd is configured but not in use: run 'hsmcluster controlplane migrate --to etcd', or remove controlPlane from node.yaml"
-            ]
-        }
-        return etcd.error != nil
-            ? []
-            : etcd.unreachable.map {
-                "node \(id) cannot use the etcd member \($0): check the member and its address"
+        if node.controlPlane.engine == .etcd {
+            for member in etcd.unreachable where etcd.error == nil {
+                list.add(
+                    .etcdProblem, cause: "node \(id) cannot use the etcd member \(member)",
+                    remedy: "check the member and its address", affected: [.node(id)])
             }
+        } else if let error = etcd.error {
+            list.add(
+                .etcdProblem, cause: "node \(id) could not migrate to its configured etcd: \(error)",
+                remedy: "check etcd, and controlPlane in node.yaml", affected: [.node(id)])
+        } else {
+            list.add(
+                .configuration, cause: "etcd is configured but not in use",
+                remedy:
+                    "run 'hsmcluster control-plane migrate --to etcd', or remove controlPlane from node.yaml")
+        }
     }
 }

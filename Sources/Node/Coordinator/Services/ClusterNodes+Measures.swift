@@ -50,11 +50,13 @@ extension ClusterNodes {
         let (elections, validity) = (self.elections.numbers, handle.validity())
         var audit = auditReader.measures(trail)
         audit.unexported = await onLoop { $0.catalog.unexportedAuditRecords }
-        return NodeMeasures(
+        var all = NodeMeasures(
             endpoints: names.map(measures), elections: elections.elections,
             leaderChanges: elections.leaderChanges, audit: audit,
             certificateEnds: ["node": validity.endsAt, "authority": validity.authorityEndsAt],
             expiries: expiries(in: await onLoop { $0.catalog }))
+        all.usage = loop.monitor.totals
+        return all
     }
 
     private func measures(_ name: EndpointName) -> EndpointMeasures {

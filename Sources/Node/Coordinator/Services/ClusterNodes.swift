@@ -16,6 +16,12 @@ struct ClusterNodes: LocalNode, ServicePart {
     func register(in service: inout ClusterService) {
         service.handle(API.listNodes) { _ in await nodes() }
         service.handle(API.getStatus) { _ in await status() }
+        service.handle(API.getUsage) { call in
+            await Self.onOwnThread { loop.monitor.usage(after: call.parameters) }
+        }
+        service.handle(API.listApplications) { call in
+            await Self.onOwnThread { loop.monitor.applications(call.parameters) }
+        }
         service.handle(API.listSites) { _ in await status().sites ?? [] }
         service.handle(API.completeBackup) { _ in try await completeBackup() }
         service.handle(API.addNode) { try await addNode($0.body, requestID: $0.id) }
@@ -33,9 +39,15 @@ struct ClusterNodes: LocalNode, ServicePart {
     }
 
     /// This node's own view; needs neither leader nor quorum.
-    package func status() async -> ClusterStatus {
-        await report().status
+    package func status(showsInventory: Bool) async -> ClusterStatus {
+        var report = await report()
+        (report.showsInventory, report.audit) = (
+            showsInventory, auditReader.measures(report.node.catalog.audit)
+        )
+        return report.status
     }
+
+    package func load() async -> LoadReport { loop.monitor.load }
 
     /// The nodes as this node sees them.
     package func nodes() async -> [NodeStatus] { await status().nodes }

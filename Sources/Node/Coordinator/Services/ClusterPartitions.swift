@@ -112,7 +112,7 @@ struct ClusterPartitions: ServicePart {
             guard number >= ApplicationObjectLimits.firstNumber else {
                 throw ManagementError.invalid(
                     "\(number) is not the ID of an application object",
-                    "For master keys, use 'hsmcluster masterkey destroy'.")
+                    "For master keys, use 'hsmcluster master-keys destroy'.")
             }
             try await apply(call.id) { .destroy(number: number, at: Clock.wallClockSeconds) }
             return DestroyedObject(destroyed: number)
@@ -133,7 +133,7 @@ struct ClusterPartitions: ServicePart {
             )
             info.publicObjects = partition.listsPublicObjects
             info.users = users.filter { $0.partition == partition.slot }.map(\.name)
-            info.warning = registry.directoryWarning
+            info.warning = registry.directoryCondition?.text
             if partition.slot == Partition.defaultSlot {
                 info.masterKeys = catalog.masterKeysInOrder.count { $0.state == .usable && !$0.isDeleted }
                 info.publicDirectory = !registry.hidesDefaultPartition

@@ -10,10 +10,7 @@ extension ClusterRecovery {
     /// Purged application keys accumulate without limit, so only those with an unconfirmed destruction are listed.
     func keyStates() async throws(ManagementError) -> [KeyLifecycleInfo] {
         let catalog = try await currentNode().catalog
-        return catalog.keysInOrder.filter { key in
-            key.state == .usable || key.isQuarantined
-                || key.isDestroyed && (key.application == nil || !catalog.unconfirmedHolders(of: key).isEmpty)
-        }.map { catalog.lifecycle(of: $0) }
+        return catalog.keysInOrder.filter(catalog.listsState).map { catalog.lifecycle(of: $0) }
     }
 
     func changeState(_ request: ChangeKeyState, requestID: RequestID) async throws(ManagementError)
@@ -69,7 +66,7 @@ extension ClusterRecovery {
 }
 
 extension Catalog {
-    fileprivate func lifecycle(of key: ManagedKey) -> KeyLifecycleInfo {
+    func lifecycle(of key: ManagedKey) -> KeyLifecycleInfo {
         var info = KeyLifecycleInfo(key, in: self)
         info.partition = partitions.name(of: key.partition)
         return info
@@ -84,5 +81,12 @@ extension KeyEventInfo {
         lastAt = event.lastAt.map { Timestamp.text(secondsSince1970: $0) }
         at = event.cause.map { Timestamp.text(secondsSince1970: $0.at) }
         (actor, approvedBy, reason) = (event.cause?.actor, event.cause?.approvers, event.cause?.reason)
+    }
+}
+
+extension Catalog {
+    func listsState(of key: ManagedKey) -> Bool {
+        key.state == .usable || key.isQuarantined
+            || key.isDestroyed && (key.application == nil || !unconfirmedHolders(of: key).isEmpty)
     }
 }

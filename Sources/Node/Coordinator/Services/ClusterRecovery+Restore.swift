@@ -16,7 +16,7 @@ extension ClusterRecovery {
             let saved = try? CBORDecoder.decode(ManagedKey.self, from: bytes),
             copies.count == request.copies.count
         else {
-            throw .invalid("the record or a wrapped copy is malformed", "Use 'hsmcluster backup restore'.")
+            throw .invalid("the record or a wrapped copy is malformed", "Use 'hsmcluster backups restore'.")
         }
         var node = try await currentNode()
         // The cluster's present setting decides whether the key is sealed, not the backup.

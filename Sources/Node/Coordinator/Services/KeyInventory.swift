@@ -9,17 +9,30 @@ struct KeyInventory {
 
     func page(_ query: KeyListQuery, in slot: SlotNumber?) -> KeyListPage {
         var found: [(id: UInt64, item: () -> InventoryItem)] = []
+        let search = query.search?.lowercased()
         func offer(
-            _ id: UInt64, _ partition: SlotNumber, _ label: String, _ item: @escaping () -> InventoryItem
+            _ id: UInt64, _ partition: SlotNumber, _ label: String, state: String = "",
+            _ item: @escaping () -> InventoryItem
         ) {
             guard slot ?? partition == partition, query.label ?? label == label,
                 query.ids?.contains(id) != false,
-                query.after.map({ id > $0 }) ?? true
+                query.after.map({ id > $0 }) ?? true,
+                search.map({ text in
+                    [label.lowercased(), "\(id)"].contains { $0.contains(text) } || state.hasPrefix(text)
+                }) ?? true
             else { return }
             found.append((id, item))
         }
-        for key in catalog.keys.values where key.isInInventory {
-            offer(key.number, key.partition, Self.label(key)) { item(key) }
+        for key in catalog.keys.values
+        where query.includesLifecycle ? catalog.listsState(of: key) : key.isInInventory {
+            offer(
+                key.number, key.partition, Self.label(key),
+                state: key.isQuarantined ? "quarantined" : key.keyState.rawValue
+            ) {
+                var item = item(key)
+                if query.includesLifecycle { item.lifecycle = catalog.lifecycle(of: key) }
+                return item
+            }
         }
         for object in query.includesAll ? catalog.otherObjects : [] {
             offer(object.number, object.partition, Self.label(object.attributes)) { item(object) }

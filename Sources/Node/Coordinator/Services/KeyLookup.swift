@@ -70,7 +70,7 @@ extension Catalog {
 extension KeyScope {
     fileprivate var listCommand: String {
         switch self {
-        case .masterKeys: "masterkey list"
+        case .masterKeys: "master-keys list"
         case .keys, .deletedKeys: "keys states"
         case .inventory: "keys list --all"
         }

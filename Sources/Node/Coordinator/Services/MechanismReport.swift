@@ -56,7 +56,7 @@ struct MechanismReport {
         else {
             return UnlistedMechanism(
                 type: type, endpoints: having,
-                reason: "no definition for their vendor; see 'hsmcluster mechanisms declare --help'")
+                reason: "no definition for their vendor; see 'hsmcluster mechanisms add --help'")
         }
         let serving = servers(of: definition)
         let others = having.filter { !serving.contains($0) }

@@ -5,7 +5,7 @@ import ManagementModel
 import NodeCore
 import WireFormat
 
-// The catalog's recovery state as the API, the status warnings and a backup's manifest show it.
+// The catalog's recovery state as the API, the status conditions and a backup's manifest show it.
 
 struct RecoveryReport {
     private let node: Node
@@ -53,7 +53,7 @@ struct RecoveryReport {
         status.keysBelowMinimum = keys.filter {
             $0.sealed == nil && node.availableReplicas(of: $0) < $0.minimumReplicas
         }.map(\.operation)
-        status.labelProblem = labelProblem
+        status.labelProblem = labelRefusal.map { "\($0.detail) \($0.advice)" }
         let copyable = sourceless.filter { key in
             catalog.presentEndpoints.contains { catalog.canBeSource(key, on: $0) }
         }
@@ -93,11 +93,9 @@ struct RecoveryReport {
     }
 
     /// Why the active key store or a partition cannot create master keys after a rollback.
-    private var labelProblem: String? {
-        let refusal =
-            catalog.lostLabelsRefusal(isSoftware: catalog.activeKeyStore?.isSoftware == true)
+    var labelRefusal: RecoveryRefusal? {
+        catalog.lostLabelsRefusal(isSoftware: catalog.activeKeyStore?.isSoftware == true)
             ?? catalog.partitionLabelsRefusal
-        return refusal.map { "\($0.detail) \($0.advice)" }
     }
 
     private var excluded: [ExcludedKey] {
@@ -106,10 +104,12 @@ struct RecoveryReport {
                 catalog.recovery.recoveryKeys.isEmpty
                 ? "no recovery key is enrolled"
                 : catalog.escrowProblem(of: key) ?? "it has not been wrapped yet"
-            return ExcludedKey(
+            var excluded = ExcludedKey(
                 number: key.number, label: key.displayName,
                 reason: key.sealed == nil
                     ? reason : "it is included only under the software key store's passphrase")
+            excluded.partition = catalog.partitions.name(of: key.partition)
+            return excluded
         }
     }
 
@@ -138,59 +138,93 @@ struct RecoveryReport {
         return manifest
     }
 
-    func warnings(at time: Int64) -> [String] {
-        func about(_ keys: KeyList, _ text: (String) -> String) -> String? {
-            // Every role reads the status, so it must not reveal labels in other partitions.
-            let names = keys.map {
-                $0.partition == Partition.defaultSlot ? $0.displayName : "key \($0.number)"
-            }
-            return keys.isEmpty ? nil : text(Catalog.summary(names))
-        }
-        var warnings = catalog.presentEndpoints.map { name in
-            node.ownershipProblem(of: name).map { "\(name): \($0)" }
+    func addConditions(to list: inout ConditionList, _ naming: KeyNaming, at time: Int64) {
+        func add(
+            _ code: Condition.Code, _ severity: Condition.Severity = .warning, about keys: KeyList,
+            remedy: String, _ cause: (String) -> String
+        ) {
+            guard !keys.isEmpty else { return }
+            list.add(
+                code, severity, cause: cause(naming.summary(keys)), remedy: remedy,
+                affected: naming.items(keys),
+                causedBy: severity == .info ? [] : Set(keys.flatMap(\.sources)).map(AffectedItem.endpoint))
         }
         for name in catalog.presentEndpoints where !catalog.labelConflicts(on: name).isEmpty {
-            warnings.append(
-                "two keys have one label: \(name) holds a key other than the cluster's under "
-                    + "\(Catalog.summary(catalog.labelConflicts(on: name))), and cards may depend on either; "
-                    + "compare them with 'hsmcluster masterkey discover', then rename the other key with the "
-                    + "vendor's tools")
+            list.add(
+                .labelConflict, .critical,
+                cause: "two keys have one label: \(name) holds a key other than the cluster's under "
+                    + "\(Catalog.summary(catalog.labelConflicts(on: name))), and cards may depend on either",
+                remedy:
+                    "compare them with 'hsmcluster master-keys discover', then rename the other key with the vendor's tools",
+                affected: [.endpoint(name)])
         }
-        warnings.append(labelProblem)
-        warnings.append(
-            about(keys.filter(catalog.isOneFailureFromStranded)) {
-                "one more HSM failure would prevent replication of \($0), "
-                    + "because fewer than two sources are available: "
-                    + "bring a failed HSM back or remove it; after a removal, other replicas become sources "
-                    + "automatically"
-            })
-        warnings.append(
-            about(stranded) {
-                "no HSM can export \($0), so missing replicas cannot be created: run 'hsmcluster backup restore' "
-                    + "or use the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
-            })
-        warnings.append(
-            about(keys.filter(catalog.awaitsEscrow)) { "not yet wrapped for every recovery key: \($0)" })
+        if let refusal = labelRefusal {
+            list.add(
+                .rolledBack, cause: String(refusal.detail.dropLast(refusal.detail.hasSuffix(".") ? 1 : 0)),
+                remedy: refusal.advice)
+        }
+        add(
+            .keysAtRisk, about: keys.filter(catalog.isOneFailureFromStranded),
+            remedy:
+                "bring a failed HSM back or remove it; after a removal, other replicas become sources automatically"
+        ) {
+            "one more HSM failure would prevent replication of \($0), because fewer than two sources are available"
+        }
+        add(
+            .keysAtRisk, about: stranded,
+            remedy:
+                "run 'hsmcluster backups restore' or use the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
+        ) { "no HSM can export \($0), so missing replicas cannot be created" }
+        add(
+            .backupIncomplete, about: keys.filter(catalog.awaitsEscrow),
+            remedy: "this needs a source in service"
+        ) {
+            "not yet wrapped for every recovery key: \($0)"
+        }
+        if catalog.recovery.recoveryKeys.isEmpty {
+            list.add(
+                .backupIncomplete, .info,
+                cause: "no recovery key is enrolled, so backups contain no HSM keys",
+                remedy: "see 'hsmcluster recovery-keys --help'")
+        } else {
+            add(
+                .backupIncomplete, .info,
+                about: keys.filter { copies(of: $0).isEmpty && !catalog.awaitsEscrow($0) },
+                remedy: "see 'hsmcluster backups status'"
+            ) { "backups lack \($0)" }
+        }
+        add(
+            .backupIncomplete, .info,
+            about: keys.filter {
+                $0.isInInventory && copies(of: $0).isEmpty && $0.verifiedEndpoints.count == 1
+            }, remedy: "they would be lost with that HSM, so back it up"
+        ) {
+            "keys on only one HSM and in no backup: \($0)"
+        }
         if let key = catalog.activeMasterKey {
-            let remedy = "run 'hsmcluster masterkey generate' and update the cards"
-            if key.keyState == .suspended {
-                warnings.append(
-                    "the current master key \(key.label) is suspended: resume it with 'hsmcluster keys activate', or "
-                        + remedy)
-            } else if key.keyState != .active {
-                warnings.append("the current master key \(key.label) is \(key.keyState.rawValue): \(remedy)")
+            let (remedy, item) = (
+                "run 'hsmcluster master-keys generate' and update the cards",
+                [AffectedItem.key(key.label, in: Partition.defaultName)]
+            )
+            if key.keyState != .active {
+                list.add(
+                    .masterKeyInactive, .critical,
+                    cause: "the current master key \(key.label) is \(key.keyState.rawValue)",
+                    remedy: (key.keyState == .suspended
+                        ? "resume it with 'hsmcluster keys activate', or " : "") + remedy, affected: item)
             } else if let due = catalog.rotationDue, due <= time {
-                warnings.append(
-                    "\(key.label) has been due for rotation since \(Timestamp.text(secondsSince1970: due)): \(remedy)"
-                )
+                list.add(
+                    .rotationDue,
+                    cause:
+                        "\(key.label) has been due for rotation since \(Timestamp.text(secondsSince1970: due))",
+                    remedy: remedy, affected: item)
             }
         }
         if catalog.recovery.settings?.rollback?.isReconciled == false {
-            warnings.append(
-                "the cluster was rolled back, and newer keys on the HSMs are quarantined: "
-                    + "review 'hsmcluster backup status', then run 'hsmcluster masterkey recover'")
+            list.add(
+                .rolledBack, cause: "the cluster was rolled back, and newer keys on the HSMs are quarantined",
+                remedy: "review 'hsmcluster backups status', then run 'hsmcluster master-keys recover'")
         }
-        return warnings.compactMap(\.self) + SealingReport(catalog: catalog).warnings
     }
 }
 
@@ -213,11 +247,13 @@ extension Node {
         key.verifiedEndpoints.count { isReachable($0) && damage(of: $0) == nil }
     }
 
-    func ownershipProblem(of name: EndpointName) -> String? {
+    func ownershipProblem(of name: EndpointName) -> (cause: String, remedy: String)? {
         if let damage = damage(of: name) {
             let sign = damage == .swapped ? "a different token is present" : "its keys are gone"
-            return
-                "the HSM has been \(damage) (\(sign)); if that was intended, run 'hsmcluster endpoints refill \(name)'"
+            return (
+                "the HSM has been \(damage) (\(sign))",
+                "if that was intended, run 'hsmcluster endpoints refill \(name)'"
+            )
         }
         // The recorded owner of an unreachable token would hide why it is unreachable.
         guard isReachable(name), let ownership = catalog.endpoints[name]?.standing?.ownership,
@@ -225,8 +261,10 @@ extension Node {
         else {
             return nil
         }
-        return EndpointFailure.notOwner(ownership.marker).detail
-            + "; if that no longer runs, use 'hsmcluster endpoints take-over \(name)'"
+        return (
+            EndpointFailure.notOwner(ownership.marker).detail,
+            "if that no longer runs, use 'hsmcluster endpoints take-over \(name)'"
+        )
     }
 
     func acceptsRestoredKeys(_ name: EndpointName) -> Bool {

@@ -48,7 +48,7 @@ extension ManagementError {
                 "Too few other accounts have the role \(action.approvers.rawValue) to approve requests under the rule '\(action.rawValue)'."
             )
             whatToDo =
-                "Add accounts with 'hsmcluster access add NAME --role \(action.approvers.rawValue)' first."
+                "Add accounts with 'hsmcluster accounts add NAME --role \(action.approvers.rawValue)' first."
         }
     }
 }
@@ -82,7 +82,7 @@ extension ManagementError {
             case .noActiveKey:
                 make(
                     .credentialState, "There is no active master key.",
-                    "Generate one with 'hsmcluster masterkey generate'.")
+                    "Generate one with 'hsmcluster master-keys generate'.")
             case .keyState(let label, let state): .keyState(label, state, requestID: requestID)
             case .masterKeyUnusable: make(.masterKeyUnknown, "That master key cannot be used.")
             case .methodRecorded(let method):
@@ -100,7 +100,7 @@ extension ManagementError {
             case .campaignRunning(let id):
                 make(
                     .credentialConflict, "The campaign \(id) is running.",
-                    "Wait for it, or cancel it with 'hsmcluster credentials campaign cancel'.")
+                    "Wait for it, or cancel it with 'hsmcluster credentials campaigns cancel'.")
             case .campaignUnknown(let id): make(.credentialUnknown, "No campaign has the id \(id).")
             case .outOfBounds(let reason): make(.invalidRequest, "The request was rejected: \(reason).")
             case .trial(let trial): ManagementError(trial, requestID: requestID)

@@ -45,7 +45,7 @@ extension ManagementError {
             case .masterLabel:
                 (
                     "In the default partition, this label is reserved for master keys.",
-                    "Choose another label, or use 'hsmcluster masterkey'."
+                    "Choose another label, or use 'hsmcluster master-keys'."
                 )
             case .useless: ("The key has no use that fits its type.", "Give it at least one.")
             default: ("The template is not valid: \(problem.rawValue).", "Correct the template.")

@@ -17,7 +17,7 @@ extension ManagementError {
         case .controlPlaneUnavailable(let reason):
             self.init(
                 .noQuorum, detail: "The control plane is unavailable: \(reason).",
-                whatToDo: "Existing keys remain usable. See 'hsmcluster controlplane status'.",
+                whatToDo: "Existing keys remain usable. See 'hsmcluster control-plane status'.",
                 requestID: requestID)
         case .migrationBlocked(let reason):
             self.init(.migrationBlocked, detail: "Migration rejected: \(reason).", requestID: requestID)

@@ -49,25 +49,27 @@ struct SealingReport {
             } ?? "its conversion is being recorded"
     }
 
-    var warnings: [String] {
-        guard catalog.sealing != nil else { return [] }
-        var warnings: [String] = []
+    func addConditions(to list: inout ConditionList, _ naming: KeyNaming) {
+        guard catalog.sealing != nil else { return }
+        let remedy = "see 'hsmcluster sealing status'"
         for name in catalog.sealingEndpoints {
-            warnings += [catalog.sealingProblem(of: name)].compactMap(\.self)
+            if let problem = catalog.sealingProblem(of: name) {
+                list.add(.sealingIncomplete, cause: problem, remedy: remedy, affected: [.endpoint(name)])
+            }
             let unexpected = catalog.unexpectedTrust(on: name)
             guard !unexpected.isEmpty else { continue }
-            warnings.append(
-                "\(name) would wrap sealed keys for \(Catalog.summary(unexpected)), which the cluster does not "
-                    + "use: its security officer must run 'hsmcluster sealing trust \(name)', and remove the "
-                    + "trusted keys of other applications with the vendor's tools")
+            list.add(
+                .sealingIncomplete,
+                cause:
+                    "\(name) would wrap sealed keys for \(Catalog.summary(unexpected)), which the cluster does not use",
+                remedy: "its security officer must run 'hsmcluster sealing trust \(name)', and remove the "
+                    + "trusted keys of other applications with the vendor's tools",
+                affected: [.endpoint(name)])
         }
-        // Every role reads the status, so it must not reveal labels in other partitions.
-        let unsealed = catalog.sealableKeys.filter { $0.state == .usable && problem(of: $0) != nil }.map {
-            $0.partition == Partition.defaultSlot ? $0.displayName : "key \($0.number)"
-        }
-        if !unsealed.isEmpty {
-            warnings.append("not sealed yet: \(Catalog.summary(unsealed)); see 'hsmcluster sealing status'")
-        }
-        return warnings
+        let unsealed = catalog.sealableKeys.filter { $0.state == .usable && problem(of: $0) != nil }
+        guard !unsealed.isEmpty else { return }
+        list.add(
+            .sealingIncomplete, cause: "not sealed yet: \(naming.summary(unsealed))", remedy: remedy,
+            affected: naming.items(unsealed))
     }
 }

@@ -7,6 +7,26 @@ import ManagementModel
 import NIOCore
 import Synchronization
 
+/// One hub for the callers who may read the key inventory, and one for the others.
+struct EventHubs: Sendable {
+    let inventory: EventHub
+    let general: EventHub
+
+    init(service: ClusterService, limit: Int, patience: Duration) {
+        inventory = EventHub(
+            EventObserver(service: service, showsInventory: true), limit: limit, patience: patience)
+        general = EventHub(
+            EventObserver(service: service, showsInventory: false), limit: limit, patience: patience)
+    }
+
+    var count: Int { inventory.count + general.count }
+
+    func end() {
+        inventory.end()
+        general.end()
+    }
+}
+
 /// Feeds the event streams of one node. Safe to use from any thread.
 final class EventHub: Sendable {
     /// The time between two looks.
@@ -30,7 +50,7 @@ final class EventHub: Sendable {
         }
     }
 
-    private let service: ClusterService
+    private let observer: EventObserver
     private let limit: Int
     private let patience: Duration
     private let state = Mutex(State())
@@ -38,8 +58,8 @@ final class EventHub: Sendable {
     /// - Parameters:
     ///   - limit: The most streams at once.
     ///   - patience: How long a reader may leave events unread before its connection is closed.
-    init(service: ClusterService, limit: Int, patience: Duration) {
-        self.service = service
+    init(_ observer: EventObserver, limit: Int, patience: Duration) {
+        self.observer = observer
         self.limit = limit
         self.patience = patience
     }
@@ -82,7 +102,7 @@ final class EventHub: Sendable {
     }
 
     private func look() async {
-        var observer = EventObserver(service: service)
+        var observer = observer
         var looks = 0
         while let mailboxes = present() {
             let news = await observer.look(isFullSecond: looks % Self.looksOfSecond == 0)

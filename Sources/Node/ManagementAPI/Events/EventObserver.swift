@@ -10,15 +10,18 @@ struct EventObserver {
     let service: ClusterService
     private var status: ClusterStatus?
     private var operations: [ClusterModel.RequestID: OperationStatus] = [:]
-    private var measures: (NodeMeasures, ContinuousClock.Instant)?
+    private let showsInventory: Bool
 
-    init(service: ClusterService) { self.service = service }
+    init(service: ClusterService, showsInventory: Bool) {
+        self.service = service
+        self.showsInventory = showsInventory
+    }
 
     /// What is new.
     /// - Parameter isFullSecond: Whether the load and a sign of life are due.
     mutating func look(isFullSecond: Bool) async -> EventNews {
         var news = EventNews()
-        let now = await service.node.status()
+        let now = await service.node.status(showsInventory: showsInventory)
         let isFirst = status == nil
         if now.settled != status?.settled { news.status = Self.event("status", now) }
         status = now
@@ -34,12 +37,7 @@ struct EventObserver {
         }
         operations = present
         guard isFullSecond else { return news }
-        let (measured, instant) = (await service.node.measures(), ContinuousClock.now)
-        if let (earlier, since) = measures {
-            let seconds = (instant - since) / .seconds(1)
-            news.load = Self.event("load", LoadReport(from: earlier, to: measured, seconds: seconds))
-        }
-        measures = (measured, instant)
+        news.load = Self.event("load", await service.node.load())
         news.beat = ByteBuffer(string: ":\n\n")
         return news
     }

@@ -12,6 +12,8 @@ extension Routes {
         }
         var text = MetricsText()
         Self.write(status, into: &text)
+        text.writeConditions(of: status)
+        if context.showsInventory { text.writeUsage(measures.usage) }
         Self.write(status, endpoints: measures, into: &text)
         Self.write(measures.audit, refusals.now, into: &text)
         text.write(
@@ -36,7 +38,7 @@ extension Routes {
         }
         Self.write(requests.now, into: &text)
         text.write(
-            "hsmcluster_event_streams", .gauge, "Open event streams.", Double(hub.count))
+            "hsmcluster_event_streams", .gauge, "Open event streams.", Double(hubs.count))
         return Response(
             status: .ok, headers: [.contentType: "text/plain; version=0.0.4; charset=utf-8"],
             body: ResponseBody(byteBuffer: ByteBuffer(string: text.text)))
@@ -120,8 +122,8 @@ extension Routes {
             Double(measures.leaderChanges))
         text.write(
             "hsmcluster_endpoint_in_service", .gauge,
-            "1 if the endpoint is in service in the cluster's view.",
-            status.endpoints.map { ([("endpoint", $0.name.rawValue)], $0.inService ? 1 : 0) })
+            "1 if the endpoint is in service and a reachable node can use it.",
+            status.endpoints.map { ([("endpoint", $0.name.rawValue)], $0.state == .inService ? 1 : 0) })
         text.write(
             "hsmcluster_endpoint_withdrawn", .gauge,
             "1 for an endpoint that an operator has drained or removed.",

@@ -1,4 +1,4 @@
-// `hsmcluster access bind`: the certificate keys that an account accepts.
+// `hsmcluster accounts bind`: the certificate keys that an account accepts.
 
 import ArgumentParser
 import ClusterModel
@@ -48,8 +48,8 @@ extension Access {
                 no new binding. Except with --tokens-only, this needs approval under the rule 'accounts'.
 
                 Examples:
-                  hsmcluster access bind anna --certificate anna.pem
-                  hsmcluster access bind bert --tokens-only
+                  hsmcluster accounts bind anna --certificate anna.pem
+                  hsmcluster accounts bind bert --tokens-only
                 """)
 
         @Argument(help: "The account name.")

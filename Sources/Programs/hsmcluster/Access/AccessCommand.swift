@@ -1,4 +1,4 @@
-// `hsmcluster access`: accounts, their roles and tokens, and how the first administrator gets in.
+// `hsmcluster accounts`: accounts, their roles and tokens, and how the first administrator gets in.
 
 import ArgumentParser
 import ClusterModel
@@ -8,10 +8,10 @@ import ManagementModel
 
 extension AccessRole: ExpressibleByArgument {}
 
-/// `hsmcluster access`.
+/// `hsmcluster accounts`.
 struct Access: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Manage accounts, roles and bearer tokens.",
+        commandName: "accounts", abstract: "Manage accounts, roles and bearer tokens.",
         discussion: """
             A client certificate or bearer token has the permissions of its account. Roles:
               administrator  nodes, endpoints, connections, accounts, policy
@@ -21,7 +21,8 @@ struct Access: ParsableCommand {
               auditor        read-only access, including the audit log
             """,
         subcommands: [
-            Me.self, List.self, Add.self, Change.self, Remove.self, Token.self, Link.self, Revoke.self,
+            Me.self, List.self, ShowCommand<AccountInfo>.self, Add.self, Change.self, Remove.self, Token.self,
+            Link.self, Revoke.self,
             Enrolment.self, Suspend.self, Resume.self, Bind.self,
         ])
 
@@ -46,7 +47,7 @@ struct Access: ParsableCommand {
             }
         }
         let text = table.text(
-            otherwise: "no accounts; create one with 'hsmcluster access add NAME --role ROLE'")
+            otherwise: "no accounts; create one with 'hsmcluster accounts add NAME --role ROLE'")
         guard accounts.contains(where: { $0.keys != nil }) else { return text }
         var bindings = Table("ACCOUNT", "BOUND TO CERTIFICATE KEY")
         for account in accounts {
@@ -78,7 +79,7 @@ struct Access: ParsableCommand {
                 ? String(decoding: Output.encoded(issued), as: UTF8.self) : issued.token
             Output.write(
                 text + "\n",
-                whenLost: "The token was not delivered. Revoke it with 'hsmcluster access revoke "
+                whenLost: "The token was not delivered. Revoke it with 'hsmcluster accounts revoke "
                     + "\(issued.name) \(issued.id)', and create another one.")
         }
         Terminal.note(
@@ -93,7 +94,7 @@ extension Access {
             abstract: "Show your account and roles.",
             discussion: """
                 Example:
-                  hsmcluster access me
+                  hsmcluster accounts me
                 """)
 
         @OptionGroup var options: GlobalOptions
@@ -116,7 +117,7 @@ extension Access {
             abstract: "List accounts with their roles, tokens and certificate keys.",
             discussion: """
                 Example:
-                  hsmcluster access list
+                  hsmcluster accounts list
                 """)
 
         @OptionGroup var options: GlobalOptions
@@ -136,8 +137,8 @@ extension Access {
                 Unless you name its key, an administrator or custodian is bound to the first credential used.
 
                 Examples:
-                  hsmcluster access add anna --role custodian
-                  hsmcluster access add cms --role front-end
+                  hsmcluster accounts add anna --role custodian
+                  hsmcluster accounts add cms --role front-end
                 """)
 
         @Argument(help: "The account name, as in the client certificate.")
@@ -166,7 +167,7 @@ extension Access {
             abstract: "Replace the roles of an account.",
             discussion: """
                 Example:
-                  hsmcluster access change anna --role custodian --role auditor
+                  hsmcluster accounts change anna --role custodian --role auditor
                 """)
 
         @Argument(help: "The account name.")
@@ -196,7 +197,7 @@ extension Access {
             abstract: "Delete an account and revoke its tokens.",
             discussion: """
                 Example:
-                  hsmcluster access remove anna
+                  hsmcluster accounts remove anna
                 """)
 
         @Argument(help: "The account name.")
@@ -223,8 +224,8 @@ extension Access {
                 $HSMCLUSTER_TOKEN_FILE or the header 'Authorization: Bearer TOKEN'.
 
                 Examples:
-                  hsmcluster access token cms --to cms.token
-                  hsmcluster access token cms --days 30 --comment "front end 2"
+                  hsmcluster accounts token cms --to cms.token
+                  hsmcluster accounts token cms --days 30 --comment "front end 2"
                 """)
 
         @Argument(help: "The account name.")
@@ -264,13 +265,13 @@ extension Access {
             abstract: "Revoke a bearer token immediately.",
             discussion: """
                 Example:
-                  hsmcluster access revoke cms 1f0c2a9b
+                  hsmcluster accounts revoke cms 1f0c2a9b
                 """)
 
         @Argument(help: "The account name.")
         var name: String
 
-        @Argument(help: "The token ID from 'access list'.")
+        @Argument(help: "The token ID from 'accounts list'.")
         var token: String
 
         @OptionGroup var request: RequestOptions
@@ -294,7 +295,7 @@ extension Access {
                 it also needs no client configuration.
 
                 Example:
-                  hsmcluster access enrol anna --enrolment-file /var/lib/hsmcluster/enrolment-token --to anna.token
+                  hsmcluster accounts enrol anna --enrolment-file /var/lib/hsmcluster/enrolment-token --to anna.token
                 """)
 
         @Argument(help: "The administrator's account name.")

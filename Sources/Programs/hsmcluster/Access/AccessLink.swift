@@ -1,4 +1,4 @@
-// `hsmcluster access link`: a way into the console for people who have nothing but a browser.
+// `hsmcluster accounts link`: a way into the console for people who have nothing but a browser.
 
 import ArgumentParser
 import ClusterModel
@@ -6,7 +6,7 @@ import ManagementClient
 import ManagementModel
 
 extension Access {
-    /// `hsmcluster access link`.
+    /// `hsmcluster accounts link`.
     struct Link: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create a single-use sign-in link for the console.",
@@ -15,7 +15,7 @@ extension Access {
                 The first person to open it is signed in to the account for up to twelve hours.
 
                 Example:
-                  hsmcluster access link alice --minutes 30
+                  hsmcluster accounts link alice --minutes 30
                 """)
 
         @Argument(help: "The account name.")

@@ -1,4 +1,4 @@
-// `hsmcluster access suspend|resume`, and the warning before a change leaves too few approvers.
+// `hsmcluster accounts suspend|resume`, and the warning before a change leaves too few approvers.
 
 import ArgumentParser
 import ClusterModel
@@ -43,7 +43,7 @@ extension Access {
                 no longer count. The number of required approvals does not change.
 
                 Example:
-                  hsmcluster access suspend anna
+                  hsmcluster accounts suspend anna
                 """)
 
         @Argument(help: "The account name.")
@@ -68,7 +68,7 @@ extension Access {
                 Needs approval under the rule 'accounts'.
 
                 Example:
-                  hsmcluster access resume anna
+                  hsmcluster accounts resume anna
                 """)
 
         @Argument(help: "The account name.")

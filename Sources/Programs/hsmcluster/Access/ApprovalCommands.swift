@@ -12,7 +12,8 @@ struct Approvals: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List, approve and reject requests under dual control.",
         discussion: "'hsmcluster policy' selects the actions. You cannot approve your own requests.",
-        subcommands: [List.self, Approve.self, Refuse.self, CarryOut.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<ApprovalInfo>.self, Approve.self, Refuse.self, CarryOut.self],
+        defaultSubcommand: List.self)
 
     static func show(_ approvals: [ApprovalInfo], _ options: GlobalOptions) {
         if options.output == .json { return Output.json(approvals) }
@@ -196,10 +197,18 @@ struct Policy: ParsableCommand {
         @Option(help: "How many accounts besides the requester must approve, 1 to 8. Default: unchanged.")
         var approvals: Int?
 
+        @Flag(help: "Do not ask before turning dual control off.")
+        var yes = false
+
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
+            // Released scripts have no --yes.
+            if actions.isEmpty, Terminal.isInteractive {
+                try options.confirm(
+                    yes, "One person will be able to make every change alone.", "Turn dual control off?")
+            }
             let id = request.idOrNew
             try await options.perform { client throws(ManagementClientError) in
                 let policy = AccessPolicy(approvals: Set(actions).sorted(), requiredApprovals: approvals)
@@ -217,7 +226,8 @@ struct Policy: ParsableCommand {
                 {
                     Terminal.note(
                         "warning: the first certificate with the name \(account.name) will be able to approve. "
-                            + "Run 'hsmcluster access bind \(account.name)', or have the account used once.")
+                            + "Run 'hsmcluster accounts bind \(account.name)', or have the account used once."
+                    )
                 }
             }
         }

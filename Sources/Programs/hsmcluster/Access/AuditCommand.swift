@@ -32,45 +32,6 @@ struct Audit: ParsableCommand {
         }
     }
 
-    struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "List the latest records in chronological order.",
-            discussion: """
-                Examples:
-                  hsmcluster audit list
-                  hsmcluster audit list --after 1200 --limit 50
-                """)
-
-        @Option(help: "Start after this record number.")
-        var after: UInt64?
-
-        @Option(help: "The maximum number of records, 1 to 1000.")
-        var limit = 50
-
-        @OptionGroup var options: GlobalOptions
-
-        func validate() throws {
-            guard (1...1_000).contains(limit) else { throw ValidationError("--limit must be 1 to 1000.") }
-        }
-
-        func run() async throws {
-            try await options.perform { client throws(ManagementClientError) in
-                let list = try await client.call(
-                    API.getAudit, AuditQuestion(after: after ?? 0, limit: limit, isNewest: after == nil))
-                if options.output == .json { return Output.json(list) }
-                var table = Table("NUMBER", "TIME", "WHO", "ACTION", "WHAT", "OUTCOME")
-                for record in list.records {
-                    let isSignature = record.action == AuditChain.signingAction
-                    table.add(
-                        "\(record.number)", record.at, record.actor, record.action,
-                        isSignature ? String(record.subject.prefix(while: { $0 != " " })) : record.subject,
-                        isSignature ? "signed" : record.outcome)
-                }
-                print(table.text(otherwise: "no audit records"))
-            }
-        }
-    }
-
     struct Verify: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Verify that no record was modified, removed or inserted.",

@@ -1,4 +1,4 @@
-// `hsmcluster ceremony`: importing a master key with split knowledge.
+// `hsmcluster ceremonies`: importing a master key with split knowledge.
 
 import ArgumentParser
 import ClusterModel
@@ -7,9 +7,10 @@ import ManagementModel
 
 struct CeremonyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ceremony",
+        commandName: "ceremonies",
         abstract: "Import a master key whose custodians each enter their own component.",
-        subcommands: [List.self, Start.self, Enter.self, Cancel.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<CeremonyInfo>.self, Start.self, Enter.self, Cancel.self],
+        defaultSubcommand: List.self)
 
     static func show(_ ceremony: CeremonyInfo, _ options: GlobalOptions) {
         if options.output == .json { Output.json(ceremony) } else { print(text([ceremony])) }
@@ -33,7 +34,7 @@ struct CeremonyCommand: ParsableCommand {
             abstract: "List key ceremonies and whose components are missing.",
             discussion: """
                 Example:
-                  hsmcluster ceremony list
+                  hsmcluster ceremonies list
                 """)
 
         @OptionGroup var options: GlobalOptions
@@ -54,10 +55,11 @@ struct CeremonyCommand: ParsableCommand {
                 activates the key, which cannot be undone. Under the rule 'import', the start needs approval.
 
                 Example:
-                  hsmcluster ceremony start --algorithm aes256 --custodian anna --custodian bert --check-value 7DF76B
+                  hsmcluster ceremonies start --type aes256 --custodian anna --custodian bert --check-value 7DF76B
                 """)
 
-        @Option(help: "The algorithm: aes256, aes192, aes128, des-ede3 or des-ede2.")
+        @Option(
+            name: .customLong("type"), help: "The algorithm: aes256, aes192, aes128, des-ede3 or des-ede2.")
         var algorithm: String
 
         @Option(help: "The account of a custodian; repeat it for each component.")
@@ -86,7 +88,7 @@ struct CeremonyCommand: ParsableCommand {
                 let ceremony = try await client.call(
                     API.startCeremony, body: body, requestID: request.idOrNew)
                 CeremonyCommand.show(ceremony, options)
-                Terminal.note("Each custodian now runs: hsmcluster ceremony enter \(ceremony.id)")
+                Terminal.note("Each custodian now runs: hsmcluster ceremonies enter \(ceremony.id)")
             }
         }
     }
@@ -99,10 +101,10 @@ struct CeremonyCommand: ParsableCommand {
                 they are read as two lines from standard input. Entering again replaces your component.
 
                 Example:
-                  hsmcluster ceremony enter 8e03978e-40d5-43e8-bc93-6894a57f9324
+                  hsmcluster ceremonies enter 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
-        @Argument(help: "The ID from 'ceremony list'.")
+        @Argument(help: "The ID from 'ceremonies list'.")
         var id: RequestID
 
         @OptionGroup var request: RequestOptions
@@ -118,7 +120,7 @@ struct CeremonyCommand: ParsableCommand {
                 return try options.fail(
                     .usage(
                         "The ceremony \(id) is \(found?.state ?? "unknown").",
-                        whatToDo: "See 'hsmcluster ceremony list'."))
+                        whatToDo: "See 'hsmcluster ceremonies list'."))
             }
             if Terminal.isInteractive { Terminal.note(CeremonyCommand.text([found])) }
             let component = try options.reading(ComponentFile.ask)
@@ -136,10 +138,10 @@ struct CeremonyCommand: ParsableCommand {
             abstract: "Cancel a key ceremony and erase its components.",
             discussion: """
                 Example:
-                  hsmcluster ceremony cancel 8e03978e-40d5-43e8-bc93-6894a57f9324
+                  hsmcluster ceremonies cancel 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
-        @Argument(help: "The ID from 'ceremony list'.")
+        @Argument(help: "The ID from 'ceremonies list'.")
         var id: RequestID
 
         @OptionGroup var request: RequestOptions

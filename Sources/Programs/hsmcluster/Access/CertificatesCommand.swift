@@ -29,7 +29,7 @@ struct Certificates: ParsableCommand {
 
     /// What every one of the commands takes.
     struct Options: ParsableArguments {
-        @Option(help: "The output format.")
+        @Option(name: .shortAndLong, help: "The output format.")
         var output: OutputFormat = .text
 
         /// Runs `body` and shows what it has made; reports a failure and exits with its status.
@@ -258,7 +258,7 @@ extension Certificates {
         static let configuration = CommandConfiguration(
             abstract: "Issue a key and certificate for a client.",
             discussion: """
-                The certificate has the roles of the account with the same name ('hsmcluster access add'). \
+                The certificate has the roles of the account with the same name ('hsmcluster accounts add'). \
                 Remote PKCS#11 applications also need a client certificate.
 
                 Example:

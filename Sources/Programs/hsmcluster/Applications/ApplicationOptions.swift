@@ -23,7 +23,7 @@ struct ApplicationOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The token label of a partition. Defaults to slot 1.", valueName: "label"))
     var tokenLabel: String?
 
-    @Option(help: "The output format.")
+    @Option(name: .shortAndLong, help: "The output format.")
     var output: OutputFormat = .text
 
     private static let usualFolders = [
@@ -172,7 +172,7 @@ struct KeyOptions: ParsableArguments {
         }
         throw CommandFailure.refusedHere(
             "There is no such key: '\(label.printable)'.",
-            "'hsmcluster masterkey list' shows the master keys.")
+            "'hsmcluster master-keys list' shows the master keys.")
     }
 }
 

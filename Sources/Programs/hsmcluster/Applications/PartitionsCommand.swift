@@ -50,13 +50,13 @@ struct Partitions: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a partition in the next unused slot.",
+            commandName: "add", abstract: "Create a partition in the next unused slot.",
             discussion: """
                 All nodes and token hosts must support partitions. Give the partition a user with \
                 'hsmcluster users add'.
 
                 Example:
-                  hsmcluster partitions create web --quota 50
+                  hsmcluster partitions add web --quota 50
                 """)
 
         @Argument(help: "The name of the partition.")
@@ -130,10 +130,10 @@ struct Partitions: AsyncParsableCommand {
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Delete a partition that has no users and no objects.",
+            commandName: "remove", abstract: "Delete a partition that has no users and no objects.",
             discussion: """
                 Example:
-                  hsmcluster partitions delete web --yes
+                  hsmcluster partitions remove web --yes
                 """)
 
         @Argument(help: "The name of the partition.")

@@ -29,7 +29,7 @@ struct Sessions: ParsableCommand {
             valueName: "folder"), completion: .directory)
     var runDirectory: String?
 
-    @Option(help: "The output format.")
+    @Option(name: .shortAndLong, help: "The output format.")
     var output: OutputFormat = .text
 
     private struct Host: Encodable {

@@ -87,13 +87,13 @@ extension Users {
 
     struct Passwd: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a user's password.",
+            commandName: "set-password", abstract: "Change a user's password.",
             discussion: """
                 Prompts for the password twice, or reads the first line of standard input. Sessions that \
                 logged in with the old password end when it expires: at once, unless --overlap is given.
 
                 Example:
-                  hsmcluster users passwd nginx --overlap 24h
+                  hsmcluster users set-password nginx --overlap 24h
                 """)
 
         @Argument(help: "The name of the user.")

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Foundation
+import ManagementModel
 import PKCS11
 import PasswordHash
 
@@ -10,7 +11,8 @@ struct Users: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Manage the users that PKCS#11 applications log in as.",
         subcommands: [
-            List.self, Add.self, Passwd.self, Change.self, Disable.self, Enable.self, Remove.self,
+            List.self, ShowCommand<ApplicationUserInfo>.self, Add.self, Passwd.self, Change.self,
+            Disable.self, Enable.self, Remove.self,
             Import.self, UsersHash.self,
         ])
 }
@@ -46,6 +48,12 @@ struct UsersHash: ParsableCommand {
         let isTerminal = isatty(STDIN_FILENO) == 1
         let password = try Self.password(isTerminal: isTerminal)
         if isTerminal {
+            let length = password.withUnsafeBytes { $0.count { !UTF8.isContinuation($0) } }
+            guard length >= ApplicationPassword.minimumLength else {
+                throw .usage(
+                    "The password is too short.",
+                    whatToDo: "Use at least \(ApplicationPassword.minimumLength) characters.")
+            }
             let again = try Secret.asked("Repeat password: ")
             guard password.matches(again) else { throw .usage("The passwords differ.") }
         }

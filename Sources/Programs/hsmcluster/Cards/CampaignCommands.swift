@@ -1,4 +1,4 @@
-// `hsmcluster credentials campaign`: the new keys of many cards, derived beforehand.
+// `hsmcluster credentials campaigns`: the new keys of many cards, derived beforehand.
 
 import ArgumentParser
 import CardLists
@@ -9,23 +9,23 @@ import ManagementModel
 extension Credentials {
     struct Campaign: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prepare updates for all cards that use older master keys.",
+            commandName: "campaigns", abstract: "Prepare updates for all cards that use older master keys.",
             discussion: """
                 The leader derives each card's new key and starts its update. A campaign resumes after a \
                 leader change. Cards receive their keys when they are next updated in a reader.
 
                 Examples:
-                  hsmcluster credentials campaign start --type staff --wait
-                  hsmcluster credentials campaign list
+                  hsmcluster credentials campaigns start --type staff --wait
+                  hsmcluster credentials campaigns list
                 """,
-            subcommands: [Start.self, List.self, Cancel.self])
+            subcommands: [Start.self, List.self, ShowCommand<CampaignInfo>.self, Cancel.self])
 
         struct Start: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 abstract: "Start a campaign.",
                 discussion: """
                     Example:
-                      hsmcluster credentials campaign start --wait --output json
+                      hsmcluster credentials campaigns start --wait --output json
                     """)
 
             @Option(help: "Only cards of this type.")
@@ -81,7 +81,7 @@ extension Credentials {
                 abstract: "List campaigns.",
                 discussion: """
                     Example:
-                      hsmcluster credentials campaign list
+                      hsmcluster credentials campaigns list
                     """)
 
             @OptionGroup var options: GlobalOptions
@@ -98,7 +98,7 @@ extension Credentials {
                 abstract: "Cancel a campaign. Prepared updates are kept.",
                 discussion: """
                     Example:
-                      hsmcluster credentials campaign cancel 8e03978e-40d5-43e8-bc93-6894a57f9324
+                      hsmcluster credentials campaigns cancel 8e03978e-40d5-43e8-bc93-6894a57f9324
                     """)
 
             @Argument(help: "The campaign ID.")

@@ -1,4 +1,4 @@
-// `hsmcluster credentials changes`: what a list says of its cards is noted of them.
+// `hsmcluster credentials bulk-change`: what a list says of its cards is noted of them.
 
 import ArgumentParser
 import CardLists
@@ -9,6 +9,7 @@ import ManagementModel
 extension Credentials {
     struct Changes: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "bulk-change",
             abstract: "Change the holders, states and notes of the cards in a list.",
             discussion: """
                 The file has the same format as for 'import' and 'export'. The columns holder, note and \
@@ -17,9 +18,9 @@ extension Credentials {
                 changed. An exported row is rejected if it would overwrite a change made since the export.
 
                 Examples:
-                  hsmcluster credentials changes cards.csv
-                  hsmcluster credentials changes handed-out.csv --type staff --add Issued
-                  hsmcluster credentials changes old.csv --type staff --retire --note "office closed"
+                  hsmcluster credentials bulk-change cards.csv
+                  hsmcluster credentials bulk-change handed-out.csv --type staff --add Issued
+                  hsmcluster credentials bulk-change old.csv --type staff --retire --note "office closed"
                 """)
 
         @Argument(help: "The CSV or .xlsx file.", completion: .file())

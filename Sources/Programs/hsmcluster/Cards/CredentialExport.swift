@@ -12,7 +12,7 @@ extension Credentials {
         static let configuration = CommandConfiguration(
             abstract: "Export cards to an .xlsx workbook or a CSV file.",
             discussion: """
-                The file name selects the format. Retired cards are included. 'credentials changes' applies \
+                The file name selects the format. Retired cards are included. 'credentials bulk-change' applies \
                 an edited export, and 'credentials import' registers its cards.
 
                 In CSV, values that a spreadsheet would alter, such as 0012, are written as ="0012".

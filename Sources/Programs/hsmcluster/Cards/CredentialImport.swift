@@ -15,7 +15,7 @@ extension Credentials {
                 The header names the columns: serial (required), type, holder, note, states (separated by \
                 ';'), key (active, factory or a master key label) and keyAlgorithm. Letter case, lines above \
                 the header and other columns are ignored. All rows are validated before any card is \
-                registered. Registered cards are skipped; to edit them, use 'credentials changes'.
+                registered. Registered cards are skipped; to edit them, use 'credentials bulk-change'.
 
                 Limits: 4,000,000 rows, 64 KiB per row, 1 GiB per file, 256 MiB per unpacked workbook.
 
@@ -71,7 +71,7 @@ extension Credentials {
             if importID != nil, !takeBack { throw ValidationError("--import-id requires --take-back.") }
             if correct, !given.state.isEmpty {
                 throw ValidationError(
-                    "--correct changes only the key. To change states, use 'credentials changes'.")
+                    "--correct changes only the key. To change states, use 'credentials bulk-change'.")
             }
         }
 

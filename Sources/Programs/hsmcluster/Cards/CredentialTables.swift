@@ -64,7 +64,7 @@ enum CredentialTables {
                 left -= keys
             }
             if left > 0 {
-                text += ", \(left) skipped because of different values (see 'credentials changes')"
+                text += ", \(left) skipped because of different values (see 'credentials bulk-change')"
             }
         }
         let named = result.differingSerials
@@ -83,6 +83,6 @@ enum CredentialTables {
                 type.readerSerials.map { "\($0) (stored as \(type.serials))" } ?? type.serials, type.method,
                 methods.isEmpty ? "-" : methods.joined(separator: ", "))
         }
-        return table.text(otherwise: "no types; define one with 'hsmcluster credentials types define NAME'")
+        return table.text(otherwise: "no types; define one with 'hsmcluster credentials types add NAME'")
     }
 }

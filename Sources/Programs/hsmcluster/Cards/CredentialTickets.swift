@@ -1,4 +1,4 @@
-// `hsmcluster credentials tickets`: what the users of many cards need to update them.
+// `hsmcluster credentials bulk-ticket`: what the users of many cards need to update them.
 
 import ArgumentParser
 import CardLists
@@ -10,14 +10,14 @@ import ManagementModel
 extension Credentials {
     struct Tickets: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Issue an update ticket for each card in a list.",
+            commandName: "bulk-ticket", abstract: "Issue an update ticket for each card in a list.",
             discussion: """
                 The input has the same format as for 'import'. Each ticket is written to its own file, which \
                 the cardholder passes to 'hsmcluster cards update --ticket-file'. Cards that are retired or up to \
                 date are skipped.
 
                 Example:
-                  hsmcluster credentials tickets cards.csv --type staff --to tickets --days 14
+                  hsmcluster credentials bulk-ticket cards.csv --type staff --to tickets --days 14
                 """)
 
         @Argument(help: "The CSV or .xlsx file.", completion: .file())

@@ -9,7 +9,10 @@ import ManagementModel
 struct CredentialTypes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "types", abstract: "Manage card types.",
-        subcommands: [List.self, Define.self, Remove.self, SetMethod.self, SetKey.self, SetSerials.self])
+        subcommands: [
+            List.self, ShowCommand<CredentialTypeInfo>.self, Define.self, Remove.self, SetMethod.self,
+            SetKey.self, SetSerials.self,
+        ])
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -34,7 +37,7 @@ struct CredentialTypes: AsyncParsableCommand {
 
     struct Define: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Define a card type.",
+            commandName: "add", abstract: "Define a card type.",
             discussion: """
                 The card key size is independent of the master key. The method for each master key is fixed \
                 on first use. Once a type has cards, only its algorithm and its method for future master \
@@ -44,11 +47,11 @@ struct CredentialTypes: AsyncParsableCommand {
                 each factory key is read from the card.
 
                 Examples:
-                  hsmcluster credentials types define yubikey --preset yubikey
-                  hsmcluster credentials types define staff --family minidriver
-                  hsmcluster credentials types define token --family piv --card-key aes192 --serials text
-                  hsmcluster credentials types define token --family piv --card-key aes256 --replace
-                  hsmcluster credentials types define badge --family minidriver --factory-key "ACME 2026"
+                  hsmcluster credentials types add yubikey --preset yubikey
+                  hsmcluster credentials types add staff --family minidriver
+                  hsmcluster credentials types add token --family piv --card-key aes192 --serials text
+                  hsmcluster credentials types add token --family piv --card-key aes256 --replace
+                  hsmcluster credentials types add badge --family minidriver --factory-key "ACME 2026"
                 """)
 
         @Argument(help: "The name: letters, digits, '.', '_', '-'.")
@@ -67,7 +70,7 @@ struct CredentialTypes: AsyncParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "The initial key: zero (minidriver), counting (01 02 … 08, PIV), or a name from 'masterkey import --supplier'.",
+                "The initial key: zero (minidriver), counting (01 02 … 08, PIV), or a name from 'master-keys import --supplier'.",
                 valueName: "key"),
             completion: .list(FactoryKey.allCases.map(\.rawValue)))
         var factoryKey: String?

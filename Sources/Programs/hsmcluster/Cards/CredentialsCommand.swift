@@ -20,8 +20,8 @@ struct Credentials: AsyncParsableCommand {
             master key rotation, existing cards show 'Update needed' and continue to work.
 
             Examples:
-              hsmcluster credentials types define staff --family minidriver
-              hsmcluster credentials register staff 0A1B2C3D --holder "A. Example" --card-key factory
+              hsmcluster credentials types add staff --family minidriver
+              hsmcluster credentials add staff 0A1B2C3D --holder "A. Example" --card-key factory
               hsmcluster credentials import cards.csv --type staff --card-key factory
               hsmcluster credentials list --state "Update needed"
             """,
@@ -46,13 +46,13 @@ struct Credentials: AsyncParsableCommand {
 
     struct Register: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Register a card.",
+            commandName: "add", abstract: "Register a card.",
             discussion: """
                 Registering the same card again has no effect. If its values differ, the exit status is 2.
 
                 Examples:
-                  hsmcluster credentials register staff 0A1B2C3D --holder "A. Example" --card-key factory
-                  hsmcluster credentials register staff 0A1B2C3D --card-key "CMS MK 4099"
+                  hsmcluster credentials add staff 0A1B2C3D --holder "A. Example" --card-key factory
+                  hsmcluster credentials add staff 0A1B2C3D --card-key "CMS MK 4099"
                 """)
 
         @OptionGroup var card: Card

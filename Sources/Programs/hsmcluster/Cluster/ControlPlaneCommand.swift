@@ -3,11 +3,11 @@ import ClusterModel
 import ManagementClient
 import ManagementModel
 
-// `hsmcluster controlplane`: shows and changes the engine that stores the cluster's log.
+// `hsmcluster control-plane`: shows and changes the engine that stores the cluster's log.
 
 struct ControlPlaneCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "controlplane", abstract: "Show the control plane, or migrate it to or from etcd.",
+        commandName: "control-plane", abstract: "Show the control plane, or migrate it to or from etcd.",
         subcommands: [Status.self, Migrate.self], defaultSubcommand: Status.self)
 
     struct Status: AsyncParsableCommand {
@@ -15,7 +15,7 @@ struct ControlPlaneCommand: AsyncParsableCommand {
             abstract: "Show the control plane as seen by one node; works without a quorum.",
             discussion: """
                 Example:
-                  hsmcluster controlplane status --output json | jq -r .engine
+                  hsmcluster control-plane status --output json | jq -r .engine
                 """)
 
         @OptionGroup var options: GlobalOptions
@@ -42,7 +42,7 @@ struct ControlPlaneCommand: AsyncParsableCommand {
                 command to wait for it.
 
                 Example:
-                  hsmcluster controlplane migrate --to etcd
+                  hsmcluster control-plane migrate --to etcd
                 """)
 
         @Option(help: ArgumentHelp("The engine to migrate to.", valueName: "engine"))

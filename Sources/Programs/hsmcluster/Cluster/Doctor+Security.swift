@@ -40,7 +40,7 @@ extension Doctor {
                 Finding(
                     "administrators",
                     "the last known credential of an administrator (\(name)) expires on \(end.prefix(10))",
-                    "Issue a token with 'hsmcluster access token \(name)', or renew the certificate and use it once."
+                    "Issue a token with 'hsmcluster accounts token \(name)', or renew the certificate and use it once."
                 ))
         }
         return findings

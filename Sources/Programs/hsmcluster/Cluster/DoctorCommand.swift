@@ -25,34 +25,19 @@ struct Doctor: AsyncParsableCommand {
         let access = try options.resolved()
         var findings: [Finding] = []
         var notes: [String] = []
+        var availability: ClusterAvailability?
         try await options.perform(access: access) { client throws(ManagementClientError) in
             let view = try await client.call(API.getStatus)
             var answers: [NodeAnswer] = []
             for node in view.nodes where node.membership != .removed {
                 answers.append(await NodeAnswer.ask(node, access))
             }
-            findings = Self.judge(answers, now: Int64(Date().timeIntervalSince1970))
+            findings = Self.judge(answers)
             findings += await Self.laggingNodes(answers, access)
             findings += await Self.securityFindings(answers, access)
-            if let recovery = view.recovery, recovery.recoveryKeys == 0 {
-                notes.append(
-                    "note: no recovery key is enrolled, so backups contain no HSM keys; see 'hsmcluster recovery-keys --help'"
-                )
-            } else if let count = view.recovery?.keysNotInBackups, count > 0 {
-                notes.append("note: backups lack \(count) of the keys; see 'hsmcluster backup status'")
-            }
-            if (view.recovery?.keysNotInBackups ?? 0) > 0,
-                let keys = try? await client.call(API.listKeyStates)
-            {
-                let single = keys.filter { (key: KeyLifecycleInfo) -> Bool in
-                    guard key.replicas.count == 1, key.recoveryKeys.isEmpty else { return false }
-                    return key.kind != "internal" && key.state != "destroyed"
-                }
-                if !single.isEmpty {
-                    let names = single.prefix(8).map(\.label).joined(separator: ", ")
-                    notes.append(
-                        "note: keys on only one HSM and in no backup: \(single.count) (\(names))".printable)
-                }
+            availability = (answers.compactMap(\.status).first(where: \.quorum) ?? view).availability
+            notes += (view.conditions ?? []).filter { $0.severity == .info }.map {
+                "note: \($0.text)".printable
             }
             if let sealing = try? await client.call(API.getSealing), !sealing.endpoints.isEmpty {
                 notes += sealing.keys.map {
@@ -82,7 +67,9 @@ struct Doctor: AsyncParsableCommand {
         switch options.output {
         case .json: Output.json(findings)
         case .text:
+            if let availability, !findings.isEmpty { print(availability.text + "\n") }
             print(findings.isEmpty ? "no problems found" : findings.map(\.text).joined(separator: "\n"))
+            if let availability, findings.isEmpty { print(availability.text) }
             for note in notes { print(note) }
         }
         guard findings.isEmpty else { throw ExitCode(ExitStatus.failed) }
@@ -116,11 +103,9 @@ struct Doctor: AsyncParsableCommand {
     }
 
     static let longestClockDifference = Duration.seconds(2)
-    static let leastFreeBytes: UInt64 = 1 << 30
-    static let longestWithoutBackup: Int64 = 2 * 86_400
 
     /// What the nodes' answers say about the cluster, the worst first.
-    static func judge(_ answers: [NodeAnswer], now: Int64) -> [Finding] {
+    static func judge(_ answers: [NodeAnswer]) -> [Finding] {
         var findings = answers.compactMap { answer in
             answer.failure.map {
                 Finding(
@@ -133,23 +118,18 @@ struct Doctor: AsyncParsableCommand {
             }
         }
         let known = answers.compactMap { answer in answer.status.map { (answer, $0) } }
+        findings = conditions(in: known.map(\.1)).map(Finding.init) + findings
         var seen: Set<String> = []
         for (answer, status) in known {
-            for warning in status.warnings where seen.insert(warning).inserted {
+            for warning in status.conditions == nil ? status.warnings : [] where seen.insert(warning).inserted
+            {
                 findings.append(Finding("node \(answer.node.id)", warning, nil))
             }
-            guard let machine = status.machine else { continue }
             if let difference = answer.clockDifference, difference > longestClockDifference {
                 findings.append(
                     Finding(
                         "node \(answer.node.id)", "its clock differs from this machine's by \(difference)",
                         "Synchronize all machines with the same time servers (chrony, systemd-timesyncd)."))
-            }
-            if let free = machine.freeBytes, free < leastFreeBytes {
-                findings.append(
-                    Finding(
-                        "node \(answer.node.id)", "\(free >> 20) MiB are free for its state directory",
-                        "Free disk space, or move the directory to a larger disk."))
             }
         }
         let versions = Set(known.map(\.1.version)).sorted()
@@ -159,20 +139,20 @@ struct Doctor: AsyncParsableCommand {
                     "versions", "the nodes run \(versions.joined(separator: " and "))",
                     "Upgrade the rest, one node at a time."))
         }
-        let backups = known.compactMap { $0.1.machine?.backupAt }
-        // Each node knows only the backups that it served, so a silent one may have the latest.
-        let isComplete = answers.allSatisfy { $0.failure == nil }
-        if isComplete, known.contains(where: { $0.1.machine != nil }),
-            now - (backups.max() ?? 0) > longestWithoutBackup
-        {
-            let age = backups.max().map { "the last backup is \((now - $0) / 86_400) days old" }
-            findings.append(
-                Finding(
-                    "backup", age ?? "the nodes have no record of a backup",
-                    "Run 'hsmcluster backup FILE' now, and check 'systemctl status hsmcluster-backup.timer hsmcluster-backup'."
-                ))
-        }
         return findings
+    }
+
+    /// The conditions of all nodes, each once. What a node relays from a peer can be a second old.
+    private static func conditions(in views: [ClusterStatus]) -> [Condition] {
+        let overdue = Condition.Code.backupOverdue.rawValue
+        let lacksBackup = Set(views.map(\.lastBackupAt)).count == 1
+        var seen: Set<String> = []
+        return views.flatMap { $0.conditions ?? [] }.sorted { $0.severity > $1.severity }.filter {
+            condition in
+            guard condition.severity > .info, !views.contains(where: { $0.node == condition.reportedBy })
+            else { return false }
+            return (condition.code != overdue || lacksBackup) && seen.insert(condition.cause).inserted
+        }
     }
 }
 
@@ -217,6 +197,16 @@ struct Finding: Encodable, Hashable {
     var finding: String
     /// Nil where the finding says it.
     var whatToDo: String?
+    /// Nil for what only this command checks.
+    var condition: Condition?
+
+    init(_ condition: Condition) {
+        let topic = String(condition.code.prefix { $0 != "-" })
+        self.init(
+            condition.affected.first.map { "\($0.kind) \($0.name)" } ?? topic, condition.cause,
+            condition.remedy)
+        self.condition = condition
+    }
 
     init(_ subject: String, _ finding: String, _ whatToDo: String?) {
         self.subject = subject
@@ -234,6 +224,7 @@ struct Finding: Encodable, Hashable {
     }
 
     var text: String {
+        if let condition { return condition.paragraph }
         let first = "\(subject): \(finding)".printable
         return whatToDo.map { "\(first)\n  \($0.printable)" } ?? first
     }

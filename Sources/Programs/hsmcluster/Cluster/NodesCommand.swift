@@ -9,7 +9,10 @@ import ManagementModel
 struct Nodes: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List, add and remove nodes, and transfer leadership.",
-        subcommands: [List.self, Add.self, Promote.self, Convert.self, Remove.self, TransferLeadership.self],
+        subcommands: [
+            List.self, ShowCommand<NodeStatus>.self, Add.self, Promote.self, Convert.self, Remove.self,
+            TransferLeadership.self,
+        ],
         defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {

@@ -9,7 +9,8 @@ import ManagementModel
 struct Sites: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List sites and declare a site down or up.",
-        subcommands: [List.self, Down.self, Up.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<SiteStatus>.self, Down.self, Up.self],
+        defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

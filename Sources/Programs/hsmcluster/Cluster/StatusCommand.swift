@@ -7,7 +7,7 @@ import ManagementModel
 /// `hsmcluster status`.
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the status of nodes, endpoints, key stores and master keys.",
+        abstract: "Show availability, conditions, nodes, endpoints, key stores and master keys.",
         discussion: """
             The status comes from the first node that responds and does not require a quorum. The active \
             key store and the active master key are marked with *.
@@ -51,7 +51,12 @@ struct Status: AsyncParsableCommand {
         if status.orphans > 0 {
             parts.append("\(status.orphans) orphaned objects remain on endpoints.")
         }
-        if !status.warnings.isEmpty {
+        if let availability = status.availability, let conditions = status.conditions {
+            parts.insert(
+                contentsOf: [availability.text, conditions.map(\.paragraph).joined(separator: "\n")].filter {
+                    !$0.isEmpty
+                }, at: 1)
+        } else if !status.warnings.isEmpty {
             parts.append(status.warnings.map { "warning: \($0.printable)" }.joined(separator: "\n"))
         }
         return parts.joined(separator: "\n\n")

@@ -15,7 +15,7 @@ extension Endpoints {
                   hsmcluster endpoints templates --output json | jq '.[] | select(.found)'
                 """)
 
-        @Option(help: "The output format.")
+        @Option(name: .shortAndLong, help: "The output format.")
         var output: OutputFormat = .text
 
         func run() throws {
@@ -61,7 +61,7 @@ extension Endpoints {
             completion: .list(VendorTemplate.all.map(\.name)))
         var template: String?
 
-        @Option(help: "The output format.")
+        @Option(name: .shortAndLong, help: "The output format.")
         var output: OutputFormat = .text
 
         func run() throws {

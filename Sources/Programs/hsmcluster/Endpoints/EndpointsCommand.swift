@@ -11,7 +11,8 @@ struct Endpoints: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Detect, add, check and remove HSMs.",
         subcommands: [
-            List.self, Templates.self, Scan.self, Qualify.self, Add.self, Check.self,
+            List.self, ShowCommand<EndpointStatus>.self, Templates.self, Scan.self, Qualify.self, Add.self,
+            Check.self,
             RetryLogin.self, Drain.self, Enable.self, Remove.self, Share.self, TakeOverEndpoints.self,
             RefillEndpoints.self,
         ], defaultSubcommand: List.self)

@@ -33,7 +33,7 @@ struct FailureOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The endpoint whose overrides apply, with --node-config.", valueName: "name"))
     var endpoint: String?
 
-    @Option(help: "The output format.")
+    @Option(name: .shortAndLong, help: "The output format.")
     var output: OutputFormat = .text
 
     func validate() throws {

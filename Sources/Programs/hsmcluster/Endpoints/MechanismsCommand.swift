@@ -8,7 +8,8 @@ import ManagementModel
 struct Mechanisms: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List and declare the parameter layouts of vendor mechanisms.",
-        subcommands: [List.self, Declare.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<VendorMechanismInfo>.self, Declare.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -27,7 +28,7 @@ struct Mechanisms: AsyncParsableCommand {
 
     struct Declare: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Declare or change the parameter layout of a vendor mechanism.",
+            commandName: "add", abstract: "Declare or change the parameter layout of a vendor mechanism.",
             discussion: """
                 A number has one meaning in a cluster, so this replaces a built-in or earlier definition. Calls go \
                 only to HSMs of the named vendors. A derivation must be deterministic.
@@ -52,7 +53,7 @@ struct Mechanisms: AsyncParsableCommand {
                   zero, null      a CK_ULONG that must be 0; a pointer that is sent as null
 
                 Example:
-                  hsmcluster mechanisms declare 0x80000B01 --name CKM_ACME_KDF \\
+                  hsmcluster mechanisms add 0x80000B01 --name CKM_ACME_KDF \\
                     --vendor acme --layout 'ulong, pointer, length'
                 """)
 

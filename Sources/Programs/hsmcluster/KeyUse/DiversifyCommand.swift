@@ -38,12 +38,14 @@ struct Diversify: AsyncParsableCommand {
             ="0012".
 
             Examples:
-              hsmcluster diversify --master "CMS MK 4099" --method an10922 --input 04782E21801D803042F54E585020416275
-              hsmcluster diversify --master "CMS MK 4099" --method sp800-108-cmac --input 0102 --bits 256 --reveal
-              hsmcluster diversify --master "CMS MK 4099" --method an10922 --from cards.csv --to kcv.csv
+              hsmcluster diversify --master-key "CMS MK 4099" --method an10922 --input 04782E21801D803042F54E585020416275
+              hsmcluster diversify --master-key "CMS MK 4099" --method sp800-108-cmac --input 0102 --bits 256 --reveal
+              hsmcluster diversify --master-key "CMS MK 4099" --method an10922 --from cards.csv --to kcv.csv
             """)
 
-    @Option(help: ArgumentHelp("The label of the master key.", valueName: "label"))
+    @Option(
+        name: .customLong("master-key"),
+        help: ArgumentHelp("The label of the master key.", valueName: "label"))
     var master: String?
 
     @Option(help: "The diversification method.")

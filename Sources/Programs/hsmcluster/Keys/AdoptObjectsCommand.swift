@@ -12,7 +12,7 @@ struct AdoptObjects: AsyncParsableCommand {
         discussion: """
             Without a label, --id or --all, the objects are only listed. An adopted object keeps its label, CKA_ID \
             and uses, and appears in the default partition. The original is not modified. The command is safe to \
-            repeat. For master keys, use 'masterkey adopt'.
+            repeat. For master keys, use 'master-keys adopt'.
 
             Examples:
               hsmcluster keys adopt --endpoint hsm-a

@@ -1,4 +1,4 @@
-// `hsmcluster masterkey discover|adopt|numbering`, and the options of a wrapped key: master keys that come from
+// `hsmcluster master-keys discover|adopt|numbering`, and the options of a wrapped key: master keys that come from
 // elsewhere.
 
 import ArgumentParser
@@ -80,13 +80,13 @@ extension MasterKey {
             discussion: """
                 Lists objects whose label starts with 'CMS MK', with their attributes and check values. The \
                 reading 'ambiguous' means that the label fits only hexadecimal numbering; key generation is \
-                blocked until you run 'masterkey numbering'. The reading 'application' marks an application \
-                key with a master key label. 'masterkey adopt' converts it to a master key and renames other \
+                blocked until you run 'master-keys numbering'. The reading 'application' marks an application \
+                key with a master key label. 'master-keys adopt' converts it to a master key and renames other \
                 keys with that label.
 
                 Examples:
-                  hsmcluster masterkey discover
-                  hsmcluster masterkey discover --output json | jq '.keys[] | select(.reading == "ambiguous")'
+                  hsmcluster master-keys discover
+                  hsmcluster master-keys discover --output json | jq '.keys[] | select(.reading == "ambiguous")'
                 """)
 
         @OptionGroup var options: GlobalOptions
@@ -116,10 +116,10 @@ extension MasterKey {
                 given with --use, to all replicas.
 
                 Example:
-                  hsmcluster masterkey adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B
+                  hsmcluster master-keys adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B
                 """)
 
-        @Argument(help: "The label from 'masterkey discover'.")
+        @Argument(help: "The label from 'master-keys discover'.")
         var label: String
 
         @Option(help: ArgumentHelp("The endpoint that has the key.", valueName: "name"))
@@ -133,6 +133,7 @@ extension MasterKey {
         var id: String?
 
         @Option(
+            name: .customLong("type"),
             help: "The algorithm, if the token does not report it.",
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String?
@@ -180,7 +181,7 @@ extension MasterKey {
                 in the lost catalog. The command fails if it skips a key or an HSM, and is safe to repeat.
 
                 Example:
-                  hsmcluster masterkey recover --yes
+                  hsmcluster master-keys recover --yes
                 """)
 
         @Flag(help: "Only list the quarantined keys.")
@@ -241,8 +242,8 @@ extension MasterKey {
                 current setting and the ambiguous labels.
 
                 Examples:
-                  hsmcluster masterkey numbering
-                  hsmcluster masterkey numbering --hexadecimal
+                  hsmcluster master-keys numbering
+                  hsmcluster master-keys numbering --hexadecimal
                 """)
 
         @Flag(help: "Use decimal numbering.")

@@ -1,4 +1,4 @@
-// `hsmcluster masterkey import`: the end of a key ceremony. Like generating, it cannot be undone.
+// `hsmcluster master-keys import`: the end of a key ceremony. Like generating, it cannot be undone.
 
 import ArgumentParser
 import ClusterModel
@@ -23,21 +23,22 @@ extension MasterKey {
                 algorithms are aes-kw (RFC 3394), aes-kwp (RFC 5649), rsa-oaep (SHA-1) and rsa-oaep-sha256.
 
                 With --supplier, the key is stored as a supplier's factory key and never becomes active. Use \
-                it with 'credentials types define --factory-key NAME'.
+                it with 'credentials types add --factory-key NAME'.
 
                 If the outcome is unknown (exit status 4), repeat the command with the request ID that it \
                 printed.
 
                 Examples:
-                  hsmcluster masterkey import --algorithm aes256 --component a.txt --component b.txt --component c.txt \\
+                  hsmcluster master-keys import --type aes256 --component a.txt --component b.txt --component c.txt \\
                     --check-value 7DF76B
-                  hsmcluster masterkey import --algorithm aes128 --component key.txt --comment "from the old HSM" --yes
-                  hsmcluster masterkey import --algorithm aes256 --wrapped key.bin --wrapping-key "Transport" \\
+                  hsmcluster master-keys import --type aes128 --component key.txt --comment "from the old HSM" --yes
+                  hsmcluster master-keys import --type aes256 --wrapped key.bin --wrapping-key "Transport" \\
                     --wrapping aes-kw --check-value 7DF76B
-                  hsmcluster masterkey import --algorithm des-ede3 --component acme.txt --supplier "ACME 2026"
+                  hsmcluster master-keys import --type des-ede3 --component acme.txt --supplier "ACME 2026"
                 """)
 
         @Option(
+            name: .customLong("type"),
             help: "The algorithm: aes256, aes192, aes128, or des-ede3 or des-ede2 for legacy cards.",
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String

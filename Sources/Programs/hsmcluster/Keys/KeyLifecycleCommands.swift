@@ -108,7 +108,7 @@ enum KeyLifecycleCommands {
                 The key can be undeleted during the deletion delay; see 'keys policy'. Its label is never reused.
 
                 Example:
-                  hsmcluster masterkey destroy "CMS MK 4099"
+                  hsmcluster master-keys destroy "CMS MK 4099"
                 """)
 
         @OptionGroup var change: KeyStateOptions
@@ -178,9 +178,17 @@ struct KeyStateOptions: ParsableArguments {
             masterKeyOnly || name.key.hasPrefix(KeyLabel.prefix)
             || UInt64(name.key) ?? .max < ApplicationObjectLimits.firstNumber
         if let effect {
-            let place = name.partition.map { " in partition \($0.printable)" } ?? ""
+            // The argument may be a bare number. A deleted key is not in the inventory.
+            let item =
+                yes || !Terminal.isInteractive || action == .purge
+                ? nil
+                : try await options.perform { client throws(ManagementClientError) in
+                    try? await client.call(API.findKey, name.selector)
+                }
+            let place = (item?.partition ?? name.partition).map { " in partition \($0.printable)" } ?? ""
             let warning = isMaster ? " " + ChangeKeyState.unknownCardsWarning : ""
-            try options.confirm(yes, "'\(name.key.printable)'\(place) \(effect).\(warning)", "Continue?")
+            try options.confirm(
+                yes, "'\((item?.label ?? name.key).printable)'\(place) \(effect).\(warning)", "Continue?")
         }
         var body = ChangeKeyState(key: name.key, action: action, reason: reason, force: isForced ? true : nil)
         (body.partition, body.masterKeyOnly) = (name.partition, masterKeyOnly ? true : nil)

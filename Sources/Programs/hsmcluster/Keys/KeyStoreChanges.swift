@@ -1,4 +1,4 @@
-// `hsmcluster keystore activate|remove`, and `masterkey activate`, which only ever says why there is no way back.
+// `hsmcluster key-stores activate|remove`, and `master-keys activate`, which only ever says why there is no way back.
 
 import ArgumentParser
 import ClusterModel
@@ -45,7 +45,7 @@ extension KeyStore {
                 once a key has been generated on an HSM, because that key never leaves the HSMs.
 
                 Example:
-                  hsmcluster keystore activate "HSM Keystore"
+                  hsmcluster key-stores activate "HSM Keystore"
                 """)
 
         @Argument(help: "The name of the key store.")
@@ -76,7 +76,7 @@ extension KeyStore {
                 destroys the HSM replicas of sealed keys. The command is rejected if a key would be lost.
 
                 Example:
-                  hsmcluster keystore remove "System Keystore" --yes
+                  hsmcluster key-stores remove "System Keystore" --yes
                 """)
 
         @Argument(help: "The name of the key store.")
@@ -114,7 +114,7 @@ extension MasterKey {
                 and can be updated. The exit status is 0 if the key is already active, and 2 otherwise.
 
                 Example:
-                  hsmcluster masterkey activate "CMS MK 4099"
+                  hsmcluster master-keys activate "CMS MK 4099"
                 """)
 
         @Argument(help: "The key label.")

@@ -1,15 +1,18 @@
-// `hsmcluster keystore`: the operator service key stores.
+// `hsmcluster key-stores`: the operator service key stores.
 
 import ArgumentParser
 import ManagementClient
 import ManagementModel
 
-/// `hsmcluster keystore`.
+/// `hsmcluster key-stores`.
 struct KeyStore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "keystore",
+        commandName: "key-stores",
         abstract: "Manage key stores.",
-        subcommands: [Add.self, List.self, Activate.self, ChangePassphrase.self, Remove.self],
+        subcommands: [
+            Add.self, List.self, ShowCommand<KeyStoreStatus>.self, Activate.self, ChangePassphrase.self,
+            Remove.self,
+        ],
         defaultSubcommand: List.self)
 
     struct Add: AsyncParsableCommand {
@@ -27,8 +30,8 @@ struct KeyStore: AsyncParsableCommand {
                 HSMs.
 
                 Examples:
-                  hsmcluster keystore add "System Keystore" --software
-                  hsmcluster keystore add "HSM Keystore" --minimum-replicas 2
+                  hsmcluster key-stores add "System Keystore" --software
+                  hsmcluster key-stores add "HSM Keystore" --minimum-replicas 2
                 """)
 
         @Argument(help: "The name: up to 64 letters, digits, spaces, '.', '_' and '-'.")
@@ -71,7 +74,7 @@ struct KeyStore: AsyncParsableCommand {
             abstract: "List key stores. The active one is marked with *.",
             discussion: """
                 Example:
-                  hsmcluster keystore list
+                  hsmcluster key-stores list
                 """)
 
         @OptionGroup var consistency: StaleOptions

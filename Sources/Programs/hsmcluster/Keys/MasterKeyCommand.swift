@@ -1,4 +1,4 @@
-// `hsmcluster masterkey`: generating a master key is the step that cannot be undone, so a person is asked and
+// `hsmcluster master-keys`: generating a master key is the step that cannot be undone, so a person is asked and
 // a script has to say that it knows.
 
 import ArgumentParser
@@ -6,13 +6,14 @@ import ClusterModel
 import ManagementClient
 import ManagementModel
 
-/// `hsmcluster masterkey`.
+/// `hsmcluster master-keys`.
 struct MasterKey: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "masterkey",
+        commandName: "master-keys",
         abstract: "Generate, rotate, import and list master keys.",
         subcommands: [
-            Generate.self, Import.self, List.self, Comment.self, Activate.self, Discover.self, Adopt.self,
+            Generate.self, Import.self, List.self, ShowCommand<MasterKeyStatus>.self, Comment.self,
+            Activate.self, Discover.self, Adopt.self,
             Recover.self, KeyLifecycleCommands.DestroyMasterKey.self,
             Numbering.self, ReserveLabelsCommand.self,
         ], defaultSubcommand: List.self)
@@ -22,9 +23,9 @@ struct MasterKey: AsyncParsableCommand {
             abstract: "List master keys and their replicas. The active key is marked with *.",
             discussion: """
                 Examples:
-                  hsmcluster masterkey list
-                  hsmcluster masterkey list --output json | jq -r '.[] | select(.active) | .label'
-                  hsmcluster masterkey list --stale    # without a quorum
+                  hsmcluster master-keys list
+                  hsmcluster master-keys list --output json | jq -r '.[] | select(.active) | .label'
+                  hsmcluster master-keys list --stale    # without a quorum
                 """)
 
         @OptionGroup var consistency: StaleOptions
@@ -45,8 +46,8 @@ struct MasterKey: AsyncParsableCommand {
             abstract: "Set the comment of a master key.",
             discussion: """
                 Examples:
-                  hsmcluster masterkey comment "CMS MK 4099" "cards from before the move"
-                  hsmcluster masterkey comment "CMS MK 4099" ""
+                  hsmcluster master-keys comment "CMS MK 4099" "cards from before the move"
+                  hsmcluster master-keys comment "CMS MK 4099" ""
                 """)
 
         @Argument(help: "The key label.")
@@ -85,14 +86,15 @@ struct MasterKey: AsyncParsableCommand {
                 printed. This never creates a second key.
 
                 Examples:
-                  hsmcluster masterkey generate --algorithm aes256
-                  hsmcluster masterkey generate --algorithm aes256 --comment "new cards"
-                  hsmcluster masterkey generate --algorithm aes256 --in software
-                  hsmcluster masterkey generate --algorithm aes256 --yes \\
+                  hsmcluster master-keys generate --type aes256
+                  hsmcluster master-keys generate --type aes256 --comment "new cards"
+                  hsmcluster master-keys generate --type aes256 --in software
+                  hsmcluster master-keys generate --type aes256 --yes \\
                     --request-id 8e03978e-40d5-43e8-bc93-6894a57f9324
                 """)
 
         @Option(
+            name: .customLong("type"),
             help: "The algorithm: aes256, aes128 or des-ede3 (withdrawn by NIST).",
             completion: .list(KeyAlgorithm.generated.map(\.rawValue)))
         var algorithm: String

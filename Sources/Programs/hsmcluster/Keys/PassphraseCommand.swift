@@ -1,4 +1,4 @@
-// `hsmcluster keystore change-passphrase`. The passphrase itself never comes near this program: the nodes read it.
+// `hsmcluster key-stores change-passphrase`. The passphrase itself never comes near this program: the nodes read it.
 
 import ArgumentParser
 import ClusterModel
@@ -19,8 +19,8 @@ extension KeyStore {
                 Use --force to skip an unavailable node. It will need the new passphrase when it returns.
 
                 Examples:
-                  hsmcluster keystore change-passphrase "System Keystore"
-                  hsmcluster keystore change-passphrase "System Keystore" --abandon
+                  hsmcluster key-stores change-passphrase "System Keystore"
+                  hsmcluster key-stores change-passphrase "System Keystore" --abandon
                 """)
 
         @Argument(help: "The name of the key store.")

@@ -1,4 +1,4 @@
-// `hsmcluster backup`: the catalog as a file, for the day when all nodes are lost.
+// `hsmcluster backups save`: the catalog as a file, for the day when all nodes are lost.
 
 import ArgumentParser
 import ClusterModel
@@ -6,15 +6,15 @@ import Foundation
 import ManagementClient
 import ManagementModel
 
-/// `hsmcluster backup`.
+/// `hsmcluster backups save`.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "create",
+        commandName: "save",
         abstract: "Back up the catalog and the wrapped keys. No quorum is required.",
         discussion: """
             The backup contains master key labels and numbers, the names of application keys, cards, \
             accounts and the audit log. If a recovery key is enrolled, it also contains every exportable \
-            key, wrapped. Restore the catalog with 'hsmclusterd restore' and keys with 'backup restore'.
+            key, wrapped. Restore the catalog with 'hsmclusterd restore' and keys with 'backups restore'.
 
             If no node can reach a quorum, the newest available state is written, marked as unconfirmed, and \
             the exit status is 3 unless you give --allow-stale.
@@ -26,8 +26,8 @@ struct BackupCommand: AsyncParsableCommand {
             the path of the file as its only argument.
 
             Examples:
-              hsmcluster backup cluster.backup
-              hsmcluster backup /var/backups/hsmcluster --keep 14
+              hsmcluster backups save cluster.backup
+              hsmcluster backups save /var/backups/hsmcluster --keep 14
             """)
 
     @Argument(help: "The output file or directory.", completion: .file())

@@ -58,7 +58,7 @@ extension BackupManifest {
             recoveryKeys.isEmpty
             ? "It contains no HSM keys. To include them, see 'hsmcluster recovery-keys --help'."
             : "Keys included: \(keys.count), wrapped for \(names)."
-        return ([first] + excluded.map { "Not included: \($0.label): \($0.reason)" }).map(\.printable)
+        return ([first] + excluded.map { "Not included: \($0.name): \($0.reason)" }).map(\.printable)
             .joined(separator: "\n")
     }
 }

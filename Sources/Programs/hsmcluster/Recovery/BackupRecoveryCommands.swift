@@ -4,20 +4,20 @@ import ManagementClient
 import ManagementModel
 import RecoveryKit
 
-// `hsmcluster backup verify|restore|status`.
+// `hsmcluster backups verify|restore|status`.
 
 struct BackupCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup", abstract: "Take, verify and restore backups.",
+        commandName: "backups", abstract: "Take, verify and restore backups.",
         discussion: """
-            Without a subcommand, takes a backup; see 'hsmcluster backup create --help'.
+            Without a subcommand, takes a backup; see 'hsmcluster backups save --help'.
 
             Examples:
-              hsmcluster backup cluster.backup
-              hsmcluster backup /var/backups/hsmcluster --keep 14
+              hsmcluster backups save cluster.backup
+              hsmcluster backups save /var/backups/hsmcluster --keep 14
             """,
         subcommands: [BackupCommand.self, Verify.self, Restore.self, Status.self],
-        defaultSubcommand: BackupCommand.self)
+        defaultSubcommand: Status.self)
 
     /// The result for one key.
     private struct Outcome: Encodable {
@@ -52,8 +52,8 @@ struct BackupCommands: AsyncParsableCommand {
                 every key in this process; do that only on a trusted machine.
 
                 Examples:
-                  hsmcluster backup verify cluster.backup
-                  hsmcluster backup verify cluster.backup --share vault.share-1 --share vault.share-3
+                  hsmcluster backups verify cluster.backup
+                  hsmcluster backups verify cluster.backup --share vault.share-1 --share vault.share-3
                 """)
 
         @Argument(help: "The backup file.", completion: .file())
@@ -121,8 +121,8 @@ struct BackupCommands: AsyncParsableCommand {
                 trusted machine. It is safe to repeat.
 
                 Examples:
-                  hsmcluster backup restore cluster.backup --share vault.share-1 --share vault.share-3
-                  hsmcluster backup restore cluster.backup --only web --module ./token.so --token pkcs11:token=vault
+                  hsmcluster backups restore cluster.backup --share vault.share-1 --share vault.share-3
+                  hsmcluster backups restore cluster.backup --only web --module ./token.so --token pkcs11:token=vault
                 """)
 
         @Argument(help: "The backup file.", completion: .file())
@@ -164,7 +164,7 @@ struct BackupCommands: AsyncParsableCommand {
                 return try options.fail(
                     .usage(
                         "This backup is from a version that did not list partitions.",
-                        whatToDo: "Omit --partition, and use a key number from 'hsmcluster backup verify'."))
+                        whatToDo: "Omit --partition, and use a key number from 'hsmcluster backups verify'."))
             }
             let candidates = all.filter { partition == nil || $0.partition == partition }
             let numbered = candidates.filter { "\($0.number)" == only }
@@ -174,7 +174,8 @@ struct BackupCommands: AsyncParsableCommand {
                 return try options.fail(
                     .usage(
                         "The backup has \(keys.count) keys named '\(only)'\(place).",
-                        whatToDo: "Give the key's --partition, or its number from 'hsmcluster backup verify'."
+                        whatToDo:
+                            "Give the key's --partition, or its number from 'hsmcluster backups verify'."
                     ))
             }
             var result = Result()
@@ -342,7 +343,7 @@ struct BackupCommands: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
                 "Show what a backup would contain, who manages each HSM, and what a restore rolled back.",
-            discussion: "Example:\n  hsmcluster backup status")
+            discussion: "Example:\n  hsmcluster backups status")
 
         @OptionGroup var options: GlobalOptions
 
@@ -353,7 +354,7 @@ struct BackupCommands: AsyncParsableCommand {
                 if let incarnation = status.incarnation { print("This is \(incarnation.printable).\n") }
                 print(RecoveryKeys.table(status))
                 for key in status.excluded where !status.recoveryKeys.isEmpty {
-                    print("Not included: \(key.label): \(key.reason)".printable)
+                    print("Not included: \(key.name): \(key.reason)".printable)
                 }
                 print("\n" + Tables.owners(status.tokens))
                 if let problem = status.labelProblem { print("\n\(problem.printable)") }

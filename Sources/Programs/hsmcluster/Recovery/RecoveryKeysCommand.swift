@@ -14,7 +14,8 @@ struct RecoveryKeys: AsyncParsableCommand {
             Once a recovery key is enrolled, the HSMs wrap every exportable key for it, and backups contain the \
             wrapped keys. To rotate it, add a new one, remove the old one and take a backup.
             """,
-        subcommands: [List.self, Create.self, Add.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<RecoveryKeyInfo>.self, Create.self, Add.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -32,13 +33,14 @@ struct RecoveryKeys: AsyncParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "generate",
             abstract: "Generate a recovery key and split it into shares. No cluster is required.",
             discussion: """
                 Run this on an offline machine. It writes the public key to NAME.pem and the shares to NAME.share-1, \
                 NAME.share-2 and so on. The complete private key is never written.
 
                 Example:
-                  hsmcluster recovery-keys create vault-2027 --shares 3 --threshold 2 --to /media/ceremony
+                  hsmcluster recovery-keys generate vault-2027 --shares 3 --threshold 2 --to /media/ceremony
                 """)
 
         @Argument(help: "A name for the key and its files.")

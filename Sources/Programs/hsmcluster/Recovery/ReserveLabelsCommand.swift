@@ -1,4 +1,4 @@
-// `hsmcluster masterkey reserve-labels`.
+// `hsmcluster master-keys reserve-labels`.
 
 import ArgumentParser
 import ClusterModel
@@ -16,8 +16,8 @@ struct ReserveLabelsCommand: AsyncParsableCommand {
             partition that never had a master key, give "none".
 
             Examples:
-              hsmcluster masterkey reserve-labels "CMS MK 4110"
-              hsmcluster masterkey reserve-labels "CMS MK 4102" --partition second-cms
+              hsmcluster master-keys reserve-labels "CMS MK 4110"
+              hsmcluster master-keys reserve-labels "CMS MK 4102" --partition second-cms
             """)
 
     @Argument(help: "The highest label that was ever used.")

@@ -190,7 +190,7 @@ struct RenewCommand: AsyncParsableCommand {
         // Such a token grants temporary access, and its successor would be due at once.
         guard lifetime > CredentialExpiry.noticeSeconds else {
             return report.problems.append(
-                "\(item.name): it was issued for 30 days or less; if it is still needed, run 'hsmcluster access token \(account)'"
+                "\(item.name): it was issued for 30 days or less; if it is still needed, run 'hsmcluster accounts token \(account)'"
             )
         }
         do {

@@ -57,7 +57,7 @@ extension Setup {
 
         @OptionGroup var directory: AuthorityOptions
 
-        @Option(help: "The output format.")
+        @Option(name: .shortAndLong, help: "The output format.")
         var output: OutputFormat = .text
 
         func run() throws {

@@ -39,7 +39,7 @@ extension Setup {
             completion: .directory)
         var to: String?
 
-        @Option(help: "The output format.")
+        @Option(name: .shortAndLong, help: "The output format.")
         var output: OutputFormat = .text
 
         private struct Result: Encodable {

@@ -16,8 +16,10 @@ enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     init(requestedIn arguments: [String]) {
         let options = arguments.prefix { $0 != "--" }
         let isJSON =
-            options.contains("--output=json")
-            || zip(options, options.dropFirst()).contains { $0 == ("--output", "json") }
+            options.contains("--output=json") || options.contains("-o=json")
+            || zip(options, options.dropFirst()).contains {
+                $0 == ("--output", "json") || $0 == ("-o", "json")
+            }
         self = isJSON ? .json : .text
     }
 }
@@ -85,7 +87,7 @@ struct GlobalOptions: ParsableArguments {
     @Flag(help: "Wait for completion, including approval under dual control.")
     var wait = false
 
-    @Option(help: "The output format.")
+    @Option(name: .shortAndLong, help: "The output format.")
     var output: OutputFormat = .text
 
     @Option(
@@ -95,7 +97,7 @@ struct GlobalOptions: ParsableArguments {
 
     private static let names: Set<String> = [
         "--config", "--node", "--ca", "--cert", "--key", "--key-passphrase-file", "--token-file", "--output",
-        "--timeout",
+        "-o", "--timeout",
     ]
 
     /// The same arguments, with the options that stand before the command moved behind it, where the parser
@@ -132,7 +134,7 @@ struct GlobalOptions: ParsableArguments {
         } catch {
             throw .usage(
                 "The token file: \(error.detail)",
-                whatToDo: "Specify a file created by 'hsmcluster access token NAME --to FILE'.")
+                whatToDo: "Specify a file created by 'hsmcluster accounts token NAME --to FILE'.")
         }
     }
 

@@ -52,12 +52,13 @@ enum Secret {
 
     /// Asks on the terminal, which does not show what is typed.
     static func asked(_ question: String) throws(CommandFailure) -> SecretBytes {
-        StandardStream.error.write(question)
         var shown = termios()
         let isTerminal = tcgetattr(STDIN_FILENO, &shown) == 0
         var hidden = shown
         hidden.c_lflag &= ~tcflag_t(ECHO)
         if isTerminal { tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden) }
+        // Only now, because the change discards what was typed before it.
+        StandardStream.error.write(question)
         defer {
             if isTerminal { tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown) }
             StandardStream.error.write("\n")

@@ -66,7 +66,7 @@ enum Tables {
                 store.kind == .software ? "-" : "\(store.minimumReplicas)",
                 "\(store.masterKeys)", lacking(store))
         }
-        return table.text(otherwise: "no key stores; create one with 'hsmcluster keystore add NAME'")
+        return table.text(otherwise: "no key stores; create one with 'hsmcluster key-stores add NAME'")
     }
 
     private static func lacking(_ store: KeyStoreStatus) -> String {

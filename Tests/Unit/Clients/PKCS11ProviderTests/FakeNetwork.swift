@@ -59,6 +59,11 @@ final class FakeNetwork: HostNetwork {
         case .well, .answers, .losesReplies, .crashes: break
         }
         guard let read = try? OperationRequest(decoding: request) else { return Sent(.lost) }
+        if case .report = read.operation {
+            // It does not reach the module, whose calls the tests count.
+            return Sent(
+                (try? OperationReply(number: read.number, returnValue: CKR.OK).encode()).map { .reply($0) })
+        }
         if host.state.withLock({ $0.behavior }) == .crashes {
             switch read.operation {
             case .data, .streamUpdate:

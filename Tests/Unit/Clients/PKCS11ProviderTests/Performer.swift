@@ -180,7 +180,7 @@ final class Performer {
             return .attributes(try types.map { try attribute($0, of: handle) })
         case .logIn, .logOut, .closeSession, .cancel: return .none
         case .objects, .keep, .clients, .diversify, .streamRest, .generatePackaged, .restore, .sealData,
-            .openData, .listObjects, .listPublicObjects, .fingerprint, .reportResult:
+            .openData, .listObjects, .listPublicObjects, .fingerprint, .reportResult, .report:
             // There is no cluster here.
             try check(CKR_FUNCTION_NOT_SUPPORTED)
             return .none

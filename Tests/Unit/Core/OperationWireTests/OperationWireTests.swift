@@ -57,6 +57,11 @@ private let operations: [Operation] =
         .getAttributes(made, types: [0, 0x161]), .setAttributes(made, template: template), .objectSize(key),
         .logIn(user: Array("cms".utf8), password: Array("secret".utf8)), .logOut, .closeSession,
         .cancel(request: 17), .clients, .listPublicObjects(slot: 3, page: 2),
+        .report(
+            ProviderReport(
+                version: "1.2.3",
+                failures: [FailedCall(function: "C_Sign", returnValue: 0x30, reason: "why")],
+                uncountedErrors: 2)),
         .keep(requestID, given, made),
         .diversify(identity: [1], algorithm: .aes128, Array(cards.prefix(1)), reveals: false),
         .diversify(identity: [1], algorithm: .aes128, cards, reveals: true),

@@ -8,70 +8,76 @@ import NodeCore
 extension StatusReport {
     /// After how many seconds the verification of a master key, and of any other key, is overdue.
     private static let overdue: (masterKey: Int64, other: Int64) = (180, 86_400)
-    /// How many keys are named in the warnings; the rest are counted.
-    private static let namedKeys = 20
 
-    var replicaWarnings: [String] {
+    /// Keys with the same gap are reported together.
+    private struct Gap: Hashable {
+        var missing: [EndpointName]
+        /// Set if the key is below its minimum.
+        var shortage: String?
+        var remedy: String
+    }
+
+    func addReplicaConditions(to list: inout ConditionList) {
         let catalog = node.catalog
         let isOnTokens = catalog.activeKeyStore?.isSoftware == false
         let keys = catalog.keysInOrder.filter { $0.state == .usable && ($0.sealed == nil || isOnTokens) }
         let names = catalog.presentEndpoints
-        let incomplete = keys.compactMap { key -> String? in
-            let verified = key.verifiedEndpoints.count
-            guard verified >= key.minimumReplicas else {
-                return
-                    "\(key.label) is stored on only \(verified) endpoints; the minimum is \(key.minimumReplicas)"
-            }
-            let missing = names.filter { catalog.lacks(key, on: $0) }
-            guard !missing.isEmpty else { return nil }
-            let canArrive =
-                key.sealed != nil || !key.sources.isEmpty
-                || missing.contains {
-                    catalog.otherPaths(of: $0).contains(where: key.verifiedEndpoints.contains)
-                }
-            // An internal key that is deliberately kept on one HSM needs no action.
-            guard canArrive || !key.isInternal || key.minimumReplicas > 1 else { return nil }
-            return "\(key.label) lacks a replica on \(missing.map(\.rawValue).joined(separator: ", ")); "
-                + (canArrive
-                    ? "it is copied automatically to each reachable endpoint"
-                    : "no HSM can export it"
-                        + (key.shape.isImported && key.application == nil
-                            ? ", so import it again with 'hsmcluster masterkey import'" : ""))
+        var gaps: [Gap: [Int]] = [:]
+        for (position, key) in keys.enumerated() {
+            if let gap = gap(of: key, among: names) { gaps[gap, default: []].append(position) }
         }
-        var warnings = [shortageWarning].compactMap(\.self) + incomplete.prefix(Self.namedKeys)
-        if incomplete.count > Self.namedKeys {
-            warnings.append("\(incomplete.count - Self.namedKeys) more keys lack replicas")
+        for (gap, positions) in gaps.sorted(by: { $0.value[0] < $1.value[0] }) {
+            let (lacking, isOne) = (positions.lazy.map { keys[$0] }, positions.count == 1)
+            let problem =
+                gap.shortage.map { "\(isOne ? "is" : "are") \($0)" }
+                ?? "\(isOne ? "lacks" : "lack") a replica on \(gap.missing.map(\.rawValue).joined(separator: ", "))"
+            list.add(
+                .replicasMissing, cause: "\(naming.summary(lacking)) \(problem)", remedy: gap.remedy,
+                affected: naming.items(lacking), causedBy: gap.missing.map(AffectedItem.endpoint))
         }
         for endpoint in names.compactMap({ catalog.endpoints[$0] }) {
-            if catalog.undeclaredTwin(of: endpoint.name) != nil, let reason = endpoint.reason {
-                warnings.append("endpoint \(endpoint.name) is not used: \(reason)")
+            let (item, remedy) = (
+                [AffectedItem.endpoint(endpoint.name)], "run 'hsmcluster endpoints check \(endpoint.name)'"
+            )
+            if let problem = endpoint.verification?.copyProblem, !gaps.isEmpty {
+                list.add(
+                    .replicasMissing, cause: "copying keys to \(endpoint.name) fails: \(problem)",
+                    remedy: remedy, affected: item, causedBy: item)
             }
-            if let problem = endpoint.verification?.copyProblem, !incomplete.isEmpty {
-                warnings.append("copying keys to \(endpoint.name) fails: \(problem)")
+            if let cause = overdueVerification(endpoint, keys) {
+                // Only a leader verifies.
+                list.add(
+                    .verificationOverdue, cause: cause, remedy: remedy, affected: item,
+                    causedBy: item + (node.log.leader == nil ? [.node(node.settings.id)] : []))
             }
-            if let warning = overdueWarning(endpoint, keys) { warnings.append(warning) }
         }
-        return warnings
     }
 
-    /// Existing keys work with one HSM, so nothing else shows this before a request for a new key fails.
-    private var shortageWarning: String? {
-        let catalog = node.catalog
-        let inService = catalog.endpointsInService
-        guard let store = catalog.activeKeyStore, !store.isSoftware, inService.count < store.minimumReplicas
-        else { return nil }
-        let missing = catalog.presentEndpoints.filter { !inService.contains($0) }
-            .map { name in
-                let record = catalog.endpoints[name]
-                return
-                    "\(name)\(record?.fault != nil ? " (faulty)" : record?.withdrawal == .drained ? " (drained)" : "")"
-            }
-        return
-            "keys cannot be created: \(store.minimumReplicas) endpoints must be in service, not \(inService.count); "
-            + (missing.isEmpty ? "add an endpoint" : "bring back \(missing.joined(separator: ", "))")
+    private func gap(of key: ManagedKey, among names: [EndpointName]) -> Gap? {
+        let (catalog, verified) = (node.catalog, key.verifiedEndpoints)
+        let missing = names.filter { catalog.lacks(key, on: $0) }
+        guard verified.count >= key.minimumReplicas else {
+            return Gap(
+                missing: missing,
+                shortage: "stored on only \(verified.count) endpoints; the minimum is \(key.minimumReplicas)",
+                remedy: "bring back or add an endpoint")
+        }
+        guard !missing.isEmpty else { return nil }
+        if key.sealed != nil || !key.sources.isEmpty
+            || missing.contains(where: { catalog.otherPaths(of: $0).contains(where: verified.contains) })
+        {
+            return Gap(missing: missing, remedy: "it is copied automatically to each reachable endpoint")
+        }
+        // An internal key that is deliberately kept on one HSM needs no action.
+        guard !key.isInternal || key.minimumReplicas > 1 else { return nil }
+        let remedy =
+            key.shape.isImported && key.application == nil
+            ? "import it again with 'hsmcluster master-keys import'"
+            : "restore it from a backup or with the vendor's tools"
+        return Gap(missing: missing, remedy: "no HSM can export it, so \(remedy)")
     }
 
-    private func overdueWarning(_ endpoint: EndpointRecord, _ keys: KeyList) -> String? {
+    private func overdueVerification(_ endpoint: EndpointRecord, _ keys: KeyList) -> String? {
         guard endpoint.isInService, endpoint.verification != nil || endpoint.profile?.restrictions != nil
         else { return nil }
         let verification = endpoint.verification ?? ReplicaVerification()
@@ -84,7 +90,7 @@ extension StatusReport {
         }
         return times.min().map {
             "verification of \(times.count) replicas on \(endpoint.name) is overdue (last verified "
-                + "\(Timestamp.text(secondsSince1970: $0))); run 'hsmcluster endpoints check \(endpoint.name)'"
+                + "\(Timestamp.text(secondsSince1970: $0)))"
         }
     }
 }

@@ -8,7 +8,7 @@ import NodeCore
 import OperationWire
 
 // A node's view as a report for people: what is agreed (from the catalog), what is believed (from gossip), and
-// what is wrong (as warnings that say what to do).
+// what is wrong (as conditions).
 
 struct StatusReport {
     var configuration: NodeConfiguration
@@ -18,6 +18,11 @@ struct StatusReport {
     var expiries: [CredentialExpiry]
     var unreachableEtcdEndpoints: [String]
     var outage: ServiceOutage?
+    var peers: [NodeID: NodeObservation]
+    var showsInventory = false
+    var audit = AuditMeasures()
+
+    var naming: KeyNaming { KeyNaming(catalog: node.catalog, showsInventory: showsInventory) }
 
     var status: ClusterStatus {
         let leader = haltReason == nil ? node.log.leader : nil
@@ -29,7 +34,7 @@ struct StatusReport {
             keyStores: KeyStoreStatus.list(
                 Array(node.catalog.keyStores.values), keys: node.catalog.masterKeysInOrder,
                 gaps: KeyStoreGap.list(node.catalog), node.passphraseHolders),
-            masterKeys: masterKeys, orphans: node.catalog.openOrphans.count, warnings: warnings,
+            masterKeys: masterKeys, orphans: node.catalog.openOrphans.count,
             ageMilliseconds: node.leaderAge(at: Clock.moment.now).map {
                 UInt64(max(0, $0.wholeMilliseconds))
             },
@@ -40,7 +45,17 @@ struct StatusReport {
         status.sites = sites.isEmpty ? nil : sites
         let recovery = RecoveryReport(node)
         status.recovery = recovery.summary
-        status.warnings += recovery.warnings(at: Clock.wallClockSeconds)
+        status.lastBackupAt = lastBackup.map { Timestamp.text(secondsSince1970: $0) }
+        var list = ConditionList()
+        addNodeConditions(status.nodes, to: &list)
+        addEndpointConditions(status.endpoints, to: &list)
+        status.availability = availability(of: status, adding: &list)
+        addSiteConditions(to: &list)
+        addReplicaConditions(to: &list)
+        recovery.addConditions(to: &list, naming, at: Clock.wallClockSeconds)
+        SealingReport(catalog: node.catalog).addConditions(to: &list, naming)
+        addMaintenanceConditions(status.nodes, to: &list)
+        (status.conditions, status.warnings) = (list.grouped, list.warnings)
         status.publicDataObjects = objects.isEmpty ? nil : objects
         return status
     }
@@ -52,7 +67,7 @@ struct StatusReport {
             backupAt: StateDirectory.lastBackup(configuration.stateDirectory))
     }
 
-    private var dueExpiries: [CredentialExpiry] {
+    var dueExpiries: [CredentialExpiry] {
         Array(expiries.prefix(CredentialExpiry.statusLimit).prefix { $0.isDue(at: Clock.wallClockSeconds) })
     }
 
@@ -135,6 +150,12 @@ struct StatusReport {
             matchIndex: isLocal
                 ? node.log.lastIndex : node.log.peers.first { $0.id == voter.id }?.matchIndex)
         status.site = node.site(of: voter.id)
+        if !isLocal, status.state == .alive, !isRunning(voter.id) {
+            (status.state, status.role) = (
+                haltReason == nil ? .suspect : .unknown, role == .leader ? role : .unknown
+            )
+        }
+        status.links = links(of: voter.id)
         status.witness = node.isWitness(voter.id) ? true : nil
         status.health = health(of: voter.id)?.rawValue
         status.unconfirmed = unconfirmedNodes.contains(voter.id) ? true : nil
@@ -152,18 +173,26 @@ struct StatusReport {
 
     // MARK: Endpoints
 
-    /// The state of each route. What a dead node last saw says nothing about its route now.
+    /// The state of each route. What a silent node last saw says nothing about its route now.
     private func observations(of name: EndpointName) -> [Gossip.EndpointObservation] {
         let serving = node.nodes(serving: name)
-        let gone = node.gossip.members.filter { $0.state == .dead || $0.state == .left }.map(\.node)
         return node.gossip.observations.filter { $0.endpoint == name && serving.contains($0.node) }
             .sorted { $0.node < $1.node }.map { observation in
-                guard gone.contains(observation.node) else { return observation }
+                guard !isRunning(observation.node) else { return observation }
                 var lost = observation
-                lost.health = .unreachable
+                (lost.health, lost.latencyMicroseconds) = (.unknown, 0)
                 lost.lastError = nil
                 return lost
             }
+    }
+
+    /// The running nodes whose token host can use the endpoint.
+    func workingNodes(of name: EndpointName) -> [NodeID] {
+        let observers = observations(of: name).filter { Self.state($0.health) == .inService }.map(\.node)
+        guard observers.isEmpty else { return observers }
+        // Route reports can arrive before gossip.
+        let serving = node.nodes(serving: name)
+        return node.routes(to: name).filter { isRunning($0) && serving.contains($0) }
     }
 
     func endpoint(_ name: EndpointName, record: EndpointRecord?) -> EndpointStatus {
@@ -171,7 +200,9 @@ struct StatusReport {
         let missing = record?.withdrawal == .removed ? 0 : node.catalog.keysLacking(on: name).count
         let state = state(record, observations, missing: missing)
         var status = EndpointStatus(
-            name: name, state: state, inService: record?.isInService ?? false,
+            name: name, state: state,
+            inService: record?.isInService == true
+                && (state == .inService || haltReason == nil && node.log.leader != nil),
             tokenLabel: record?.tokenLabel ?? node.localEndpoints[name]?.token?.label,
             serialNumber: record?.serialNumber ?? node.localEndpoints[name]?.token?.serialNumber,
             error: error(record, state, observations, missing: missing),
@@ -211,7 +242,12 @@ struct StatusReport {
         }
         if let damage = record.flatMap({ node.damage(of: $0.name) }) { return damage }
         let states = observations.map { Self.state($0.health) }
-        if record?.isInService == true { return .inService }
+        if let record, record.isInService, !workingNodes(of: record.name).isEmpty { return .inService }
+        if let serving = record.map({ node.nodes(serving: $0.name) }), !serving.isEmpty,
+            !serving.contains(where: isRunning)
+        {
+            return .unknown
+        }
         if let record, node.catalog.undeclaredTwin(of: record.name) != nil { return .outOfService }
         if record?.rejectedBy != nil || states.contains(.credentialError) { return .credentialError }
         if states.contains(.inService), record?.transportKey != nil, record?.wasInService == false,
@@ -248,8 +284,8 @@ struct StatusReport {
                 "the token rejected the PIN of node \(rejectedBy); it will not be retried. Correct "
                 + "the PIN, then run 'hsmcluster endpoints retry-login \(name)'"
         }
-        if let problem = node.ownershipProblem(of: name) { return problem }
-        if record.isInService { return nil }
+        if let problem = node.ownershipProblem(of: name) { return "\(problem.cause); \(problem.remedy)" }
+        if state == .inService { return nil }
         if state == .receivingKeys {
             let copied = node.catalog.keys.values.count {
                 $0.state == .usable && $0.replicas[name]?.isVerified == true
@@ -262,133 +298,10 @@ struct StatusReport {
     private static func state(_ health: EndpointHealth) -> EndpointState {
         switch health {
         case .ready, .busy: .inService
-        case .starting, .notLoggedIn, .unknown: .starting
+        case .starting, .notLoggedIn: .starting
+        case .unknown: .unknown
         case .credentialError: .credentialError
         case .tokenMissing, .moduleUnavailable, .unreachable: .unreachable
-        }
-    }
-
-    // MARK: Warnings
-
-    private var warnings: [String] {
-        var warnings: [String] = []
-        if let haltReason { warnings.append("node \(node.settings.id) has halted: \(haltReason)") }
-        if node.isRemoved {
-            warnings.append(
-                "node \(node.settings.id) was removed from the cluster and is no longer a member: stop it")
-        } else if let outage = node.log.condition.outage {
-            warnings.append("changes are not possible: \(outage)")
-        } else if let awaited = node.log.condition.bootstrapAwaits {
-            let unheard = awaited.map(\.description).joined(separator: ", ")
-            warnings.append(
-                "node \(node.settings.id) has no stored state and is waiting for node \(unheard): a "
-                    + "new cluster starts when all its nodes are running and connected")
-        } else if node.isForgetful {
-            warnings.append(
-                "node \(node.settings.id) has lost its Raft state; it rejoins as a learner and is "
-                    + "then promoted, provided that the other nodes have a quorum")
-        } else if node.voters.isEmpty {
-            warnings.append(
-                """
-                node \(node.settings.id) is waiting to be added: run 'hsmcluster nodes add \
-                \(node.settings.id) ...'
-                """
-            )
-        } else if node.log.leader == nil {
-            warnings.append(
-                node.reachesMajority
-                    ? "no leader: an election is in progress"
-                    : "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be "
-                        + "reached; this status may be out of date")
-        }
-        warnings += listedNodes.compactMap { healthWarning(of: $0.id) } + withdrawalWarnings
-        let outdated = node.members(olderThan: node.settings.commandVersion).map(\.description)
-        if !outdated.isEmpty {
-            warnings.append(
-                "node \(outdated.joined(separator: ", ")) runs an older version, so newer features "
-                    + "are unavailable: upgrade it, or remove it if it is permanently down")
-        }
-        if let lost = node.log.condition.lostEnd {
-            warnings.append(
-                "node \(node.settings.id) is under repair: its disk was damaged or rolled back. "
-                    + "Its log ended at entry \(lost.index) of term \(lost.term), "
-                    + "but the entries after \(node.log.lastIndex) are missing. "
-                    + "It cannot become leader until the leader has resent them")
-        }
-        warnings += dueExpiries.map { $0.warning(at: Clock.wallClockSeconds) }
-        warnings += [node.catalog.partitions.directoryWarning].compactMap(\.self)
-        warnings += accessWarnings + endpointWarnings + topologyWarnings + controlPlaneWarnings
-        warnings += resultWarnings + replicaWarnings
-        return warnings
-    }
-}
-
-extension StatusReport {
-    private func health(of id: NodeID) -> NodeHealth? {
-        if id == node.settings.id { return health }
-        // An earlier version reports a full disk only to the leader.
-        return haltReason != nil
-            ? nil : node.health(of: id) ?? (node.fullVoters.contains(id) ? .diskFull : nil)
-    }
-
-    /// Nil for the states that have a warning of their own.
-    private func healthWarning(of id: NodeID) -> String? {
-        let isLocal = id == node.settings.id
-        return switch health(of: id) {
-        case .diskFull where isLocal:
-            "the disk of node \(id) is full: the node is read-only and cannot lead; it resumes "
-                + "automatically when you free space for \(configuration.stateDirectory)"
-        case .diskFull: "the disk of node \(id) is full: free space there"
-        case .diskStalled:
-            "the disk of node \(id) is not completing writes: the node is read-only and cannot lead "
-                + "until it does; check the device of its state directory"
-        case .lagging:
-            "node \(id) is behind the other nodes: if this lasts, check its disk and its link to the leader"
-        case .noQuorum where !isLocal && node.log.leader != nil:
-            "node \(id) has no contact with the leader: check its link to the leader"
-        case .obsolete, .halted, .removed, .noQuorum, .healthy, nil: nil
-        }
-    }
-
-    /// A halted or removed node no longer hears confirmations.
-    private var unconfirmedNodes: [NodeID] {
-        haltReason != nil || node.isRemoved ? [] : node.members(notEnforcing: node.withdrawals.due)
-    }
-
-    private var withdrawalWarnings: [String] {
-        var warnings = unconfirmedNodes.map {
-            "node \($0) has not confirmed a withdrawal of access and may still permit it: repair the node, "
-                + "or stop it with its token hosts and remove it"
-        }
-        if let outage, haltReason == nil, !node.isRemoved {
-            warnings.append("no applications are served: \(outage.description(of: node.settings.id))")
-        }
-        return warnings
-    }
-
-    /// What is still to be done about who may do what.
-    private var accessWarnings: [String] {
-        let access = node.catalog.access
-        guard configuration.bootstrap == nil, !access.hasAdministrator else { return [] }
-        if !access.rules.isClosed, !node.catalog.keyStores.isEmpty {
-            return [
-                "no accounts exist, so every client certificate has full access: create an "
-                    + "administrator with 'hsmcluster access add NAME --role administrator'"
-            ]
-        }
-        guard let enrolment = access.rules.enrolment else { return [] }
-        return [
-            "the cluster has no administrator: see 'hsmcluster access enrol --help'; the token is in "
-                + "the state directory of node \(enrolment.node)"
-        ]
-    }
-
-    /// Endpoints that serve although some node cannot use them: the loss of another node would be the end of that.
-    private var endpointWarnings: [String] {
-        node.catalog.endpointsInService.flatMap { name in
-            observations(of: name).compactMap { seen in
-                seen.lastError.map { "node \(seen.node) cannot use endpoint \(name): \($0)" }
-            }
         }
     }
 }

@@ -4,17 +4,6 @@ import ManagementModel
 
 // What the status says about the correctness of HSMs' results.
 
-extension StatusReport {
-    var resultWarnings: [String] {
-        node.catalog.presentEndpoints.compactMap { name in
-            node.catalog.endpoints[name]?.fault.map {
-                "endpoint \(name) computed wrong results: \($0.summary). Have the HSM repaired, then run "
-                    + "'hsmcluster endpoints enable \(name)'"
-            }
-        }
-    }
-}
-
 extension EndpointStatus {
     mutating func describeResults(of record: EndpointRecord) {
         func time(_ seconds: Int64?) -> String? { seconds.map { Timestamp.text(secondsSince1970: $0) } }

@@ -1,0 +1,116 @@
+internal import CCryptoki
+internal import ClusterModel
+internal import Failover
+internal import OperationWire
+internal import Synchronization
+
+// Writes failed calls to the log, and reports them and the provider's version for the cluster's application list.
+
+/// The failures of one slot.
+final class FailureReports: Sendable {
+    fileprivate struct State {
+        /// What was logged since `periodStart`. A new period empties it.
+        var logged: Set<FailedCall> = []
+        var periodStart = Instant(nanoseconds: 0)
+        var unsent: [(call: FailedCall, at: Instant)] = []
+        var uncounted: UInt32 = 0
+    }
+
+    /// The same failure is logged once in this time, and at most `periodLimit` different ones.
+    fileprivate static let period = Duration.seconds(10)
+    fileprivate static let periodLimit = 16
+    /// Many programs exit after a failure, so the call waits this long for the report to arrive.
+    fileprivate static let patience: Int64 = 100_000_000
+    fileprivate static let retryNanoseconds: Int64 = 1_000_000_000
+    /// A restarted token host has forgotten the version.
+    fileprivate static let repeatNanoseconds: Int64 = 10_000_000_000
+
+    fileprivate let state = Mutex(State())
+    fileprivate let dueAt = Atomic<Int64>(.min)
+    /// The position of a route that has worked, and therefore knows the login.
+    fileprivate let route = Atomic<Int>(0)
+    private let failovers = Atomic<UInt64>(0)
+
+    func noteFailover(at now: Instant) {
+        failovers.add(1, ordering: .relaxed)
+        reportSoon(after: now)
+    }
+
+    fileprivate func reportSoon(after now: Instant) {
+        _ = dueAt.min(now.nanoseconds + Self.retryNanoseconds, ordering: .relaxed)
+    }
+
+    fileprivate func take(at now: Instant) -> ProviderReport {
+        state.withLock { state in
+            defer { (state.unsent, state.uncounted) = ([], 0) }
+            let failures = state.unsent.map { entry in
+                var call = entry.call
+                call.ageSeconds = UInt32(clamping: (now - entry.at).wholeMilliseconds / 1_000)
+                return call
+            }
+            var report = ProviderReport(
+                version: SoftwareVersion.current, failures: failures, uncountedErrors: state.uncounted)
+            report.failovers = failovers.load(ordering: .relaxed)
+            return report
+        }
+    }
+}
+
+extension Library {
+    /// - Parameter function: The Swift name of an exported function, such as `cSign(_:)`.
+    func record(_ refusal: Refusal, in function: StaticString) {
+        guard refusal.isFailure(of: function) else { return }
+        let name = function.description.utf8.dropFirst().prefix { $0 != UInt8(ascii: "(") }
+        let call = FailedCall(
+            function: "C_" + String(decoding: name, as: UTF8.self), returnValue: UInt64(refusal.code),
+            reason: refusal.explanation)
+        let now = network.now()
+        let isNew = failures.state.withLock { state in
+            if refusal.origin == nil { state.uncounted &+= 1 }
+            if now - state.periodStart >= FailureReports.period {
+                (state.logged, state.periodStart) = ([], now)
+            }
+            guard state.logged.count < FailureReports.periodLimit, state.logged.insert(call).inserted else {
+                return false
+            }
+            state.unsent = (state.unsent.filter { $0.call != call } + [(call, now)]).suffix(
+                ProviderReport.failureLimit)
+            return true
+        }
+        failures.reportSoon(after: now)
+        guard isNew else { return }
+        Notice.failure(
+            "\(call.function) returned \(call.returnValueName): \(call.reason)", isRoutine: refusal.isRoutine)
+        reportFailures()
+    }
+
+    /// Sends what is unreported, if a token host is ready.
+    func reportFailures() {
+        let (unsent, uncounted) = failures.state.withLock { ($0.unsent, $0.uncounted) }
+        guard !unsent.isEmpty || uncounted > 0, let view = directories.knownView else { return }
+        let candidates = [failures.route.load(ordering: .relaxed)] + Array(view.usable)
+        let ready = candidates.first {
+            view.usable.contains($0) && network.condition(of: view.routes[$0]).isReady
+        }
+        guard let ready else { return }
+        let now = network.now()
+        let reply = try? exchange(
+            .report(failures.take(at: now)), session: 0, with: ready, of: view,
+            until: now.nanoseconds + FailureReports.patience)
+        guard reply == nil else { return }
+        // The nodes merge a failure that arrives twice.
+        failures.state.withLock { $0.unsent = (unsent + $0.unsent).suffix(ProviderReport.failureLimit) }
+    }
+
+    /// Call after a success on this route. Does not wait.
+    func reportIfDue(to endpoint: Int, of view: DirectoryView) {
+        let (now, due) = (network.now(), failures.dueAt.load(ordering: .relaxed))
+        guard now.nanoseconds >= due,
+            failures.dueAt.compareExchange(
+                expected: due, desired: now.nanoseconds + FailureReports.repeatNanoseconds, ordering: .relaxed
+            ).exchanged
+        else { return }
+        failures.route.store(endpoint, ordering: .relaxed)
+        tell(.report(failures.take(at: now)), session: 0, to: endpoint, of: view)
+    }
+}

@@ -1,0 +1,47 @@
+import ClusterModel
+import ManagementModel
+
+// What each node sends to its peers every second. It is only displayed, never stored, and decides nothing. Older nodes
+// skip the frame.
+
+struct NodeReport: Sendable, Codable {
+    static let frameKind: UInt16 = 31
+
+    struct Calls: Sendable, Codable {
+        var endpoint: EndpointName
+        var samples: [UsageSample]
+    }
+
+    /// Nil until the node has examined itself once.
+    var observation: NodeObservation?
+    /// Since the previous report.
+    var calls: [Calls] = []
+    var failures: [HostUsage.Failure] = []
+    /// The calls in progress, by endpoint name.
+    var outstanding: [String: Int] = [:]
+    /// Nil if unchanged. It is repeated now and then, because a frame can be lost.
+    var applications: NodeApplications?
+}
+
+/// What only the node itself can know.
+struct NodeObservation: Sendable, Codable {
+    /// The peers that it hears.
+    var links: [NodeID]
+    var servesApplications: Bool
+    var backupAt: Int64?
+    var conditions: [Condition]
+}
+
+struct NodeApplications: Hashable, Sendable, Codable {
+    /// Keeps a report far below the size limit of a frame.
+    static let connectionLimit = 8_192
+
+    /// By endpoint name.
+    var connections: [String: [ApplicationConnection]] = [:]
+    /// When certificates expire, by `ApplicationConnection.machine`.
+    var certificates: [String: Int64] = [:]
+}
+
+extension ApplicationConnection {
+    var machine: String { "\(client) at \(address ?? "local")" }
+}

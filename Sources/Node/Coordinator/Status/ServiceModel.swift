@@ -1,0 +1,122 @@
+import ClusterModel
+import ManagementModel
+
+// What works now, reduced to what key use and key creation depend on. Evaluating it without one node, HSM or site gives
+// the effect of the next failure.
+
+struct ServiceModel {
+    struct Member {
+        var site: String?
+        /// It is a voter that can write to its disk.
+        var votes: Bool
+        var servesApplications: Bool
+        /// The peers that it hears; nil if unknown.
+        var links: [NodeID]?
+    }
+
+    struct HSM {
+        var site: String?
+        /// The nodes that can use it now.
+        var nodes: [NodeID]
+        var isWritable = true
+    }
+
+    /// Keys with the same needs are evaluated together.
+    struct KeyGroup: Hashable {
+        var holders: [EndpointName]
+        /// Two if results must be confirmed, and none for a key in the software key store.
+        var needed = 1
+    }
+
+    /// Only those that are running.
+    var members: [NodeID: Member] = [:]
+    /// Only those that the leader has in service.
+    var hsms: [EndpointName: HSM] = [:]
+    var keys: [KeyGroup: Int] = [:]
+    var hasLeader = true
+    var quorum = 1
+    /// For application keys, and for master keys. The software key store needs none.
+    var minimumReplicas = (application: 1, master: 1)
+    /// The sites with HSMs that are not declared down.
+    var sites: Set<String> = []
+
+    var usable: [EndpointName] {
+        hsms.filter { $0.value.nodes.contains { members[$0]?.servesApplications == true } }.keys.sorted()
+    }
+
+    var unusableKeys: [KeyGroup: Int] {
+        guard members.values.contains(where: \.servesApplications) else { return keys }
+        let usable = usable
+        return keys.filter { $0.key.holders.count(where: usable.contains) < $0.key.needed }
+    }
+
+    var keyUse: AvailabilityAnswer.State {
+        guard !keys.isEmpty else { return usable.isEmpty ? .no : .yes }
+        let lost = unusableKeys.count
+        return lost == 0 ? .yes : lost < keys.count ? .partly : .no
+    }
+
+    /// Some voter must reach a quorum.
+    var canCommit: Bool {
+        let voters = members.filter(\.value.votes)
+        return hasLeader
+            && voters.contains { id, voter in
+                voters.keys.count { $0 == id || voter.links?.contains($0) != false } >= quorum
+            }
+    }
+
+    var writable: [EndpointName] { usable.filter { hsms[$0]?.isWritable == true } }
+
+    /// The sites that new keys wait for, as in `KeyCustody.missingSites`.
+    var missingSites: [String] {
+        let missing = sites.subtracting(writable.compactMap { hsms[$0]?.site })
+        return sites.count - missing.count >= min(2, sites.count) ? [] : missing.sorted()
+    }
+
+    var keyCreation: AvailabilityAnswer.State {
+        guard canCommit, members.values.contains(where: \.servesApplications) else { return .no }
+        let count = missingSites.isEmpty ? writable.count : 0
+        let possible = [minimumReplicas.application, minimumReplicas.master].count { count >= $0 }
+        return possible == 2 ? .yes : possible == 1 ? .partly : .no
+    }
+
+    var nextFailure: AvailabilityAnswer {
+        guard keyUse != .no else { return AvailabilityAnswer(.keyUse, "Key use has already stopped.") }
+        var failures: [(name: String, rest: ServiceModel)] = []
+        func fail(_ name: String, _ change: (inout ServiceModel) -> Void) {
+            var rest = self
+            change(&rest)
+            failures.append((name, rest))
+        }
+        for name in usable { fail("\(name)") { $0.hsms[name] = nil } }
+        for id in members.keys.sorted() { fail("node \(id)") { $0.members[id] = nil } }
+        for site in sites.sorted() where sites.count > 1 {
+            fail("site \(site)") {
+                ($0.members, $0.hsms) = (
+                    members.filter { $0.value.site != site }, hsms.filter { $0.value.site != site }
+                )
+            }
+        }
+        let (lost, creation) = (unusableKeys.count, keyCreation)
+        let effects: [(state: AvailabilityAnswer.State, text: String, applies: (ServiceModel) -> Bool)] = [
+            (.keyUse, "the use of all keys", { $0.keyUse == .no }),
+            (.keyUse, "the use of some keys", { $0.unusableKeys.count > lost }),
+            (.keyCreation, "key creation", { $0.keyCreation != creation }),
+        ]
+        var found: [(state: AvailabilityAnswer.State, sentence: String)] = []
+        for effect in effects {
+            let names = failures.filter { effect.applies($0.rest) }.map(\.name)
+            failures.removeAll { names.contains($0.name) }
+            if !names.isEmpty {
+                found.append((effect.state, "Losing \(names.listed(with: "or")) would stop \(effect.text)."))
+            }
+        }
+        guard let worst = found.first else {
+            return AvailabilityAnswer(
+                .nothing,
+                creation == .yes
+                    ? "Any one node or HSM can fail." : "Key use survives the loss of any one node or HSM.")
+        }
+        return AvailabilityAnswer(worst.state, found.map(\.sentence).joined(separator: " "))
+    }
+}

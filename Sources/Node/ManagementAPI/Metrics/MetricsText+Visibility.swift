@@ -1,0 +1,48 @@
+// The metrics of conditions, availability and usage.
+
+import ManagementModel
+
+extension MetricsText {
+    mutating func writeConditions(of status: ClusterStatus) {
+        let conditions = status.conditions ?? []
+        func series(_ items: [(code: String, severity: Condition.Severity)]) -> [(Labels, Double)] {
+            Dictionary(grouping: items, by: \.code).sorted { $0.key < $1.key }.map { code, items in
+                (
+                    [("code", code), ("severity", items.map(\.severity).max()?.rawValue ?? "")],
+                    Double(items.count)
+                )
+            }
+        }
+        write(
+            "hsmcluster_conditions", .gauge, "The conditions in the status, without their consequences.",
+            series(conditions.map { ($0.code, $0.severity) }))
+        guard let availability = status.availability else { return }
+        write(
+            "hsmcluster_availability", .gauge,
+            "Always 1; the labels give this node's answer to each question.",
+            [
+                ("use_keys", availability.useKeys), ("create_keys", availability.createKeys),
+                ("next_failure", availability.nextFailure),
+            ]
+            .map { ([("question", $0.0), ("answer", $0.1.state)], 1) })
+    }
+
+    mutating func writeUsage(_ usage: [UsageSeries.Dimension: [String: LatencyHistogram]]) {
+        let metrics: [(by: UsageSeries.Dimension, duration: String, errors: String)] = [
+            (.partition, "hsmcluster_partition_call_duration_seconds", "hsmcluster_partition_errors_total"),
+            (
+                .application, "hsmcluster_application_call_duration_seconds",
+                "hsmcluster_application_errors_total"
+            ),
+        ]
+        for (by, duration, errors) in metrics {
+            let series: [(Labels, LatencyHistogram)] = (usage[by] ?? [:]).sorted { $0.key < $1.key }.map {
+                ([(by.rawValue, $0.key)], $0.value)
+            }
+            write(duration, "Duration of HSM calls in this node's token hosts, by \(by.rawValue).", series)
+            write(
+                errors, .counter, "Failed and rejected calls, by \(by.rawValue).",
+                series.map { ($0, Double($1.failures)) })
+        }
+    }
+}

@@ -22,18 +22,21 @@ def test_a_key_is_generated_found_and_destroyed(browser, cluster, token):
     page.sees(f"Generated {LABEL} in partition web.")
     page.click("Close")
     page.choose("In partition", "web")
-    page.fill("Exact label", LABEL)
+    page.fill("Label, ID or state", "TLS")
     page.click("Search")
-    page.sees("1 of 1,000")
-    page.click("Details")
+    page.click(f"Details {LABEL}")
     public_key = cluster.json("keys", "show", LABEL)["publicKey"]
     page.until("the public key", "return document.querySelector('dialog textarea')?.value === args[0]", public_key)
     page.click("Close")
-    page.click("Destroy")
-    page.click("Destroy", "dialog button")
-    page.sees(f"Destroyed {LABEL}.")
-    page.click("Close")
-    page.sees("No keys.")
+    for action, state in [("Mark as compromised", "compromised"), ("Destroy", "destroyed")]:
+        page.click(f"Change state {LABEL}")
+        page.choose("Action", action)
+        page.click("Continue")
+        page.sees(f"{action}: {LABEL} in partition web?")
+        page.click("Yes")
+        page.sees(f"{LABEL} in partition web is {state}.")
+        page.click("Close")
+        page.sees(state)
     assert page.complaints == [], page.complaints
 
 
@@ -51,7 +54,7 @@ def test_an_ml_dsa_key_is_generated_and_shows_its_public_key(browser, cluster, t
     page.click("Close")
     key = cluster.json("keys", "show", "ca")
     assert key["type"] == "mldsa87"
-    page.click("Details")
+    page.click("Details ca")
     shown = "return document.querySelector('dialog textarea')?.value === args[0]"
     page.until("the public key", shown, key["publicKey"])
     assert page.complaints == [], page.complaints

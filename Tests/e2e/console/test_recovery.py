@@ -34,19 +34,20 @@ def test_backups_and_key_states_are_managed(browser, cluster, token, picture):
     files = wait_for("the download", lambda: list(cluster.folder.glob("hsmcluster-*.backup")))
     assert "CMS MK 4100" in [key["label"] for key in cluster.json("backup", "verify", files[0])["keys"]]
 
-    view(page, "Key states")
-    page.fill("Label, number or state", "4099")
+    view(page, "Keys")
+    page.fill("Label, ID or state", "4099")
+    page.click("Search")
     for action, state, shown in [("Destroy", "destroyed", "can be undeleted until"), ("Undelete", "active", "active")]:
-        page.click("Change state", "td button")
+        page.click("Change state CMS MK 4099", "td button")
         page.choose("Action", action)
         page.click("Continue")
         page.click("Yes")
-        page.sees(f"CMS MK 4099 is {state}.")
+        page.sees(f"CMS MK 4099 in partition default is {state}.")
         page.click("Close")
         page.sees(shown)
         picture(page, f"key-{state}")
         assert cluster.json("masterkey", "list")[0]["state"] == state
-    page.click("History", "td button")
+    page.click("History CMS MK 4099", "td button")
     page.sees("state destroyed")
     picture(page, "key-history")
     page.click("Close")
@@ -55,5 +56,5 @@ def test_backups_and_key_states_are_managed(browser, cluster, token, picture):
     page.click("Save")
     page.sees("The policy has been changed.")
     page.click("Close")
-    page.sees("deletion delay 7 d, rotation period 730 d")
+    page.sees("Deletion delay: 7 d. Rotation period: 730 d.")
     assert page.complaints == []

@@ -96,6 +96,8 @@ def generate_while_the_leader_dies(page, cluster, picture):
     killer.join()
     page.click("Close")
     page.sees("4099 *")
+    with cluster.application() as session:
+        assert len(session.encrypt(session.key("CMS MK 4099"))) >= 16
     # One request, one key.
     assert [key["label"] for key in cluster.json("masterkey", "list") if key["state"] != "failed"][-1] == "CMS MK 4099"
     view(page, "Overview")

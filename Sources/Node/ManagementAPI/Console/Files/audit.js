@@ -7,52 +7,38 @@ import { paged, turning } from './pages.js'
 import { explained, field, mark, notice, panel, refusal, table, values } from './parts.js'
 import { remembered } from './state.js'
 
-/** How many records a page shows, and how many the API gives at once. */
 const limit = 50
-const most = 1_000
-/** A search looks at so many records before it shows what it has found. */
-const patience = 10_000
-const filter = remembered(() => ({ words: [], outcome: '' }))
+const filter = remembered(() => ({ form: {}, query: {} }))
 
-const list = paged(async (place) => {
-  // The API counts upwards; here the newest come first. `place` is the number of the last record that was looked at.
-  const isAll = filter.words.length === 0 && !filter.outcome
-  const found = []
-  let before = place
-  let seen = 0
-  while (true) {
-    const size = isAll ? limit : most
-    const answer = await read(withParameters('/v1/audit', before === undefined
-      ? { limit: size, newest: true } : { limit: Math.min(size, before - 1), after: Math.max(before - 1 - size, 0) }))
-    for (const record of answer.records.reverse()) {
-      before = record.number
-      if (fits(record)) found.push(record)
-      if (found.length === limit) break
-    }
-    seen += answer.records.length
-    const isEnd = answer.records.length === 0 || before <= (answer.oldest ?? 1)
-    if (isEnd || isAll || found.length === limit || seen >= patience) return { records: found, next: isEnd ? undefined : before }
+const list = paged(async (before) => {
+  const answer = await read(withParameters('/v1/audit', { ...filter.query, before, limit: limit + 1, newest: true }))
+  if (!answer.filtered && (before || Object.keys(filter.form).length > 0)) {
+    throw new Problem({ title: 'This node cannot filter the audit log', detail: 'upgrade it.' })
   }
+  const records = answer.records.reverse()
+  return { records: records.slice(0, limit), next: records.length > limit ? records[limit - 1].number : undefined }
 })
 
-function fits(record) {
-  const text = `${record.actor} ${record.action} ${record.subject ?? ''}`.toLowerCase()
-  const isDone = record.outcome.startsWith('done')
-  return filter.words.every((word) => text.includes(word)) && (!filter.outcome || (filter.outcome === 'done') === isDone)
+/** A minute on the reader's clock, plus `seconds`, as the API takes it. */
+function instant(text, seconds = 0) {
+  return text && new Date(Date.parse(text) + seconds * 1_000).toISOString().replace(/\.\d+/, '')
 }
 
 function filters() {
+  const input = (label, name, more) => field(label, name, { value: filter.form[name] ?? '', ...more })
   return h('form', {
     class: 'filters', role: 'search', 'aria-label': 'Audit', key: 'filters',
     onsubmit: (event) => {
       event.preventDefault()
-      const { words, outcome } = values(event.target)
-      Object.assign(filter, { words: (words ?? '').toLowerCase().split(/\s+/).filter(Boolean), outcome: outcome ?? '' })
+      const form = values(event.target)
+      Object.assign(filter, { form, query: { ...form, since: instant(form.since), until: instant(form.until, 59) } })
       list.first()
     },
   },
-  field('User or action', 'words', { type: 'search', placeholder: 'alice endpoint' }),
-  field('Outcome', 'outcome', { control: 'select', options: [['', 'All'], ['done', 'Done'], ['refused', 'Refused']] }),
+  input('From', 'since', { type: 'datetime-local' }), input('Until', 'until', { type: 'datetime-local' }),
+  input('Actor', 'actor'), input('Action', 'action', { placeholder: 'key.use' }), input('Key', 'key', { placeholder: 'label or ID' }),
+  input('Any text', 'search', { type: 'search' }),
+  input('Outcome', 'done', { control: 'select', options: [['', 'All'], ['true', 'Done'], ['false', 'Refused']] }),
   h('button', {}, list.isBusy ? 'Searching…' : 'Search'))
 }
 
@@ -60,7 +46,7 @@ export const audit = {
   title: 'Audit',
   roles: ['auditor'],
   enter: list.first,
-  refresh: () => list.before.length === 0 && filter.words.length === 0 && list.refresh(),
+  refresh: () => list.before.length === 0 && Object.keys(filter.form).length === 0 && list.refresh(),
   draw: () => {
     if (list.problem instanceof Problem && list.problem.status === 404) {
       return notice('warn', 'This node has no audit log. Upgrade all nodes to enable it.')
@@ -72,7 +58,8 @@ export const audit = {
         { title: 'When', cell: (record) => time(record.at, { seconds: true }) },
         { title: 'Who', kind: 'wide', cell: (record) => record.actor },
         { title: 'Action', kind: 'wide', cell: (record) => explained(record.action, record.subject) },
-        { title: 'Outcome', cell: (record) => mark(record.outcome, record.outcome.startsWith('done') ? 'good' : 'bad') },
+        { title: 'Outcome', cell: (record) => record.action === 'audit.sign' ? mark('signed', 'good')
+          : mark(record.outcome, record.outcome.startsWith('done') ? 'good' : 'bad') },
         { title: 'Hash', cell: (record) => h('code', { title: record.hash }, `${record.hash?.slice(0, 12) ?? '–'}…`) },
       ], list.answer.records, { key: (record) => record.number, empty: 'No matching records.' })
         : h('p', { class: 'empty' }, 'Loading…')),

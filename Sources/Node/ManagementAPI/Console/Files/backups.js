@@ -7,9 +7,8 @@ import { paged } from './pages.js'
 import { field, mark, notice, panel, refusal, rowButton, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
-import { changed, remembered } from './state.js'
+import { changed, remembered, state } from './state.js'
 
-const shown = 100
 const recovery = paged(() => read('/v1/recovery'))
 const transfer = remembered(() => ({ problem: null }))
 
@@ -22,7 +21,18 @@ export const backups = {
     h('button', { onclick: enrol, disabled: !may('custodian') }, 'Add recovery key'), ' ',
     h('button', { class: 'main', onclick: takeBackup, disabled: !may('administrator') }, 'Download backup'),
   ],
-  draw: () => [refusal(recovery.problem ?? transfer.problem), recovery.answer && panels(recovery.answer)],
+  draw: () => [
+    h('p', { class: 'lead' }, 'Last backup: ', lastBackup()),
+    refusal(recovery.problem ?? transfer.problem), recovery.answer && panels(recovery.answer),
+  ],
+}
+
+/** Each node records the backups that it has served, so a silent one may know a later one. */
+export function lastBackup() {
+  const { lastBackupAt, nodes } = state.status
+  const isComplete = nodes.every((node) => node.links)
+  if (!lastBackupAt) return isComplete ? 'none' : 'unknown'
+  return [time(lastBackupAt), !isComplete && ' or later']
 }
 
 export function download(name, blob) {
@@ -53,8 +63,9 @@ function panels({ recoveryKeys, keys, excluded, tokens, rollback }) {
     recoveryKeys.length > 0 && panel('Keys missing from backups', h('span', { class: 'quiet' }, count(excluded.length)),
       table('Keys missing from backups', [
         { title: 'Key', cell: (key) => key.label },
+        { title: 'Partition', cell: (key) => key.partition ?? '–' },
         { title: 'Reason', kind: 'wide', cell: (key) => key.reason },
-      ], excluded.slice(0, shown), { empty: 'A new backup contains every key.' })),
+      ], excluded, { empty: 'A new backup contains every key.' })),
     panel('HSM ownership', null, table('HSM ownership', [
       { title: 'Endpoint', cell: (token) => h('strong', {}, token.endpoint) },
       { title: 'Condition', cell: (token) => mark(token.condition, token.condition === 'owned' ? 'good' : 'warn') },

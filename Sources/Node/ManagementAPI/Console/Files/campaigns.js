@@ -50,7 +50,7 @@ export function campaigns(cards, types) {
     { title: 'State', cell: (each) => mark(each.state) },
     { title: 'Actions', kind: 'actions', cell: (each) => each.state === 'running'
       && rowButton('Cancel', `the campaign for ${each.masterKey}`, () => cancel(each), { kind: 'danger', roles: ['front-end'] }) },
-  ], all().slice(0, 5), {
+  ], all(), {
     key: (each) => each.id,
     empty: cards?.updateNeeded ? 'Cards need an update. A campaign derives their new keys in advance.' : 'No card needs an update.',
   }))

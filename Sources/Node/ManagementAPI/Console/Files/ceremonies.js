@@ -3,7 +3,8 @@
 import { read } from './cluster.js'
 import { h } from './dom.js'
 import { time } from './format.js'
-import { choice, explained, field, mark, notice, panel, refusal, rowButton, table } from './parts.js'
+import { useChoices, usesOf } from './master-keys.js'
+import { explained, field, mark, notice, panel, refusal, rowButton, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
 import { changed, remembered, state } from './state.js'
@@ -14,7 +15,6 @@ import { changed, remembered, state } from './state.js'
  */
 
 const known = remembered(() => ({ all: [], problem: null }))
-const uses = ['encrypt', 'sign']
 
 async function load() {
   try {
@@ -70,12 +70,12 @@ function start() {
       }),
       field('Custodians', 'custodians', { required: true, hint: 'Their account names, separated by commas.' }),
       field('Check value of the complete key', 'checkValue', { hint: 'Optional. Any other key is rejected.' }),
-      h('fieldset', { key: 'uses' }, h('legend', {}, 'Uses besides derive'), uses.map((use) => choice('checkbox', use, 'yes', use))),
+      useChoices(),
       field('Comment', 'comment', { maxlength: 256 }),
     ],
     body: (form) => ({
       algorithm: form.algorithm, custodians: (form.custodians ?? '').split(/[\s,]+/).filter(Boolean), comment: form.comment,
-      checkValue: digits(form.checkValue), use: uses.some((use) => form[use]) ? uses.filter((use) => form[use]) : undefined,
+      checkValue: digits(form.checkValue), use: usesOf(form),
     }),
   })
 }

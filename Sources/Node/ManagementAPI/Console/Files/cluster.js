@@ -100,6 +100,8 @@ async function ask(kind, path, options, told = () => {}) {
   const asker = session.signal
   let origin = chosen()
   let tries = 0
+  // A node's reason says more than the silence of the next one.
+  let cause = null
   while (true) {
     try {
       const answer = await send(origin, path, { ...options, asker, wait: patience[kind] })
@@ -109,12 +111,15 @@ async function ask(kind, path, options, told = () => {}) {
       if (asker.aborted || options.signal?.aborted) throw error
       if (error instanceof Problem) {
         if (error.status === 401) refused(error)
-        if (!error.retryable) throw error
+        // The leader has decided that, so no other node would do better.
+        if (!error.retryable || error.code === 'not-enough-endpoints') throw error
+        cause = error
       }
-      if (performance.now() > end) throw error
-      told(error)
       tries += 1
-      origin = origin === chosen() ? after(origin) : chosen()
+      const isHopeless = kind === 'read' && cause?.code === 'no-quorum' && tries >= origins.length
+      if (isHopeless || performance.now() > end) throw cause ?? error
+      told(cause ?? error)
+      origin = after(origin)
       // Every node has been asked: an election takes about a second.
       if (tries % origins.length === 0) await new Promise((done) => setTimeout(done, 400))
     }

@@ -1,8 +1,8 @@
-// Throughput and latency of the last minutes, one curve for each endpoint. The newest figures stand below as text.
+// Usage of up to an hour, one curve for each series. The newest figures stand below as text.
 
 import { h } from './dom.js'
 import { count, latency } from './format.js'
-import { history, seconds } from './load.js'
+import { kept, seriesBy } from './load.js'
 import { panel } from './parts.js'
 
 const size = { width: 600, height: 150, left: 52, bottom: 18, top: 8 }
@@ -10,13 +10,24 @@ const size = { width: 600, height: 150, left: 52, bottom: 18, top: 8 }
 const colours = 6
 const lines = ['', 'dashed', 'dotted']
 
-/** Both graphs; nothing before the first figures. */
-export function graphs() {
-  if (history.length === 0) return []
-  return [
-    graph('Throughput', 'operations per second', (endpoint) => endpoint.operationsPerSecond, (value) => count(Math.round(value)), linear, count),
-    graph('Latency', 'p99', (endpoint) => endpoint.p99Microseconds, latency, byDecades),
-  ]
+/** A longer pause between two points, in seconds, is time that the node has not observed. */
+const longestStep = 30
+
+export const rate = (value) => count(value < 10 ? Math.round(value * 10) / 10 : Math.round(value))
+
+const measures = {
+  throughput: ['Throughput', 'HSM calls per second', (point) => point?.operationsPerSecond ?? 0, rate, linear],
+  errors: ['Errors', 'per second', (point) => point?.errorsPerSecond ?? 0, rate, linear],
+  p50: ['Median latency', 'p50', (point) => point?.p50Microseconds, latency, byDecades],
+  p99: ['Latency', 'p99', (point) => point?.p99Microseconds, latency, byDecades],
+}
+
+/** A graph of these series for each of the `measures` named; nothing before the first figures. */
+export function graphs(series, names = Object.keys(measures)) {
+  const cluster = seriesBy('cluster')[0]
+  if (!cluster) return []
+  const times = [...new Set([...cluster.history, cluster.current].map((point) => point.at))]
+  return h('div', { class: 'columns', key: 'graphs' }, names.map((name) => graph(series, times, ...measures[name])))
 }
 
 /** From 0 to the next number that begins with 1, 2 or 5. */
@@ -38,20 +49,20 @@ function byDecades(figures) {
   }
 }
 
-/** `written` is how the axis has its figures; as the legend, if nothing else is said. */
-function graph(title, unit, value, text, scaling, written = text) {
-  const names = [...new Set(history.flatMap((second) => second.endpoints.map((endpoint) => endpoint.name)))].sort()
-  const curves = names.map((name) => history.map((second) => {
-    const endpoint = second.endpoints.find((each) => each.name === name)
-    return endpoint && value(endpoint)
-  }))
+function graph(series, times, title, unit, value, text, scaling) {
+  const names = series.map((each) => each.name)
+  const curves = series.map((each) => {
+    const points = new Map([...each.history, each.current].map((point) => [point.at, point]))
+    return times.map((at) => value(points.get(at)))
+  })
+  const seconds = [300, 900, 1_800].find((span) => span >= times.at(-1) - times[0]) ?? kept
   const scale = scaling(curves.flat().filter((figure) => figure !== undefined))
   const newest = curves.map((figures) => figures.at(-1) === undefined ? 'no calls' : text(figures.at(-1)))
   return panel(title, h('span', { class: 'quiet' }, unit), h('div', { class: 'body' },
     h('svg', {
       class: 'graph', viewBox: `0 0 ${size.width} ${size.height}`, role: 'img',
       'aria-label': `${title}, ${unit}. Now: ${names.map((name, index) => `${name} ${newest[index]}`).join(', ')}`,
-    }, grid(scale, written), curves.map((figures, index) => h('path', { class: look(index), d: curve(figures, scale) }))),
+    }, grid(scale, text, seconds), curves.map((figures, index) => h('path', { class: look(index), d: curve(figures, scale, times, seconds) }))),
     h('ul', { class: 'legend' }, names.map((name, index) => h('li', { key: name },
       h('svg', { viewBox: '0 0 16 8', 'aria-hidden': 'true' }, h('path', { class: look(index), d: 'M0 4h16', 'stroke-width': 3 })),
       name, ' ', h('span', { class: 'number quiet' }, newest[index]))))))
@@ -66,7 +77,7 @@ function level(part) {
   return size.top + (size.height - size.bottom - size.top) * (1 - part)
 }
 
-function grid({ marks, height }, text) {
+function grid({ marks, height }, text, seconds) {
   return marks.map((value) => {
     const y = level(height(value))
     return [
@@ -79,18 +90,18 @@ function grid({ marks, height }, text) {
   ])
 }
 
-/** A path; seconds without a figure leave a gap, and one that stands alone is a dot. */
-function curve(figures, { height }) {
-  const step = (size.width - size.left) / (seconds - 1)
+/** A path; times without a figure leave a gap, and one that stands alone is a dot. */
+function curve(figures, { height }, times, seconds) {
+  const step = (size.width - size.left) / seconds
   let isDrawing = false
   return figures.map((figure, index) => {
     if (figure === undefined) {
       isDrawing = false
       return ''
     }
-    const x = size.width - (figures.length - 1 - index) * step
+    const x = size.width - (times.at(-1) - times[index]) * step
     const place = `${x.toFixed(1)} ${level(height(figure)).toFixed(1)}`
-    const part = isDrawing ? `L${place}` : `M${place}h.1`
+    const part = isDrawing && times[index] - times[index - 1] <= longestStep ? `L${place}` : `M${place}h.1`
     isDrawing = true
     return part
   }).join('')

@@ -1,23 +1,15 @@
-// Repository – Key states: the state of every key, deleted keys, the lifecycle policy and signed histories.
+// The states of keys, the lifecycle policy and signed histories, for the Keys view.
 
 import { download } from './backups.js'
 import { read, withParameters } from './cluster.js'
 import { closing, open } from './dialog.js'
 import { h } from './dom.js'
 import { count, time } from './format.js'
-import { paged } from './pages.js'
-import { explained, field, mark, notice, panel, refusal, rowButton, table } from './parts.js'
+import { explained, field, mark, notice, refusal, rowButton, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
-import { may } from './session.js'
-import { changed, remembered } from './state.js'
+import { changed } from './state.js'
 
 const day = 86_400
-const shown = 100
-const filter = remembered(() => ({ text: '' }))
-const list = paged(async () => {
-  const [keys, recovery] = await Promise.all([read('/v1/key-states'), read('/v1/recovery')])
-  return { keys, policy: recovery.policy }
-})
 
 const effects = {
   activate: 'Activate: allow all uses again',
@@ -36,41 +28,20 @@ const transitions = {
 }
 const kinds = { active: 'good', compromised: 'bad', destroyed: 'none' }
 
-export const keyStates = {
-  title: 'Key states',
-  roles: ['administrator', 'custodian', 'auditor'],
-  enter: list.first,
-  refresh: list.refresh,
-  tools: () => h('button', { onclick: changePolicy, disabled: !may('custodian') || !list.answer }, 'Change policy'),
-  draw: () => [refusal(list.problem), list.answer && keys(list.answer)],
-}
+/** Labels are unique only within a partition. */
+const named = (key) => `${key.label} in partition ${key.partition}`
 
 function period(seconds) {
   if (seconds === 0) return 'off'
   return seconds % day === 0 ? `${count(seconds / day)} d` : `${count(seconds)} s`
 }
 
-function keys({ keys: all, policy }) {
-  const found = all.filter((key) => `${key.label} ${key.number} ${key.state}`.toLowerCase().includes(filter.text.toLowerCase()))
-  const settings = `deletion delay ${period(policy.deletionDelaySeconds)}, rotation period ${period(policy.rotationPeriodSeconds)}`
-  return panel('All keys', h('span', { class: 'quiet' }, settings),
-    h('div', { class: 'filters', key: 'filter' }, field('Label, number or state', 'key-filter', {
-      type: 'search',
-      value: filter.text,
-      oninput: (event) => {
-        filter.text = event.target.value
-        changed()
-      },
-    })),
-    table('All keys', [
-      { title: 'Key', kind: 'wide', cell: (key) => explained(h('strong', {}, key.label), `${key.kind} key ${key.number}`) },
-      { title: 'Partition', cell: (key) => key.partition ?? '–' },
-      { title: 'State', kind: 'wide', cell: (key) => explained(mark(key.state, kinds[key.state] ?? 'warn'), deletion(key)) },
-      { title: 'Sources', cell: (key) => key.sources.join(', ') || '–' },
-      { title: 'Recovery keys', cell: (key) => key.recoveryKeys.join(', ') || '–' },
-      { title: 'Actions', kind: 'actions', cell: actions },
-    ], found.slice(0, shown), { key: (key) => key.id, empty: 'No keys.' }),
-    found.length > shown && h('p', { class: 'empty' }, `Showing ${shown} of ${count(found.length)} keys. Use the filter to find others.`))
+export function policyText(policy) {
+  return `Deletion delay: ${period(policy.deletionDelaySeconds)}. Rotation period: ${period(policy.rotationPeriodSeconds)}.`
+}
+
+export function keyState(key) {
+  return explained(mark(key.state, kinds[key.state] ?? 'warn'), deletion(key))
 }
 
 function deletion(key) {
@@ -79,38 +50,38 @@ function deletion(key) {
   return key.state === 'destroyed' && 'purged'
 }
 
-function actions(key) {
+export function stateActions(key, policy) {
   const possible = key.undeletable ? ['undelete', 'purge'] : transitions[key.state]
   return [
-    possible && key.kind !== 'internal' && rowButton('Change state', key.label, () => changeState(key, possible), { roles: ['custodian'] }),
-    rowButton('History', key.label, () => showHistory(key)),
+    possible && key.kind !== 'internal' && rowButton('Change state', named(key), () => changeState(key, possible, policy), { roles: ['custodian'] }),
+    rowButton('History', named(key), () => showHistory(key)),
   ]
 }
 
-function changeState(key, possible) {
-  const delay = list.answer.policy.deletionDelaySeconds
+function changeState(key, possible, policy) {
+  const delay = policy.deletionDelaySeconds
   requestDialog({
-    title: `Change the state of ${key.label}`, path: '/v1/key-states', answer: 'Continue',
+    title: `Change the state of ${named(key)}`, path: '/v1/key-states', answer: 'Continue',
     content: [
       field('Action', 'action', { control: 'select', options: possible.map((action) => [action, effects[action]]) }),
       field('Reason', 'reason', { maxlength: 256 }),
     ],
     confirm: ({ action }) => ({
-      title: `${key.label}: ${action}?`,
+      title: `${effects[action].split(':')[0]}: ${named(key)}?`,
       content: [
-        h('p', {}, `${effects[action]}.`),
+        h('p', {}, action === 'destroy' ? `Applications in partition ${key.partition} lose this key at once.` : `${effects[action]}.`,
+          ` Its ID is ${key.number}.`),
         action === 'destroy' && h('p', {}, delay > 0 ? `The key can be undeleted for ${period(delay)}.` : 'The key cannot be undeleted.'),
         key.kind === 'master' && !['activate', 'undelete'].includes(action) && notice('warn',
           'A CMS that uses PKCS#11 may have issued cards that are not registered here. It cannot manage them without this master key.'),
       ],
     }),
     body: (form) => ({ ...form, key: key.id }),
-    done: (result) => `${result.label} is ${result.state}.`,
+    done: (result) => `${named(result)} is ${result.state}.`,
   })
 }
 
-function changePolicy() {
-  const { policy } = list.answer
+export function changePolicy(policy) {
   const days = (seconds, hint) => ({ type: 'number', min: 0, step: 'any', required: true, value: seconds / day, hint })
   requestDialog({
     title: 'Change the lifecycle policy', path: '/v1/key-states/policy', answer: 'Save',
@@ -132,7 +103,7 @@ function showHistory(key) {
     .then((signed) => Object.assign(result, { signed }), (problem) => Object.assign(result, { problem })).then(changed)
   const save = () => download(`key-${key.number}-history.json`, new Blob([JSON.stringify(result.signed)]))
   open((dialog) => ({
-    title: `History of ${key.label}`,
+    title: `History of ${named(key)}`,
     content: [refusal(result.problem), result.signed && table('Events', [
       { title: 'Time', cell: (event) => event.at ? time(event.at) : '–' },
       { title: 'Event', kind: 'wide', cell: (event) => explained(`${event.event} ${event.subject}`, event.count > 1 ? `${event.count} times` : event.reason) },

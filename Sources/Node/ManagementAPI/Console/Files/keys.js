@@ -1,23 +1,25 @@
-// Repository – Keys: the partitions and the inventory of their keys.
+// Repository – Keys: the keys of all partitions, with their states and replicas.
 
+import { lastBackup } from './backups.js'
 import { read, withParameters } from './cluster.js'
 import { closing, open } from './dialog.js'
 import { h } from './dom.js'
 import { count, time } from './format.js'
+import { changePolicy, keyState, policyText, stateActions } from './key-states.js'
 import { types } from './key-types.js'
 import { paged, turning } from './pages.js'
-import { explained, field, mark, notice, panel, refusal, rowButton, table, values } from './parts.js'
+import { explained, field, mark, panel, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
 import { isAvailable, remembered } from './state.js'
 
-const filter = remembered(() => ({ partition: undefined, label: undefined }))
+const filter = remembered(() => ({ partition: undefined, search: undefined }))
 
 const list = paged(async (after) => {
-  const [partitions, page] = await Promise.all([
-    read('/v1/partitions'), read(withParameters('/v1/keys', { ...filter, after, limit: 50 })),
+  const [partitions, page, { policy }] = await Promise.all([
+    read('/v1/partitions'), read(withParameters('/v1/keys', { ...filter, after, limit: 50, lifecycle: true })), read('/v1/recovery'),
   ])
-  return { ...page, partitions }
+  return { ...page, partitions, policy }
 })
 
 export const keys = {
@@ -25,10 +27,13 @@ export const keys = {
   roles: ['administrator', 'custodian', 'auditor'],
   enter: list.first,
   refresh: list.refresh,
-  tools: () => h('button', { class: 'main', onclick: generate, disabled: !may('custodian') || !list.answer }, 'Generate key'),
+  tools: () => [
+    h('button', { onclick: () => changePolicy(list.answer.policy), disabled: !may('custodian') || !list.answer }, 'Change policy'), ' ',
+    h('button', { class: 'main', onclick: generate, disabled: !may('custodian') || !list.answer }, 'Generate key'),
+  ],
   draw: () => [
+    h('p', { class: 'lead' }, 'Last backup: ', lastBackup(), '. ', list.answer && policyText(list.answer.policy)),
     refusal(list.problem),
-    list.answer && panel('Partitions', null, partitionTable()),
     list.answer && panel('Key inventory', turning(list, 'keys'), filters(), keyTable()),
     !list.answer && !list.problem && h('p', { class: 'empty' }, 'Loading…'),
   ],
@@ -39,56 +44,54 @@ function partitionOptions() {
   return list.answer.partitions.map(({ name }) => [name, name])
 }
 
-function partitionTable() {
-  return table('Partitions', [
-    { title: 'Slot', cell: (one) => String(one.slot) },
-    { title: 'Name', cell: (one) => one.name },
-    { title: 'Token label', cell: (one) => one.tokenLabel },
-    { title: 'Application keys', cell: (one) => count(one.keys) + (one.quota === undefined ? '' : ` of ${count(one.quota)}`) },
-    { title: 'Users', kind: 'wide', cell: (one) => one.users.join(', ') || '–' },
-    { title: 'Export', cell: (one) => one.allowExport ? 'allowed' : 'not allowed' },
-  ], list.answer.partitions, { key: (one) => one.slot })
-}
-
 function filters() {
   const onsubmit = (event) => {
     event.preventDefault()
-    const { partition, label } = values(event.target)
-    Object.assign(filter, { partition, label })
+    const { partition, search } = values(event.target)
+    Object.assign(filter, { partition, search })
     list.first()
   }
   return h('form', { class: 'filters', role: 'search', 'aria-label': 'Keys', key: 'filters', onsubmit },
     field('In partition', 'partition', {
       id: 'filter-partition', control: 'select', value: filter.partition ?? '', options: [['', 'All'], ...partitionOptions()],
     }),
-    field('Exact label', 'label', { id: 'filter-label', value: filter.label ?? '' }),
+    field('Label, ID or state', 'search', { type: 'search', value: filter.search ?? '' }),
     h('button', {}, 'Search'))
 }
 
 function keyTable() {
   return table('Keys', [
-    { title: 'Label', kind: 'wide', cell: (key) => explained(h('strong', {}, key.label || '–'), `ID ${key.id}`) },
+    { title: 'Label', kind: 'wide', cell: (key) => explained(h('strong', {}, key.label || key.lifecycle?.label), `ID ${key.id}`) },
     { title: 'Partition', cell: (key) => key.partition },
+    { title: 'State', kind: 'wide', cell: (key) => key.lifecycle ? keyState(key.lifecycle) : mark(key.state) },
     { title: 'Type and uses', kind: 'wide', cell: (key) => explained(key.type, key.uses.join(', ')) },
-    { title: 'Creator', kind: 'wide', cell: (key) => key.creator ?? '–' },
-    { title: 'Replicas', cell: (key) => key.singleReplica
-      ? mark('single replica', 'warn') : count(key.replicas.filter(isAvailable).length) },
+    { title: 'Replicas', cell: replicas },
     { title: 'Last use', cell: (key) => key.lastUsedAt ? time(key.lastUsedAt) : '–' },
-    { title: 'Actions', cell: (key) => [
-      rowButton('Details', key.label, () => details(key)), ' ',
-      key.kind !== 'master-key' && rowButton('Destroy', key.label, () => destroy(key), { kind: 'danger', roles: ['custodian'] }),
+    { title: 'Actions', kind: 'actions', cell: (key) => [
+      rowButton('Details', `${key.label} in partition ${key.partition}`, () => details(key)),
+      key.lifecycle && stateActions(key.lifecycle, list.answer.policy),
     ] },
-  ], list.answer.keys, { key: (key) => key.id, empty: 'No keys.' })
+  ], list.answer.keys, { key: (key) => key.lifecycle?.id ?? key.id, empty: 'No keys.' })
+}
+
+/** @param {object} key An InventoryItem of the API. */
+function replicas(key) {
+  if (key.replicas.length === 0) return 'on no HSM'
+  const available = key.replicas.filter(isAvailable).length
+  const kind = available === 0 ? 'bad' : available < Math.max(2, key.replicas.length) ? 'warn' : 'good'
+  return explained(mark(`${available} of ${key.replicas.length} available`, kind), key.singleReplica && 'single replica')
 }
 
 /** @param {object} key An InventoryItem of the API. */
 function details(key) {
   open((dialog) => ({
-    title: `Key ${key.label}`,
+    title: `Key ${key.label} in partition ${key.partition}`,
     content: [
-      h('p', {}, 'Created ', time(key.createdAt), `. ${key.exportable ? 'Exportable' : 'Not exportable'}. CKA_ID: `,
+      h('p', {}, 'Created ', time(key.createdAt), key.creator && ` by ${key.creator}`, `. ${key.exportable ? 'Exportable' : 'Not exportable'}. CKA_ID: `,
         h('code', {}, key.ckaID ?? 'none')),
       h('p', {}, 'Replicas: ', key.replicas.map((one) => [mark(one.endpoint, isAvailable(one) ? 'good' : 'warn'), ' '])),
+      key.lifecycle && h('p', {}, `Sources: ${key.lifecycle.sources.join(', ') || 'none'}. `,
+        `Recovery keys: ${key.lifecycle.recoveryKeys.join(', ') || 'none'}.`),
       table('Use counts', [
         { title: 'User', cell: (use) => use.user },
         { title: 'Operations (approximate)', kind: 'end', cell: (use) => count(use.count) },
@@ -109,14 +112,5 @@ function generate() {
       field('Type', 'type', { control: 'select', options: types.map((type) => [type, type]) }),
     ],
     done: (key) => `Generated ${key.label} in partition ${key.partition}.`,
-  })
-}
-
-/** @param {object} key An InventoryItem of the API. */
-function destroy(key) {
-  requestDialog({
-    title: `Destroy ${key.label}`, path: `/v1/keys/${key.id}/destroy`, answer: 'Destroy', kind: 'danger',
-    content: () => notice('warn', `Applications in partition ${key.partition} lose key ${key.id} at once.`),
-    done: () => `Destroyed ${key.label}.`,
   })
 }

@@ -10,28 +10,32 @@ import { movingNotice } from './moving.js'
 import { notice } from './parts.js'
 import { requests } from './requests.js'
 import { accounts } from './accounts.js'
+import { applications } from './applications.js'
 import { approvals, waitingApprovals } from './approvals.js'
 import { audit } from './audit.js'
 import { backups } from './backups.js'
 import { cards } from './cards.js'
 import { ceremonies } from './ceremonies.js'
 import { connections } from './connections.js'
-import { keyStates } from './key-states.js'
 import { keys } from './keys.js'
 import { masterKeys } from './master-keys.js'
 import { nodes } from './nodes.js'
 import { operators } from './operators.js'
 import { overview } from './overview.js'
+import { partitions } from './partitions.js'
 import { requestsPage } from './requests-page.js'
+import { usagePage } from './usage.js'
 
 /**
- * The views by their places: `{ title, draw, enter, refresh, tools, roles }`, `roles` being those that may read it. `refresh` asks
- * for what the status does not tell, whenever something has changed. The names are those that operators of a CMS know.
+ * The views by their places: `{ title, draw, enter, refresh, poll, tools, roles }`, `roles` being those that may read it. `refresh` asks
+ * for what the status does not tell, whenever something has changed, and `poll` for what changes without the log.
+ * The names are those that operators of a CMS know.
  */
 const places = [
-  { title: 'Cluster', views: { overview, nodes, backups } },
+  { title: 'Cluster', views: { overview, usage: usagePage, nodes, backups } },
+  { title: 'Clients', views: { applications, partitions } },
   { title: 'Options', views: { connections, operators } },
-  { title: 'Repository', views: { 'master-keys': masterKeys, keys, 'key-states': keyStates, 'smart-cards': cards } },
+  { title: 'Repository', views: { 'master-keys': masterKeys, keys, 'smart-cards': cards } },
   { title: 'Control', views: { approvals, ceremonies, accounts, audit, requests: requestsPage } },
 ]
 const views = Object.assign({}, ...places.map((place) => place.views))
@@ -45,6 +49,8 @@ const news = { applied: undefined, at: 0, pause: 2_000 }
 
 function view() {
   const name = location.hash.replace(/^#\/?/, '').split('?')[0]
+  // Bookmarks of a former view.
+  if (name === 'key-states') return 'keys'
   return views[name] ? name : 'overview'
 }
 
@@ -105,11 +111,12 @@ everySecond(changed)
 // The log says that something has changed; the view and the rights may depend on it.
 everySecond(() => {
   const now = performance.now()
-  const applied = state.status?.appliedIndex
-  if (!state.me || applied === undefined || applied === news.applied || now - news.at < news.pause) return
+  const applied = state.status && `${state.status.appliedIndex} ${state.status.quorum}`
+  if (!state.me || !applied || applied === news.applied || now - news.at < news.pause) return
   Object.assign(news, { applied, at: now })
   renewRights()
   if (may(...(views[view()].roles ?? []))) views[view()].refresh?.()
 })
+setInterval(() => state.me && !isOld() && may(...(views[view()].roles ?? [])) && views[view()].poll?.(), news.pause)
 draw()
 begin()

@@ -16,6 +16,7 @@ export const masterKeys = {
       h('strong', { class: 'number' }, key.label.replace(/^CMS MK /, ''), key.active && ' *'), h('span', { class: 'short' }, key.label)) },
     { title: 'State', kind: 'wide', cell: (key) => explained(keyState(key), key.error) },
     { title: 'Algorithm', cell: (key) => explained(key.algorithm, key.kcv && h('span', { class: 'short' }, 'KCV ', h('code', {}, key.kcv))) },
+    { title: 'Uses', kind: 'wide', cell: (key) => key.use?.join(', ') ?? '–' },
     { title: 'Created at', cell: (key) => time(key.createdAt) },
     { title: 'Smart cards', kind: 'end', cell: (key) => key.credentials === undefined ? '–' : count(key.credentials) },
     { title: 'Replicas', kind: 'wide', cell: replicas },
@@ -49,6 +50,7 @@ function generate() {
   const chosen = { algorithm: 'aes256' }
   requestDialog({
     title: 'Generate new master key', path: '/v1/master-keys', answer: 'OK', content: () => form(chosen),
+    body: ({ encrypt, sign, ...rest }) => ({ ...rest, use: usesOf({ encrypt, sign }) }),
     confirm: ({ algorithm }) => ({
       title: 'The master key is about to change', answer: 'Yes, generate it',
       content: [
@@ -72,6 +74,19 @@ function generate() {
   })
 }
 
+/** The choice of a new master key's uses, which cannot be added later. */
+export function useChoices() {
+  const usual = state.status?.keyStores.find((store) => store.active)?.use
+  return h('fieldset', { key: 'uses' }, h('legend', {}, 'Uses besides derive (C_DeriveKey)'),
+    choice('checkbox', 'encrypt', 'yes', 'encrypt (C_Encrypt)', { checked: true }),
+    choice('checkbox', 'sign', 'yes', 'sign (C_Sign, for CMAC)', { checked: usual?.includes('sign') }),
+    h('p', { class: 'hint' }, 'A CMS that connects through PKCS#11, such as vSEC:CMS, needs encrypt. Uses cannot be added later.'))
+}
+
+export function usesOf(form) {
+  return ['derive', ...['encrypt', 'sign'].filter((use) => form[use])]
+}
+
 function withdrawn() {
   return notice('warn', 'NIST has withdrawn DES. Choose AES unless you depend on a system that supports only DES.')
 }
@@ -91,6 +106,7 @@ function form(chosen) {
       },
     }),
     chosen.algorithm === 'des-ede3' && withdrawn(),
+    useChoices(),
     field('Comment', 'comment', { maxlength: 256 }),
   ]
 }

@@ -1,13 +1,16 @@
 // The cluster at a glance: its nodes, its endpoints as each node sees them, where each key stands, and how fast it all
 // is.
 
+import { lastBackup } from './backups.js'
+import { answers, conditions } from './conditions.js'
 import { h } from './dom.js'
 import { count, latency, several } from './format.js'
 import { graphs } from './graphs.js'
-import { history } from './load.js'
+import { loadUsage, seriesBy, usage } from './load.js'
 import { behind, nodeState } from './nodes.js'
-import { explained, mark, notice, panel, shortMark, table } from './parts.js'
+import { explained, mark, panel, shortMark, table } from './parts.js'
 import { isAvailable, state } from './state.js'
+import { topology } from './topology.js'
 
 /** So many keys have their replicas shown here; the others are under Master keys. */
 const keysShown = 12
@@ -16,35 +19,12 @@ const keysWithWords = 5
 
 export const overview = {
   title: 'Overview',
+  enter: loadUsage,
+  poll: loadUsage,
   draw: () => [
-    alarms(),
-    state.status.warnings.length > 0 && notice('warn', state.status.warnings.map((text) => h('p', {}, text))),
-    tiles(), h('div', { class: 'columns', key: 'graphs' }, graphs()), members(), endpoints(), replicas(),
+    answers(), conditions(), tiles(), topology(), graphs(seriesBy('endpoint'), ['throughput', 'p99']),
+    members(), endpoints(), replicas(),
   ],
-}
-
-/** HSMs that cannot be used: said until they are back or somebody has taken them out. */
-function alarms() {
-  const unusable = ['unreachable', 'credential error', 'out of service', 'zeroized', 'swapped']
-  return state.status.endpoints.filter((each) => unusable.includes(each.state))
-    .map((endpoint) => h('div', { class: 'notice bad', role: 'alert', key: `lost-${endpoint.name}` },
-      h('p', {}, h('strong', {}, endpoint.name), endpoint.state === 'credential error'
-        ? ': its token rejected the PIN. Logins are suspended until the PIN is corrected.'
-        : ` cannot be used${endpoint.error ? `: ${endpoint.error}` : ''}${/[.…]$/.test(endpoint.error ?? '') ? '' : '.'}`),
-      h('p', {}, meaning(endpoint), h('a', { href: '#/connections' }, 'Open Connections'))))
-}
-
-/** What the loss of an endpoint means for the master keys. */
-function meaning(lost) {
-  const { endpoints, masterKeys } = state.status
-  const serving = new Set(endpoints.filter((each) => each.inService && each !== lost).map((each) => each.name))
-  const left = masterKeys.filter((key) => key.state === 'active' && key.replicas.some((each) => each.endpoint === lost.name))
-    .map((key) => key.replicas.filter((each) => each.verified && serving.has(each.endpoint)).length)
-  if (left.length === 0) return 'No master key depends on it. '
-  const [gone, single] = [0, 1].map((number) => left.filter((each) => each === number).length)
-  if (gone > 0) return `${several(gone, 'master key')} can’t be used without it. `
-  if (single > 0) return `${several(single, 'master key')} now depend on a single other HSM. `
-  return `All master keys remain available on ${Math.min(...left)} other HSMs. `
 }
 
 function tiles() {
@@ -52,20 +32,23 @@ function tiles() {
   const members = nodes.filter((node) => node.membership !== 'removed')
   const kept = endpoints.filter((endpoint) => endpoint.state !== 'removed')
   const key = masterKeys.find((each) => each.active)
-  const now = history.at(-1)?.endpoints
+  const now = usage.load?.endpoints
+  const unknown = kept.filter((each) => each.state === 'unknown').length
   const tile = (title, figure, under) => h('div', { class: 'tile', key: title },
     h('dt', {}, title), h('dd', { class: 'figure' }, figure), h('dd', { class: 'quiet' }, under))
   return h('dl', { class: 'tiles', key: 'tiles' },
     tile('Leader', leader === null ? 'none' : `Node ${leader}`, `term ${term}, ${quorum ? 'quorum' : 'no quorum'}`),
     tile('Nodes alive', `${members.filter((node) => node.state === 'alive').length} of ${members.length}`,
       `commit index ${count(state.status.commitIndex)}`),
-    tile('Endpoints in service', `${kept.filter((each) => each.inService).length} of ${kept.length}`,
-      orphans > 0 ? `${several(orphans, 'orphaned object')} known` : 'no orphaned objects'),
+    tile('Endpoints in service', `${kept.filter((each) => each.state === 'in service').length} of ${kept.length}`,
+      unknown > 0 ? `${unknown} unknown` : orphans > 0 ? `${several(orphans, 'orphaned object')} known` : 'no orphaned objects'),
     tile('Active master key', key?.label ?? 'none', key
       ? `${key.algorithm}, ${several(key.replicas.filter(isAvailable).length, 'available replica')}`
       : 'generate one under Master keys'),
+    tile('Last backup', lastBackup(), h('a', { href: '#/backups' }, 'Backups')),
     now && tile('Operations per second', count(Math.round(now.reduce((sum, each) => sum + each.operationsPerSecond, 0))),
-      `${several(now.reduce((sum, each) => sum + (each.outstanding ?? 0), 0), 'call')} in progress`))
+      usage.load.missingNodes?.length > 0 ? `without node ${usage.load.missingNodes.join(', ')}`
+        : `${several(now.reduce((sum, each) => sum + (each.outstanding ?? 0), 0), 'call')} in progress`))
 }
 
 function members() {

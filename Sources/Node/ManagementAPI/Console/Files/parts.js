@@ -1,6 +1,7 @@
 // The parts that pages are made of: states, panels, tables, notices, fields.
 
 import { h } from './dom.js'
+import { onePage } from './pages.js'
 import { may } from './session.js'
 import { whatToDo } from './words.js'
 
@@ -38,16 +39,18 @@ export function panel(title, tools, ...content) {
 /**
  * A table. Each column has a `title` and a `cell` for a row; `kind` is `end`, `wide` or `actions`. On narrow screens each row
  * becomes a card; the roles keep it a table for screen readers. A `matrix` stays as it is there, and is scrolled.
+ * Long tables are paged.
  */
 export function table(label, columns, rows, { key = (_, index) => index, empty = 'Nothing yet.', chosen, matrix = false } = {}) {
   if (rows.length === 0) return h('p', { class: 'empty', key: label }, empty)
-  return h('div', { class: 'scroll', key: label, role: 'region', 'aria-label': label, once: focusWhenWide },
+  const { shown, pager } = onePage(label, rows)
+  return [h('div', { class: 'scroll', key: label, role: 'region', 'aria-label': label, once: focusWhenWide },
     h('table', { class: matrix ? 'matrix' : 'cards', role: 'table', 'aria-label': label },
       h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, columns.map((column) =>
         h('th', { role: 'columnheader', scope: 'col', class: column.kind }, column.title)))),
-      h('tbody', { role: 'rowgroup' }, rows.map((row, index) =>
+      h('tbody', { role: 'rowgroup' }, shown.map((row, index) =>
         h('tr', { role: 'row', key: key(row, index), class: chosen?.(row) && 'chosen' }, columns.map((column) =>
-          h('td', { role: 'cell', class: column.kind, 'data-title': column.title }, h('div', {}, column.cell(row)))))))))
+          h('td', { role: 'cell', class: column.kind, 'data-title': column.title }, h('div', {}, column.cell(row))))))))), pager]
 }
 
 /** What can be scrolled has to be reachable by keyboard, and nothing else. */

@@ -1,10 +1,11 @@
 // A dialog that asks for a change: first what is to happen, then how it goes. Closing it leaves the request to itself;
 // it is found again under Requests.
 
+import { obstacle } from './conditions.js'
 import { closing, open } from './dialog.js'
 import { h } from './dom.js'
 import { notice, progress, refusal, values } from './parts.js'
-import { operation, request } from './requests.js'
+import { cancel, operation, request } from './requests.js'
 import { changed } from './state.js'
 import { fieldOf } from './words.js'
 
@@ -36,7 +37,7 @@ export function requestDialog({
     return {
       title: question ? question.title : title,
       content: [
-        isForm && refusal(refused),
+        isForm && (refusal(refused) || obstacle(path)),
         // It stays there while it is not seen, with all that was typed.
         h('div', { key: 'form', hidden: !isForm }, typeof content === 'function' ? content() : content),
         question && h('div', { key: 'confirm' }, question.content),
@@ -71,5 +72,6 @@ export function course(asked, follow) {
     asked.state === 'done' && notice('good', h('p', {}, asked.message)),
     asked.note && notice('warn', h('p', {}, asked.note)),
     asked.state === 'failed' && refusal(asked.problem),
-    h('p', { class: 'quiet' }, 'Request ', h('code', {}, asked.id)))
+    h('p', { class: 'quiet' }, 'Request ', h('code', {}, asked.id), ' ',
+      ['running', 'waiting'].includes(asked.state) && h('button', { type: 'button', class: 'small', onclick: () => cancel(asked) }, 'Cancel request')))
 }

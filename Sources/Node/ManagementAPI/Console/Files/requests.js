@@ -19,10 +19,10 @@ export function isUnderWay(id) {
 
 /**
  * Asks for a change, under the `id` of an earlier request if it is to be that one. The request's `state` is `running`, `waiting` (for a second person), `done` or `failed`; `message`, which
- * `done` makes of the answer, or `problem` tells how it ended, `note` why it takes longer.
+ * `done` makes of the answer, or `problem` tells how it ended, `note` why it takes longer. The body may be a promise.
  */
 export function request(title, path, body, { done = () => 'Done.', id = crypto.randomUUID() } = {}) {
-  const entry = { id, title, path, body, done, state: 'running', note: null, since: Date.now() }
+  const entry = { id, title, path, body, done, state: 'running', note: null, since: Date.now(), cancelling: new AbortController() }
   requests.unshift(entry)
   requests.length = Math.min(requests.length, kept)
   entry.ended = carryOut(entry)
@@ -53,9 +53,20 @@ export function operation(entry) {
   return state.operations.get(entry.id)
 }
 
+/** Stops sending a request. What a node has already accepted cannot be recalled. */
+export function cancel(entry) {
+  const message = entry.state === 'waiting' ? 'This page will not execute the request, even if it is approved.'
+    : 'The request is no longer sent. If a node has already accepted it, it may still take effect.'
+  Object.assign(entry, { state: 'failed', note: null, problem: { title: 'Cancelled', message } })
+  entry.cancelling.abort()
+  changed()
+}
+
 async function carryOut(entry) {
+  const { signal } = entry.cancelling
   try {
-    const answer = await change(entry.path, entry.body, { key: entry.id, told: (error) => tell(entry, error) })
+    entry.body = await entry.body
+    const answer = await change(entry.path, entry.body, { key: entry.id, signal, told: (error) => tell(entry, error) })
     entry.message = entry.done(answer)
     entry.state = 'done'
     // It may hold a key component.
@@ -74,7 +85,7 @@ async function carryOut(entry) {
 function tell(entry, error) {
   entry.note = error.code === 'generation-pending'
     ? 'Waiting for the response.'
-    : `${error.title ?? 'Connection lost'}: retrying on the next node.`
+    : `${error.title ? `${error.title}: ${error.message}` : 'Connection lost.'} Retrying on the next node.`
   changed()
 }
 
@@ -89,6 +100,7 @@ async function isApproved(entry, problem) {
     if (entry.isForgotten) return false
     const approval = list(await read('/v1/approvals').catch(() => null), 'approvals')
       ?.find((each) => each.id === problem.approval)
+    if (entry.cancelling.signal.aborted) return false
     if (!approval || approval.state === 'waiting') continue
     entry.state = 'running'
     entry.note = null

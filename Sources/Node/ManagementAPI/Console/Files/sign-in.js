@@ -20,7 +20,7 @@ export function signInPage() {
     h('p', {}, 'The browser presented no valid client certificate. Sign in with a token instead.'),
     field('Token', 'token', {
       type: 'password', required: true, once: (element) => element.focus(),
-      hint: 'An administrator can issue one under Accounts, or with: hsmcluster access token NAME. '
+      hint: 'An administrator can issue one under Accounts, or with: hsmcluster accounts token NAME. '
         + 'This tab keeps it until you sign out or close the tab.',
     }),
     h('button', { class: 'main' }, 'Sign in')),

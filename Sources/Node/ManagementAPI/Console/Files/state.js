@@ -59,7 +59,7 @@ export function nodeAt(origin) {
 /** Whether a replica can be used now: it is verified, and its endpoint is in service. */
 export function isAvailable(replica) {
   const endpoint = state.status.endpoints.find((each) => each.name === replica.endpoint)
-  return Boolean(replica.verified && endpoint?.inService) && !['unreachable', 'credential error'].includes(endpoint.state)
+  return Boolean(replica.verified && endpoint?.state === 'in service')
 }
 
 /** Runs `body` each second, as long as the page lives. */

@@ -2,20 +2,45 @@
 groups:
   - name: hsmcluster
     rules:
+      - alert: HSMClusterKeysUnusable
+        expr: count(hsmcluster_availability) unless on () hsmcluster_availability{question="use_keys",answer="yes"}
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "Applications cannot use some or all keys"
+          description: "No scraped node can use every key. 'hsmcluster status' names the cause, the keys and the remedy."
+      - alert: HSMClusterKeyCreationBlocked
+        expr: count(hsmcluster_availability) unless on () hsmcluster_availability{question="create_keys",answer="yes"}
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Keys cannot be created"
+          description: "'hsmcluster status' names the cause and the remedy."
+      # Every condition that has no rule of its own.
+      - alert: HSMClusterCondition
+        expr: |
+          max by (code) (hsmcluster_conditions{severity=~"critical|warning",
+              code!~"no-quorum|endpoint-.*|key.*|label-conflict|rotation-due|credential-expires"})
+            unless on (code) (hsmcluster_conditions{code="node-unreachable"} and on () up{job="hsmcluster"} == 0)
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The cluster reports the condition {{ $labels.code }}"
+          description: "'hsmcluster status' names the cause, what is affected and the remedy."
       - alert: HSMClusterNodeDown
         expr: up{job="hsmcluster"} == 0
         for: 1m
         labels: { severity: ticket }
         annotations:
           summary: "Node {{ $labels.instance }} is down"
-          description: "The cluster stays available while it has a quorum. See the node's journal and 'hsmcluster nodes list'."
+          description: "Its metrics cannot be read. See its journal, and 'hsmcluster status' for the consequences."
       - alert: HSMClusterNoLeader
         expr: sum(hsmcluster_is_leader) == 0 or absent(hsmcluster_is_leader)
         for: 30s
         labels: { severity: page }
         annotations:
           summary: "The cluster has no leader"
-          description: "Signing and derivation continue, but keys cannot be created and cards cannot be registered. Restore a majority of the nodes."
+          description: "Keys cannot be created and cards cannot be registered. Restore a majority of the nodes. 'hsmcluster status' shows whether keys can be used."
       - alert: HSMClusterLeaderUnstable
         expr: max(increase(hsmcluster_leader_changes_total[15m])) > 5
         labels: { severity: ticket }
@@ -24,7 +49,7 @@ groups:
           description: "Look for a slow disk, a busy machine or a bad link between the nodes."
       - alert: HSMClusterEndpointOut
         expr: |
-          min by (endpoint) (hsmcluster_endpoint_in_service) == 0
+          max by (endpoint) (hsmcluster_endpoint_in_service) == 0
             unless max by (endpoint) (hsmcluster_endpoint_withdrawn) == 1
         for: 5m
         labels: { severity: ticket }
@@ -51,14 +76,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "At most one endpoint is left in service"
-          description: "The next failure stops signing and deriving."
+          description: "{{ if eq $value 0.0 }}No HSM can sign or derive.{{ else }}The next failure stops signing and deriving.{{ end }}"
       - alert: HSMClusterKeysLackReplicas
         expr: max(hsmcluster_master_keys_lacking_replicas) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} master keys have too few verified replicas"
-          description: "'hsmcluster masterkey list' shows them; they are copied as soon as enough endpoints are in service."
+          description: "'hsmcluster master-keys list' shows them; they are copied as soon as enough endpoints are in service."
       - alert: HSMClusterMemberBehind
         expr: hsmcluster_replication_lag_entries > 1000
         for: 2m
@@ -74,7 +99,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "More than 5% of calls to {{ $labels.endpoint }} fail"
-          description: "'hsmcluster sessions' on the node shows the last error, 'hsmcluster failures explain' what it means."
+          description: "'hsmcluster usage' shows whose calls fail, and 'hsmcluster applications list' why."
       - alert: HSMClusterCallsSlow
         expr: |
           histogram_quantile(0.99, sum by (endpoint, le)
@@ -159,7 +184,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Backups lack {{ $value }} keys"
-          description: "'hsmcluster backup status' lists the keys and the reasons."
+          description: "'hsmcluster backups status' lists the keys and the reasons."
       - alert: HSMClusterEndpointReadOnly
         expr: max(hsmcluster_endpoints_read_only) > 0
         for: 2m
@@ -173,4 +198,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The current master key is due for rotation"
-          description: "Run 'hsmcluster masterkey generate' and update the cards."
+          description: "Run 'hsmcluster master-keys generate' and update the cards."

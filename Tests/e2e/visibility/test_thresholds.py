@@ -1,4 +1,4 @@
-"""The alerts for credentials and backups fire on their side of each threshold. test_bundles.py checks the metrics."""
+"""The alerts for credentials and backups fire on their side of each threshold."""
 
 import pytest
 import yaml

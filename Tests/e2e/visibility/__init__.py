@@ -1,0 +1,1 @@
+"""Conditions, alerts, usage, the application list and the command line."""

@@ -40,7 +40,7 @@ final class FailureReports: Sendable {
         _ = dueAt.min(now.nanoseconds + Self.retryNanoseconds, ordering: .relaxed)
     }
 
-    fileprivate func take(at now: Instant) -> ProviderReport {
+    fileprivate func take(in slot: SlotNumber, at now: Instant) -> ProviderReport {
         state.withLock { state in
             defer { (state.unsent, state.uncounted) = ([], 0) }
             let failures = state.unsent.map { entry in
@@ -51,6 +51,7 @@ final class FailureReports: Sendable {
             var report = ProviderReport(
                 version: SoftwareVersion.current, failures: failures, uncountedErrors: state.uncounted)
             report.failovers = failovers.load(ordering: .relaxed)
+            report.slot = slot
             return report
         }
     }
@@ -95,7 +96,7 @@ extension Library {
         guard let ready else { return }
         let now = network.now()
         let reply = try? exchange(
-            .report(failures.take(at: now)), session: 0, with: ready, of: view,
+            .report(failures.take(in: slot, at: now)), session: 0, with: ready, of: view,
             until: now.nanoseconds + FailureReports.patience)
         guard reply == nil else { return }
         // The nodes merge a failure that arrives twice.
@@ -111,6 +112,6 @@ extension Library {
             ).exchanged
         else { return }
         failures.route.store(endpoint, ordering: .relaxed)
-        tell(.report(failures.take(at: now)), session: 0, to: endpoint, of: view)
+        tell(.report(failures.take(in: slot, at: now)), session: 0, to: endpoint, of: view)
     }
 }

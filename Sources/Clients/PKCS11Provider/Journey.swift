@@ -425,7 +425,7 @@ struct Journey {
     private mutating func failed(
         _ refusal: Refusal, on endpoint: Int, origin: OperationReply.Origin, reply: OperationReply? = nil
     ) throws(Refusal) {
-        lastError = refusal
+        lastError = refusal.from(view.table.routes[endpoint].name.endpoint)
         if origin.isUnsuitable(UInt64(refusal.code)) {
             if !isRefusedByPolicy { unsuitable = refusal }
             return ended(endpoint, .unsuitable)

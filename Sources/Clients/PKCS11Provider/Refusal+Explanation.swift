@@ -28,7 +28,7 @@ extension Refusal {
 
     var explanation: String {
         if let reason { return reason }
-        if origin == .module { return "the HSM returned this error" }
+        if origin == .module { return "\(hsm ?? "the HSM") returned this error" }
         return switch code {
         case CKR_DEVICE_ERROR: "no reachable HSM in service could complete the call; see 'hsmcluster status'"
         case CKR_DEVICE_MEMORY: "the HSMs are busy, or out of sessions or memory"

@@ -18,6 +18,7 @@ struct Refusal: Error, Equatable {
     private(set) var reason: String?
     /// Who gave the code; nil for this provider.
     private(set) var origin: OperationReply.Origin?
+    private(set) var hsm: String?
 
     init(_ code: CK_RV, _ reason: String? = nil) {
         self.code = code
@@ -37,6 +38,12 @@ struct Refusal: Error, Equatable {
         code = CK_RV(clamping: reply.returnValue)
         isInferred = reply.isInferred
         (reason, origin) = (reply.reason, reply.origin)
+    }
+
+    func from(_ hsm: String) -> Refusal {
+        var refusal = self
+        refusal.hsm = hsm
+        return refusal
     }
 
     /// Without the marks that ask for another HSM.

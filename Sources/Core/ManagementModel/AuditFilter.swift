@@ -40,12 +40,12 @@ package struct AuditFilter: Hashable, Sendable {
 
     package var isEmpty: Bool { self == AuditFilter() }
 
-    /// - Parameter keyNames: The texts by which records name the keys that `key` stands for.
-    package func matches(_ record: AuditRecord, keyNames: [String]) -> Bool {
+    /// - Parameter concernsKey: Whether a record is about `key`, which only the catalog can tell.
+    package func matches(_ record: AuditRecord, concernsKey: (AuditRecord) -> Bool) -> Bool {
         guard record.number < before ?? .max, record.at >= since ?? .min, record.at <= until ?? .max else {
             return false
         }
-        if let action, record.action != action, !record.action.hasPrefix(action + ".") { return false }
+        if let action, !".\(record.action).".contains(".\(action).") { return false }
         // The outcome of a signing record is the signature.
         if let isDone,
             isDone != (record.outcome.hasPrefix("done") || record.action == AuditChain.signingAction)
@@ -53,7 +53,7 @@ package struct AuditFilter: Hashable, Sendable {
             return false
         }
         if let actor, !record.actor.lowercased().contains(name: actor.lowercased()) { return false }
-        if key != nil, !keyNames.contains(where: record.subject.contains(name:)) { return false }
+        if key != nil, !concernsKey(record) { return false }
         guard let search else { return true }
         let text = "\(record.actor) \(record.action) \(record.subject)".lowercased()
         return search.lowercased().split(separator: " ").allSatisfy { text.contains($0) }
@@ -62,7 +62,7 @@ package struct AuditFilter: Hashable, Sendable {
 
 extension String {
     /// Whether the name occurs other than as part of a longer one: `CMS MK 1` is not in `CMS MK 12`.
-    fileprivate func contains(name: String) -> Bool {
+    package func contains(name: String) -> Bool {
         func continuesName(_ character: Character?) -> Bool {
             character.map { $0.isLetter || $0.isNumber || "-_.".contains($0) } ?? false
         }

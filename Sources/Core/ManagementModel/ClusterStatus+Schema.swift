@@ -94,6 +94,7 @@ extension EndpointObservation: DocumentedType {
         .member(
             "state", "The state on that node. Newer nodes may return other values.",
             .examples(["in service", "unreachable", "starting", "credential error", "unknown"])),
+        .member("callError", "How the latest calls through this node have failed, if all of them have."),
         .member("latencyMicroseconds", "The duration of a recent call."),
     ]
 }

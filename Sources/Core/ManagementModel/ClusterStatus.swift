@@ -295,10 +295,14 @@ package struct EndpointObservation: Hashable, Sendable, Codable {
     package var latencyMicroseconds: UInt64?
     /// Why the node cannot use it, for people.
     package var error: String?
+    /// How its latest calls have failed, if all of them have.
+    package var callError: String?
 
     package init(
-        node: NodeID, state: EndpointState, latencyMicroseconds: UInt64? = nil, error: String? = nil
+        node: NodeID, state: EndpointState, latencyMicroseconds: UInt64? = nil, error: String? = nil,
+        callError: String? = nil
     ) {
+        self.callError = callError
         self.node = node
         self.state = state
         self.latencyMicroseconds = latencyMicroseconds

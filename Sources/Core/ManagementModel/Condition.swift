@@ -19,6 +19,8 @@ package struct Condition: Hashable, Sendable, Codable {
         case endpointFaulty = "endpoint-faulty"
         case endpointDrained = "endpoint-drained"
         case endpointReadOnly = "endpoint-read-only"
+        case callsFailing = "calls-failing"
+        case softwareStoreLocked = "software-store-locked"
         case routeDown = "route-down"
         case siteDown = "site-down"
         case configuration
@@ -102,6 +104,7 @@ package struct AffectedItem: Hashable, Sendable, Codable {
 
     package static func node(_ id: NodeID) -> Self { Self(kind: "node", name: "\(id)") }
     package static func endpoint(_ name: EndpointName) -> Self { Self(kind: "endpoint", name: name.rawValue) }
+    package static let softwareStore = Self(kind: "key store", name: "software")
     package static func site(_ name: String) -> Self { Self(kind: "site", name: name) }
     package static func credential(_ holder: String) -> Self { Self(kind: "credential", name: holder) }
     package static func key(_ label: String, in partition: String) -> Self {

@@ -95,8 +95,11 @@ package struct ApplicationError: Hashable, Sendable, Codable {
     package var function: String
     package var returnValue: String
     package var reason: String
+    /// Who was logged in at the time.
+    package var user: String?
 
-    package init(_ call: FailedCall, at seconds: Int64) {
+    package init(_ call: FailedCall, by user: String?, at seconds: Int64) {
+        self.user = user
         at = Timestamp.text(secondsSince1970: seconds)
         (function, returnValue, reason) = (call.function, call.returnValueName, call.reason)
     }

@@ -12,6 +12,7 @@ package struct ProviderReport: Hashable, Sendable {
     package var uncountedErrors: UInt32
     /// On all routes, including those that are gone.
     package var failovers: UInt64 = 0
+    package var slot = Partition.defaultSlot
 
     package init(version: String, failures: [FailedCall] = [], uncountedErrors: UInt32 = 0) {
         self.version = version.logText(limit: Self.nameBytes)
@@ -22,6 +23,7 @@ package struct ProviderReport: Hashable, Sendable {
     init(from reader: inout ByteReader) throws(WireError) {
         self.init(version: try reader.text(limit: Self.nameBytes), uncountedErrors: try reader.uint32())
         failovers = try reader.uint64()
+        slot = try reader.uint32()
         for _ in 0..<(try reader.count(limit: Self.failureLimit)) {
             var failure = FailedCall(
                 function: try reader.text(limit: Self.nameBytes), returnValue: try reader.uint64(),
@@ -35,6 +37,7 @@ package struct ProviderReport: Hashable, Sendable {
         writer.write(version)
         writer.write(uncountedErrors)
         writer.write(failovers)
+        writer.write(slot)
         writer.write(UInt32(failures.count))
         for failure in failures {
             writer.write(failure.function)

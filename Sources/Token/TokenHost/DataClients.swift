@@ -87,7 +87,7 @@ final class DataClient: Sendable {
         var counter: UseCounter?
         /// Reset whenever the login changes.
         var usage: UsageCounter?
-        var provider: (version: String, failovers: UInt64)?
+        var provider: (version: String, failovers: UInt64, slot: SlotNumber)?
         /// Looked up once for the connection.
         var localAccount: ApplicationPeer?
         /// Its name for a crash record. Reset whenever the login changes.
@@ -288,7 +288,9 @@ final class DataClient: Sendable {
         }
     }
 
-    func note(_ report: ProviderReport) { shared.change { $0.provider = (report.version, report.failovers) } }
+    func note(_ report: ProviderReport) {
+        shared.change { $0.provider = (report.version, report.failovers, report.slot) }
+    }
 
     /// Its entry in the application list; nil for a node's own connection, and before the first request.
     func connection(among nodes: Monitor<[UInt64: Int32]>) -> ApplicationConnection? {
@@ -300,7 +302,7 @@ final class DataClient: Sendable {
                 client: "user \(peer.user)", address: nil, process: UInt32(bitPattern: peer.process))
         let (user, partition, provider) = shared.look { ($0.login?.grant?.name, $0.partition, $0.provider) }
         connection?.user = user
-        connection?.partition = partition
+        connection?.partition = partition ?? provider?.slot
         connection?.providerVersion = provider?.version
         connection?.failovers = max(provider?.failovers ?? 0, notes.failovers)
         return connection

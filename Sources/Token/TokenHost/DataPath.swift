@@ -105,6 +105,11 @@ final class DataPath: Sendable {
         return usage == HostUsage() ? nil : usage
     }
 
+    func assessCalls() -> (failure: String?, hasSucceeded: Bool) {
+        service.look { $0 }?.recentCalls.assess(longest: vitals().longestMilliseconds, at: RingClock.now())
+            ?? (nil, false)
+    }
+
     /// Call regularly: an HSM that is out of service receives no request that would notice it.
     func invalidateCaches() { service.look { $0 }?.invalidatePackagingIfWithdrawn() }
 
@@ -133,6 +138,7 @@ final class DataService: RingService {
     let clients = DataClients()
     let activity = ActivityLog()
     let usage = UsageLog()
+    let recentCalls = RecentCalls()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName

@@ -1,5 +1,7 @@
 import ClusterModel
 import OperationWire
+import PKCS11
+import RingLink
 
 // Attributes requests to application users.
 
@@ -11,16 +13,28 @@ extension DataService {
                 in: usage, defaultSlot: login.isRequired ? UsageSample.noPartition : Partition.defaultSlot)
     }
 
-    func count(
-        _ operation: OperationWire.Operation, _ reply: OperationReply, nanoseconds: Int64,
-        by client: DataClient
+    /// Returns the time for `didServe`.
+    func willServe(_ operation: OperationWire.Operation) -> Int64 {
+        recentCalls.begin(operation.kind)
+        return RingClock.now()
+    }
+
+    func didServe(
+        _ operation: OperationWire.Operation, _ reply: OperationReply, since start: Int64,
+        for client: DataClient?
     ) {
+        let (now, code) = (RingClock.now(), reply.returnValue)
+        let isDeviceError =
+            code != CKR.OK && reply.reason == nil && client != nil
+            && (code == CKR.TOKEN_NOT_PRESENT
+                || custodian.meaning.isDeviceTrouble(ReturnValue(rawValue: UInt(code))))
+        recentCalls.end(operation.kind, reply, isDeviceError: isDeviceError, at: now)
         // Providers provoke this reply on a new route, and then log in.
-        guard reply.returnValue != CKR.USER_NOT_LOGGED_IN else { return }
+        guard let client, code != CKR.USER_NOT_LOGGED_IN else { return }
         if reply.reason != nil {
             usageCounter(of: client).addRejections(1)
         } else if operation.kind != nil {
-            usageCounter(of: client).addCall(nanoseconds: nanoseconds, hasFailed: reply.isFailure)
+            usageCounter(of: client).addCall(nanoseconds: now - start, hasFailed: reply.isFailure)
         }
     }
 

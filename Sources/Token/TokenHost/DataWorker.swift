@@ -83,14 +83,12 @@ final class DataWorker: RingWorker {
             return
         }
         defer { decoded.wipe() }
-        let start = RingClock.now()
+        let start = service.willServe(decoded.operation)
         let answer = crashSlot.serve(
             in: lane, sender: client?.sender(among: service.nodes) ?? [],
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
-        if let client {
-            service.count(decoded.operation, answer, nanoseconds: RingClock.now() - start, by: client)
-        }
+        service.didServe(decoded.operation, answer, since: start, for: client)
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)
         }

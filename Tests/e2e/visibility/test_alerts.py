@@ -55,6 +55,9 @@ def test_alerts_of_an_outage(cluster):
             fires(cluster, "CallsSlow", work=lambda: work(1))
         with faults.failing(cluster, "hsm-a", ["C_DeriveKey"], share=1000):
             fires(cluster, "CallsFail", work=work)
+        with faults.module_rules(cluster, routes, ["C_DeriveKey 0x30"]):
+            fires(cluster, "KeysUnusable", work=lambda: work(2), unless=["NoLeader"])
+            assert has_condition(cluster, "calls-failing")
         with faults.peers_cut(cluster, [1], [3], silent=False):
             fires(cluster, "Condition", unless=["NodeDown", "KeysUnusable", "NoLeader"])
         with faults.corrupt(cluster, "hsm-a"):

@@ -40,7 +40,9 @@ def test_a_wrong_word_gets_a_suggestion(cluster, typed, meant):
 
 
 def test_former_spellings_work_and_are_hidden(cluster):
-    label = cluster.json("masterkey", "generate", "--algorithm=aes128", "--yes")["label"]
+    label = cluster.json("masterkey", "generate", "--algorithm=aes128", "--use=encrypt", "--use=sign", "--yes")["label"]
+    assert set(cluster.json("master-keys", "show", label)["use"]) == {"derive", "encrypt", "sign"}
+    assert "master-key.generate " in cluster.cli("audit", "list", "--key-name", label).text
     assert "algorithm: aes128" in cluster.cli("master-keys", "show", label).text.lower()
     card = ("--method", "an10922", "--input", "04782E21801D80")
     assert cluster.json("diversify", "--master", label, *card) == cluster.json(

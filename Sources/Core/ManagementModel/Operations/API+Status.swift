@@ -18,7 +18,8 @@ extension API {
 
     package static let listApplications = ManagementOperation<ApplicationQuery, NoBody, ApplicationList>(
         "listApplications", .get, "/v1/applications", .applicationQuery, for: .inventory,
-        "List the applications of all nodes; no leader required", options: .local)
+        "List the applications of all nodes; no leader required", options: .local, errors: [.partitionUnknown]
+    )
 
     package static let getOperation = ManagementOperation<RequestID, NoBody, OperationStatus>(
         "getOperation", .get, "/v1/operations/{id}", .operation, for: .everyRole,

@@ -13,7 +13,7 @@ struct ApplicationRegistry: Sendable {
     private struct Failing {
         var connection: ApplicationConnection
         /// Newest first.
-        var errors: [(call: FailedCall, at: Int64)] = []
+        var errors: [(call: FailedCall, user: String?, at: Int64)] = []
 
         var latest: Int64 { errors.first?.at ?? 0 }
     }
@@ -41,7 +41,8 @@ struct ApplicationRegistry: Sendable {
         var entry = failing[connection.id] ?? Failing(connection: connection)
         if connection.user != nil { entry.connection = connection }
         let errors =
-            [(call: call, at: now - Int64(stated.ageSeconds))] + entry.errors.filter { $0.call != call }
+            [(call: call, user: connection.user, at: now - Int64(stated.ageSeconds))]
+            + entry.errors.filter { $0.call != call }
         entry.errors = Array(errors.sorted { $0.at > $1.at }.prefix(Self.errorLimit))
         failing[connection.id] = entry
     }
@@ -68,7 +69,7 @@ struct ApplicationRegistry: Sendable {
             }
         }
         parts += failing.values.map {
-            ($0.connection, nil, $0.errors.map { ApplicationError($0.call, at: $0.at) })
+            ($0.connection, nil, $0.errors.map { ApplicationError($0.call, by: $0.user, at: $0.at) })
         }
         // A provider logs in only on the routes that it uses.
         let slots = Dictionary(

@@ -28,6 +28,8 @@ final class ClusterMonitor: Sendable {
     private struct Host {
         var connections: [ApplicationConnection] = []
         var outstanding = 0
+        var callFailure: String?
+        var hasSucceeded = false
         var heardAt = ContinuousClock.now
     }
 
@@ -48,7 +50,9 @@ final class ClusterMonitor: Sendable {
 
         mutating func take(_ report: NodeReport, of node: NodeID, isOwn: Bool) {
             if let list = report.applications { applications.update(list, of: node) }
-            for failure in report.failures { applications.record(failure, at: Clock.wallClockSeconds) }
+            for failure in report.failures {
+                applications.record(failure, at: min(max(report.sentAt, 0), Clock.wallClockSeconds))
+            }
             for calls in report.calls {
                 for sample in calls.samples { take(sample, on: calls.endpoint, isOwn: isOwn) }
             }
@@ -95,7 +99,8 @@ final class ClusterMonitor: Sendable {
         state.withLock { state in
             state.hosts[endpoint] = Host(
                 connections: usage.connections?.map(located) ?? state.hosts[endpoint]?.connections ?? [],
-                outstanding: vitals.busyThreads)
+                outstanding: vitals.busyThreads, callFailure: vitals.callFailure,
+                hasSucceeded: vitals.hasSucceeded == true)
             if !usage.samples.isEmpty {
                 state.next.calls.append(.init(endpoint: endpoint, samples: usage.samples))
             }
@@ -139,6 +144,7 @@ final class ClusterMonitor: Sendable {
             for (peer, heard) in state.peers where now - heard.heardAt > Self.lifetime { forget(peer) }
             var report = exchange(&state.next, with: NodeReport())
             state.next.observation = report.observation
+            report.sentAt = Clock.wallClockSeconds
             var own = NodeApplications()
             for (endpoint, host) in state.hosts where now - host.heardAt < Self.lifetime {
                 own.connections[endpoint.rawValue] = Array(
@@ -167,6 +173,13 @@ final class ClusterMonitor: Sendable {
     var peerObservations: [NodeID: NodeObservation] {
         state.withLock { $0.peers }.filter { $0.key != node && .now - $0.value.heardAt < Self.lifetime }
             .compactMapValues(\.report.observation)
+    }
+
+    var outcomes: CallOutcomes {
+        let hosts = state.withLock { $0.hosts }.filter { .now - $0.value.heardAt < Self.lifetime }
+        return CallOutcomes(
+            failing: hosts.compactMapValues(\.callFailure),
+            succeeding: hosts.filter(\.value.hasSucceeded).map(\.key))
     }
 
     var load: LoadReport {

@@ -12,6 +12,8 @@ struct NodeReport: Sendable, Codable {
         var samples: [UsageSample]
     }
 
+    /// In seconds since 1970. A stalled link can deliver a report much later.
+    var sentAt: Int64 = 0
     /// Nil until the node has examined itself once.
     var observation: NodeObservation?
     /// Since the previous report.
@@ -30,6 +32,15 @@ struct NodeObservation: Sendable, Codable {
     var servesApplications: Bool
     var backupAt: Int64?
     var conditions: [Condition]
+    /// It has a passphrase for the software key store.
+    var hasVault: Bool
+    var outcomes: CallOutcomes
+}
+
+/// What the latest calls on a node's token hosts have shown. An idle endpoint is in neither list.
+struct CallOutcomes: Sendable, Codable {
+    var failing: [EndpointName: String] = [:]
+    var succeeding: [EndpointName] = []
 }
 
 struct NodeApplications: Hashable, Sendable, Codable {

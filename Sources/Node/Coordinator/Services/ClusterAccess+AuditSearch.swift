@@ -13,14 +13,14 @@ extension ClusterAccess {
         let catalog = try await currentNode().catalog
         return await Self.onOwnThread {
             let (trail, filter) = (catalog.audit, question.filter)
-            let names = filter.key.map { Self.auditNames(ofKey: $0, in: catalog) } ?? []
+            let concernsKey = filter.key.map { Self.matcher(ofKey: $0, in: catalog) } ?? { _ in true }
             let end = max(trail.first, min(trail.next, filter.before ?? .max))
             var numbers = max(trail.first, min(question.after, end - 1) + 1)..<end
             var lines: [AuditTrail.Line] = []
             while lines.count < question.limit,
                 let number = question.isNewest ? numbers.popLast() : numbers.popFirst()
             {
-                if let line = trail.line(number), filter.matches(line.record, keyNames: names) {
+                if let line = trail.line(number), filter.matches(line.record, concernsKey: concernsKey) {
                     lines.append(line)
                 }
             }
@@ -37,11 +37,20 @@ extension ClusterAccess {
     }
 
     /// Records name a master key by its label, and another key by its quoted label, its number or both.
-    private static func auditNames(ofKey text: String, in catalog: Catalog) -> [String] {
+    private static func matcher(ofKey text: String, in catalog: Catalog) -> (AuditRecord) -> Bool {
         let number = UInt64(text)
         let keys = catalog.keysInOrder.filter { $0.number == number || $0.displayName == text }.suffix(
             keysOfLabel)
         let purged = number ?? 0 >= ApplicationObjectLimits.firstNumber ? [text] : []
-        return [text.quoted] + purged + keys.map { $0.application == nil ? $0.label : "\($0.number)" }
+        let names = [text.quoted] + purged + keys.map { $0.application == nil ? $0.label : "\($0.number)" }
+        // The request for a master key is recorded before the key has a label.
+        let origins = keys.filter { $0.application == nil }.compactMap {
+            catalog.history(of: $0).first?.cause
+        }
+        return { record in
+            names.contains(where: record.subject.contains(name:))
+                || record.action.hasPrefix("master-key.") && !record.subject.contains(KeyLabel.prefix)
+                    && origins.contains { $0.at == record.at && $0.actor == record.actor }
+        }
     }
 }

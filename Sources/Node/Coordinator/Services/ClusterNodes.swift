@@ -20,7 +20,10 @@ struct ClusterNodes: LocalNode, ServicePart {
             await Self.onOwnThread { loop.monitor.usage(after: call.parameters) }
         }
         service.handle(API.listApplications) { call in
-            await Self.onOwnThread { loop.monitor.applications(call.parameters) }
+            if let name = call.parameters.partition {
+                _ = try await onLoop { $0.catalog }.partition(named: name)
+            }
+            return await Self.onOwnThread { loop.monitor.applications(call.parameters) }
         }
         service.handle(API.listSites) { _ in await status().sites ?? [] }
         service.handle(API.completeBackup) { _ in try await completeBackup() }

@@ -163,8 +163,15 @@ struct RecoveryReport {
                 .rolledBack, cause: String(refusal.detail.dropLast(refusal.detail.hasSuffix(".") ? 1 : 0)),
                 remedy: refusal.advice)
         }
+        let atRisk = keys.filter(catalog.isOneFailureFromStranded)
         add(
-            .keysAtRisk, about: keys.filter(catalog.isOneFailureFromStranded),
+            .keysAtRisk, about: atRisk.filter { !$0.sources.contains(where: node.isReachable) },
+            remedy: "bring a failed HSM back"
+        ) {
+            "no source is reachable for the replication of \($0)"
+        }
+        add(
+            .keysAtRisk, about: atRisk.filter { $0.sources.contains(where: node.isReachable) },
             remedy:
                 "bring a failed HSM back or remove it; after a removal, other replicas become sources automatically"
         ) {

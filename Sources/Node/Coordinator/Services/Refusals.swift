@@ -52,6 +52,8 @@ extension ManagementError {
                     + "\(sites.joined(separator: ", ")). Restore the site, or declare it down with "
                     + "'hsmcluster sites down \(sites.first ?? "NAME")'.", requestID: requestID)
         case .generationFailed(let label, let reason):
+            // The label of an application key's replicas is only a number, which the requester has never seen.
+            let label = label.hasPrefix(ObjectLabel.prefix) ? "The new key" : label
             self.init(
                 .generationFailed,
                 detail: "\(label) was abandoned: \(reason). Its number will not be reused.",

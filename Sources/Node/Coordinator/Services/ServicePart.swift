@@ -43,7 +43,8 @@ extension ServicePart {
         return StatusReport(
             configuration: configuration, node: node, health: health, haltReason: haltReason,
             expiries: expiries(in: node.catalog), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints,
-            outage: loop.serviceGuard.outage, peers: haltReason == nil ? loop.monitor.peerObservations : [:])
+            outage: loop.serviceGuard.outage, peers: haltReason == nil ? loop.monitor.peerObservations : [:],
+            outcomes: loop.monitor.outcomes)
     }
 
     /// Waits until this node has applied everything that was committed before the call. If its catalog is stalled, the

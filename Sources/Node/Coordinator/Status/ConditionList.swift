@@ -1,3 +1,4 @@
+import ClusterModel
 import ManagementModel
 
 // Collects conditions, and groups consequences under their cause.
@@ -50,7 +51,7 @@ extension Condition {
         switch Code(rawValue: code) {
         case .nodeUnreachable, .nodeStopped, .nodeJoining, .nodeUnhealthy, .noQuorum, .linkDown,
             .endpointUnavailable,
-            .endpointFaulty, .endpointDrained, .endpointReadOnly:
+            .endpointFaulty, .endpointDrained, .endpointReadOnly, .callsFailing, .softwareStoreLocked:
             true
         default: false
         }
@@ -64,4 +65,9 @@ extension Sequence {
         guard words.count > 1, let last = words.last else { return words.joined() }
         return words.dropLast().joined(separator: ", ") + " \(conjunction) \(last)"
     }
+}
+
+extension [NodeID] {
+    /// As in `nodes 2 and 3`.
+    var named: String { (count == 1 ? "node " : "nodes ") + listed() }
 }

@@ -12,6 +12,7 @@ struct ServiceModel {
         var servesApplications: Bool
         /// The peers that it hears; nil if unknown.
         var links: [NodeID]?
+        var hasVault = true
     }
 
     struct HSM {
@@ -34,6 +35,8 @@ struct ServiceModel {
     var hsms: [EndpointName: HSM] = [:]
     var keys: [KeyGroup: Int] = [:]
     var hasLeader = true
+    /// Nil if unknown.
+    var leader: NodeID?
     var quorum = 1
     /// For application keys, and for master keys. The software key store needs none.
     var minimumReplicas = (application: 1, master: 1)
@@ -44,10 +47,14 @@ struct ServiceModel {
         hsms.filter { $0.value.nodes.contains { members[$0]?.servesApplications == true } }.keys.sorted()
     }
 
+    var hasVault: Bool { members.values.contains { $0.hasVault && $0.servesApplications } }
+
     var unusableKeys: [KeyGroup: Int] {
         guard members.values.contains(where: \.servesApplications) else { return keys }
         let usable = usable
-        return keys.filter { $0.key.holders.count(where: usable.contains) < $0.key.needed }
+        return keys.filter {
+            $0.key.needed == 0 ? !hasVault : $0.key.holders.count(where: usable.contains) < $0.key.needed
+        }
     }
 
     var keyUse: AvailabilityAnswer.State {
@@ -65,7 +72,21 @@ struct ServiceModel {
             }
     }
 
-    var writable: [EndpointName] { usable.filter { hsms[$0]?.isWritable == true } }
+    /// The HSMs on which the leader, or its best successor, can create keys.
+    var writable: [EndpointName] {
+        let relays = members.filter(\.value.servesApplications)
+        func neighbours(_ id: NodeID) -> [NodeID] {
+            relays.keys.filter { $0 == id || relays[id]?.links?.contains($0) != false }
+        }
+        let (usable, leading) = (usable, relays.keys.filter { $0 == leader })
+        return (leading.isEmpty ? relays.keys.sorted() : leading).map { id -> [EndpointName] in
+            // A call is relayed twice at most.
+            let reached = Set(neighbours(id).flatMap(neighbours))
+            return usable.filter {
+                hsms[$0].map { $0.isWritable && !reached.isDisjoint(with: $0.nodes) } == true
+            }
+        }.max { $0.count < $1.count } ?? []
+    }
 
     /// The sites that new keys wait for, as in `KeyCustody.missingSites`.
     var missingSites: [String] {
@@ -76,7 +97,9 @@ struct ServiceModel {
     var keyCreation: AvailabilityAnswer.State {
         guard canCommit, members.values.contains(where: \.servesApplications) else { return .no }
         let count = missingSites.isEmpty ? writable.count : 0
-        let possible = [minimumReplicas.application, minimumReplicas.master].count { count >= $0 }
+        let possible = [minimumReplicas.application, minimumReplicas.master].count {
+            $0 == 0 ? hasVault : count >= $0
+        }
         return possible == 2 ? .yes : possible == 1 ? .partly : .no
     }
 

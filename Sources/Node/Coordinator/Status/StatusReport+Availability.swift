@@ -17,21 +17,51 @@ extension StatusReport {
         }
         let model = model(of: status)
         let silent = node.voters.filter { !isRunning($0) }
-        let doubt = " The state of node \(silent.listed()) is unknown."
-        let here = "Not through node \(node.settings.id)"
+        let doubt = " The state of \(silent.named) is unknown."
+        if node.catalog.activeKeyStore?.isSoftware == true, !model.members.values.contains(where: \.hasVault)
+        {
+            list.add(
+                .softwareStoreLocked, cause: "no reachable node has the passphrase of the software key store",
+                remedy: "set softwareStore in node.yaml, and restart the node", affected: [.softwareStore])
+        }
         var (use, creation) = (keyUse(model, &list), keyCreation(model, status, &list))
-        var next = model.nextFailure
-        guard !model.hasLeader, silent.count >= model.quorum else {
+        let proven = withoutDoubtfulHSMs(model)
+        let untested = AvailabilityAnswer(
+            .unknown,
+            "Calls fail on \(Set(model.usable).subtracting(proven.usable).sorted().listed()), and no other route there is in use."
+        )
+        if proven.keyUse != model.keyUse { use = untested }
+        if proven.keyCreation != model.keyCreation { creation = untested }
+        var next = proven.keyUse == model.keyUse ? proven.nextFailure : untested
+        guard mayBeCutOff(model) else {
             return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)
         }
-        creation = AvailabilityAnswer(.unknown, "\(here), which has no quorum.\(doubt)")
+        creation.detail += doubt
         if use.knownState == .no {
-            use = AvailabilityAnswer(.unknown, "\(here). \(use.detail)\(doubt)")
-            next = AvailabilityAnswer(.unknown, "It depends on node \(silent.listed()).")
+            use = AvailabilityAnswer(.unknown, "Not through node \(node.settings.id). \(use.detail)\(doubt)")
+            next = AvailabilityAnswer(.unknown, "It depends on \(silent.named).")
         } else {
             next.detail += doubt
         }
         return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)
+    }
+
+    /// If calls fail on one route while the others are idle, either the route or the HSM may be at fault.
+    private func withoutDoubtfulHSMs(_ model: ServiceModel) -> ServiceModel {
+        let all = model.members.keys.compactMap(outcomes(on:))
+        var model = model
+        for name in Set(all.flatMap(\.failing.keys)).subtracting(all.flatMap(\.succeeding)) {
+            model.hsms[name] = nil
+        }
+        return model
+    }
+
+    private func mayBeCutOff(_ model: ServiceModel) -> Bool {
+        !model.hasLeader && node.voters.count { !isRunning($0) } >= model.quorum
+    }
+
+    private func scope(_ model: ServiceModel) -> String {
+        mayBeCutOff(model) ? " through node \(node.settings.id)" : ""
     }
 
     private var keysInUse: KeyList {
@@ -55,17 +85,22 @@ extension StatusReport {
             model.members[member.id] = .init(
                 site: member.site,
                 votes: member.membership == .voter && health(of: member.id)?.isStorageImpeded != true,
-                servesApplications: serves && member.witness != true, links: member.links)
+                servesApplications: serves && member.witness != true, links: member.links,
+                hasVault: member.isLocal ? node.settings.hasVault : peers[member.id]?.hasVault != false)
         }
         for endpoint in status.endpoints where endpoint.state == .inService {
             model.hsms[endpoint.name] = .init(
-                site: endpoint.site, nodes: workingNodes(of: endpoint.name),
+                site: endpoint.site,
+                nodes: workingNodes(of: endpoint.name).filter {
+                    outcomes(on: $0)?.failing[endpoint.name] == nil
+                },
                 isWritable: catalog.isWritable(endpoint.name))
         }
         for key in keysInUse { model.keys[group(of: key), default: 0] += 1 }
         // A node that has lost only its link to the leader still hears from the leader's followers.
         model.hasLeader =
             status.quorum || status.nodes.contains { !$0.isLocal && $0.health == NodeHealth.healthy.rawValue }
+        model.leader = status.leader
         model.quorum = node.log.quorum(of: node.voters.count)
         let usual = node.settings.minimumReplicas
         let master = catalog.activeKeyStore.map { $0.isSoftware ? 0 : $0.minimumReplicas } ?? usual
@@ -77,26 +112,33 @@ extension StatusReport {
     private func keyUse(_ model: ServiceModel, _ list: inout ConditionList) -> AvailabilityAnswer {
         let usable = model.usable
         guard model.keyUse != .yes else {
+            let software =
+                model.keys.keys.contains { $0.needed == 0 }
+                ? ["Keys in the software key store work only through the API."] : []
             return AvailabilityAnswer(
-                .yes, usable.isEmpty ? "In the software key store." : "On \(usable.listed()).")
+                .yes, ((usable.isEmpty ? [] : ["On \(usable.listed())."]) + software).joined(separator: " "))
         }
         let groups = model.unusableKeys
         let lost = keysInUse.filter { groups[group(of: $0)] != nil }
         let holders =
             lost.isEmpty
             ? node.catalog.presentEndpoints : Set(groups.keys.flatMap(\.holders)).subtracting(usable).sorted()
+        let isLocked = groups.keys.contains { $0.needed == 0 }
         let stopped = model.members.filter { !$0.value.servesApplications }.keys
         list.add(
             .keysUnusable, .critical,
-            cause: "applications cannot use \(model.keyUse == .no ? "any key" : naming.summary(lost))",
+            cause: "applications cannot use \(model.keyUse == .no ? "any key" : naming.summary(lost))"
+                + scope(model),
             remedy: holders.isEmpty
-                ? "add an HSM, or restore the keys from a backup"
+                ? (isLocked
+                    ? "unlock the software key store" : "add an HSM, or restore the keys from a backup")
                 : "bring back \(holders.listed(with: "or"))",
             affected: naming.items(lost),
-            causedBy: holders.map(AffectedItem.endpoint) + stopped.map(AffectedItem.node))
+            causedBy: holders.map(AffectedItem.endpoint) + stopped.map(AffectedItem.node) + [.softwareStore])
         if stopped.count == model.members.count {
             return AvailabilityAnswer(.no, "No reachable node serves applications.")
         }
+        if isLocked { return AvailabilityAnswer(model.keyUse, "The software key store is locked.") }
         return AvailabilityAnswer(
             model.keyUse,
             usable.isEmpty ? "No HSM can be used." : "Too few working HSMs hold \(naming.summary(lost)).")
@@ -109,16 +151,18 @@ extension StatusReport {
             model.writable, max(model.minimumReplicas.application, model.minimumReplicas.master)
         )
         let missing = status.endpoints.filter { $0.state != .removed && !writable.contains($0.name) }
+        let isLocked = model.minimumReplicas.master == 0 && !model.hasVault
         let state = model.keyCreation
         let kind =
             state != .partly
-            ? "keys" : needed == model.minimumReplicas.master ? "master keys" : "application keys"
+            ? "keys" : needed == model.minimumReplicas.master || isLocked ? "master keys" : "application keys"
         var reasons: [String] = []
         func block(_ reason: String, remedy: String, causes: [AffectedItem]) {
             reasons.append(reason)
             list.add(
                 .keyCreationBlocked, state == .no ? .critical : .warning,
-                cause: "\(kind) cannot be created: \(reason)", remedy: remedy, causedBy: causes)
+                cause: "\(kind) cannot be created\(scope(model)): \(reason)", remedy: remedy, causedBy: causes
+            )
         }
         if !model.canCommit {
             let failed = status.nodes.filter {
@@ -129,7 +173,21 @@ extension StatusReport {
                     ? "too few nodes are connected and can write to their disks" : "there is no leader",
                 remedy: "restore the quorum", causes: failed.map { .node($0.id) })
         }
-        if writable.count < needed {
+        // What a minority sees of HSMs and sites must not lead to advice such as declaring a site down.
+        guard !mayBeCutOff(model) else {
+            return AvailabilityAnswer(.unknown, "Not through node \(node.settings.id), which has no quorum.")
+        }
+        if isLocked {
+            block("the software key store is locked", remedy: "unlock it", causes: [.softwareStore])
+        }
+        let separated = model.usable.filter { !writable.contains($0) && node.catalog.isWritable($0) }
+        if state != .yes, !separated.isEmpty {
+            block(
+                model.leader == nil
+                    ? "no node reaches enough HSMs" : "the leader has no route to \(separated.listed())",
+                remedy: "repair the links between the nodes",
+                causes: separated.flatMap(workingNodes).map(AffectedItem.node))
+        } else if writable.count < needed {
             let names = missing.map {
                 "\($0.name)" + ([.faulty, .drained].contains($0.state) ? " (\($0.state))" : "")
             }
@@ -138,7 +196,7 @@ extension StatusReport {
                 remedy: names.isEmpty ? "add an endpoint" : "bring back \(names.joined(separator: ", "))",
                 causes: missing.map { .endpoint($0.name) })
         }
-        for site in model.missingSites where model.sites.count > 1 {
+        for site in model.missingSites where model.sites.count > 1 && separated.isEmpty {
             block(
                 "site \(site) has no HSM in service, and new keys need two sites",
                 remedy: "restore it, or run 'hsmcluster sites down \(site)'",

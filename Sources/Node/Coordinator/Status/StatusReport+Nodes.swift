@@ -24,6 +24,8 @@ extension StatusReport {
         return hears(id) ? peers[id]?.links : nil
     }
 
+    func outcomes(on id: NodeID) -> CallOutcomes? { id == node.settings.id ? outcomes : peers[id]?.outcomes }
+
     func health(of id: NodeID) -> NodeHealth? {
         if id == node.settings.id { return health }
         // An earlier version reports a full disk only to the leader.
@@ -60,7 +62,8 @@ extension StatusReport {
         addControlPlaneConditions(to: &list)
         return NodeObservation(
             links: links(of: id) ?? [], servesApplications: outage == nil, backupAt: machine.backupAt,
-            conditions: list.all + dueExpiries.map { $0.condition(at: Clock.wallClockSeconds) })
+            conditions: list.all + dueExpiries.map { $0.condition(at: Clock.wallClockSeconds) },
+            hasVault: node.settings.hasVault, outcomes: outcomes)
     }
 
     func addNodeConditions(_ members: [NodeStatus], to list: inout ConditionList) {
@@ -75,9 +78,9 @@ extension StatusReport {
                 remedy: "stop it", affected: [.node(own)])
         } else {
             addLinkConditions(members.map(\.id), to: &list)
-            addQuorumCondition(to: &list)
         }
         for member in members { addHealthCondition(of: member.id, to: &list) }
+        if haltReason == nil, !node.isRemoved { addQuorumCondition(to: &list) }
         for id in unconfirmedNodes {
             list.add(
                 .withdrawalUnconfirmed,
@@ -107,7 +110,7 @@ extension StatusReport {
         let (running, silent) = (members.filter(isRunning), members.filter { !isRunning($0) })
         if !silent.isEmpty {
             list.add(
-                .nodeUnreachable, cause: "node \(silent.listed()) cannot be reached",
+                .nodeUnreachable, cause: "\(silent.named) cannot be reached",
                 remedy: "check 'systemctl status hsmclusterd' there, and the network",
                 affected: silent.map(AffectedItem.node))
         }
@@ -134,6 +137,7 @@ extension StatusReport {
                 affected: [.node(own)], causedBy: causes.map(AffectedItem.node))
         }
         let unheard = node.voters.filter { $0 != own && !hears($0) }
+        let readOnly = node.voters.filter { health(of: $0)?.isStorageImpeded == true }
         if let outage = node.log.condition.outage {
             add(.noQuorum, "changes are not possible: \(outage)", "see 'hsmcluster control-plane status'")
         } else if let awaited = node.log.condition.bootstrapAwaits {
@@ -151,6 +155,12 @@ extension StatusReport {
             add(
                 .noQuorum, "no quorum: \(node.reachableVoters) of \(node.voters.count) nodes can be reached",
                 "restore a majority of the nodes", causes: unheard)
+        } else if node.log.leader == nil,
+            node.reachableVoters - readOnly.count < node.log.quorum(of: node.voters.count)
+        {
+            add(
+                .noQuorum, "no leader: \(readOnly.named) cannot write to disk", "repair the disks",
+                causes: readOnly)
         } else if node.log.leader == nil, health == .noQuorum, node.hasHealthyPeer {
             add(
                 .nodeUnhealthy, "node \(own) has no contact with the leader", "check its link to the leader",

@@ -19,6 +19,7 @@ struct StatusReport {
     var unreachableEtcdEndpoints: [String]
     var outage: ServiceOutage?
     var peers: [NodeID: NodeObservation]
+    var outcomes: CallOutcomes
     var showsInventory = false
     var audit = AuditMeasures()
 
@@ -210,7 +211,7 @@ struct StatusReport {
                 ManagementModel.EndpointObservation(
                     node: $0.node, state: Self.state($0.health),
                     latencyMicroseconds: $0.latencyMicroseconds == 0 ? nil : UInt64($0.latencyMicroseconds),
-                    error: $0.lastError)
+                    error: $0.lastError, callError: outcomes(on: $0.node)?.failing[name])
             }, missingKeys: missing == 0 ? nil : missing,
             addedAtRunTime: record?.definition != nil && !node.settings.endpoints.contains(name) ? true : nil)
         status.nodes = node.nodes(serving: name)

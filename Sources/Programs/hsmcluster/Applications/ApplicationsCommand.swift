@@ -52,7 +52,7 @@ struct Applications: ParsableCommand {
                         : "disconnected")
                 for error in one.lastErrors {
                     errors.add(
-                        error.at, one.user ?? "-", "\(one.process)", error.function, error.returnValue,
+                        error.at, error.user ?? "-", "\(one.process)", error.function, error.returnValue,
                         error.reason)
                 }
             }
@@ -81,7 +81,7 @@ extension ManagementClient {
 
 extension ApplicationInfo: ShownResource {
     static let wording = (command: "applications", noun: "application process", example: "4711")
-    var selectors: [String] { [id, "\(process)"] }
+    var selectors: [String] { [id, "\(process)", user].compactMap(\.self) }
     static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
         try await client.applications(ApplicationQuery(user: nil, partition: nil))
     }

@@ -36,9 +36,7 @@ struct Doctor: AsyncParsableCommand {
             findings += await Self.laggingNodes(answers, access)
             findings += await Self.securityFindings(answers, access)
             availability = (answers.compactMap(\.status).first(where: \.quorum) ?? view).availability
-            notes += (view.conditions ?? []).filter { $0.severity == .info }.map {
-                "note: \($0.text)".printable
-            }
+            notes += (view.conditions ?? []).filter { $0.severity == .info }.map(\.paragraph)
             if let sealing = try? await client.call(API.getSealing), !sealing.endpoints.isEmpty {
                 notes += sealing.keys.map {
                     "note: \($0.label) in partition \($0.partition): \($0.text)".printable
@@ -147,7 +145,12 @@ struct Doctor: AsyncParsableCommand {
         let overdue = Condition.Code.backupOverdue.rawValue
         let lacksBackup = Set(views.map(\.lastBackupAt)).count == 1
         var seen: Set<String> = []
-        return views.flatMap { $0.conditions ?? [] }.sorted { $0.severity > $1.severity }.filter {
+        // To a node that is cut off, everything else seems to have failed.
+        let misleading = views.contains(where: \.quorum) ? [Condition.Code.nodeUnreachable.rawValue] : []
+        let all = views.flatMap { view in
+            (view.conditions ?? []).filter { view.quorum || !misleading.contains($0.code) }
+        }
+        return all.sorted { $0.severity > $1.severity }.filter {
             condition in
             guard condition.severity > .info, !views.contains(where: { $0.node == condition.reportedBy })
             else { return false }

@@ -9,12 +9,12 @@ struct UseOptions: ParsableArguments {
         help: ArgumentHelp(
             "Permitted uses, separated by commas: derive (always included), encrypt (for C_Encrypt), sign (for C_Sign). Defaults to the key store's setting, except for adopted and supplier keys.",
             valueName: "uses"), completion: .list(["derive", "encrypt", "sign"]))
-    var use: String?
+    var use: [String] = []
 
     /// Nil where nothing is said.
     func usage() throws(ManagementError) -> KeyUsage? {
-        guard let use else { return nil }
+        guard !use.isEmpty else { return nil }
         return try KeyUsage(
-            words: use.lowercased().split { $0 == "," || $0 == " " }.map(String.init))
+            words: use.joined(separator: ",").lowercased().split { $0 == "," || $0 == " " }.map(String.init))
     }
 }

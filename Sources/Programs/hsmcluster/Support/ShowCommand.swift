@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import ManagementClient
+import ManagementModel
 
 protocol ShownResource: Encodable, Sendable {
     static var wording: (command: String, noun: String, example: String) { get }
@@ -28,10 +29,14 @@ struct ShowCommand<Resource: ShownResource>: AsyncParsableCommand {
         let all = try await options.perform { client throws(ManagementClientError) in
             try await Resource.all(from: client)
         }
-        guard let item = all.first(where: { $0.selectors.contains(name) }) else {
-            CommandFailure.incomplete(
-                "There is no \(Resource.wording.noun) '\(name.printable)'.",
-                whatToDo: "See 'hsmcluster \(Resource.wording.command) list'.", exitStatus: ExitStatus.refused
+        let found = all.filter { $0.selectors.contains(name) }
+        guard let item = found.first, found.count == 1 else {
+            CommandFailure(
+                local: ManagementError(
+                    found.isEmpty ? .notFound : .invalidRequest,
+                    detail:
+                        "\(found.isEmpty ? "No" : "More than one") \(Resource.wording.noun) matches '\(name.printable)'.",
+                    whatToDo: "See 'hsmcluster \(Resource.wording.command) list'.")
             ).report(options.output)
             throw ExitCode(ExitStatus.refused)
         }
@@ -49,8 +54,9 @@ private struct Outline: Decodable {
     init(from decoder: any Decoder) throws {
         let value = try decoder.singleValueContainer()
         if let members = try? value.decode([String: Outline].self) {
-            lines = members.sorted { $0.key < $1.key }.flatMap { name, member in
-                member.isNested
+            lines = members.sorted { $0.key < $1.key }.flatMap { key, member -> [String] in
+                let name = key.replacing(/([a-z])([A-Z])/) { "\($0.1) \($0.2)" }.lowercased()
+                return member.isNested
                     ? ["\(name):"] + member.lines.map { "  " + $0 } : ["\(name): \(member.lines.joined())"]
             }
             isNested = true

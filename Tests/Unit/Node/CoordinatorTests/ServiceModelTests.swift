@@ -55,6 +55,21 @@ import Testing
         #expect(model.keyCreation == .yes)
     }
 
+    @Test func aWitnessKeepsTheQuorumButRelaysNoKeys() {
+        var model = attached()
+        model.members[NodeID(3)]?.servesApplications = false
+        #expect(model.keyCreation == .yes)
+        for id in [NodeID(1), NodeID(2)] { model.members[id]?.links = [NodeID(3)] }
+        #expect(model.canCommit && model.keyUse == .yes && model.keyCreation == .no)
+    }
+
+    @Test func softwareKeysNeedANodeWithThePassphrase() {
+        var model = attached()
+        (model.keys, model.minimumReplicas.master) = ([.init(holders: [], needed: 0): 1], 0)
+        for id in model.members.keys { model.members[id]?.hasVault = false }
+        #expect(model.keyUse == .no && model.keyCreation == .partly)
+    }
+
     @Test func consequencesAreGroupedUnderTheRootCause() {
         var list = ConditionList()
         list.add(.backupOverdue, .notice, cause: "backup", remedy: "r")

@@ -52,7 +52,7 @@ export function oldNotice() {
 
 function freshness() {
   if (state.connection.kind === 'live' && !isOld()) {
-    const age = state.status?.ageMilliseconds ?? 0
+    const age = (state.status?.ageMilliseconds ?? 0) + performance.now() - state.statusAt
     // A node without a leader tells what it knew when it had one.
     return state.status?.quorum === false && age > old
       ? mark(`${place()} isolated for ${duration(age)}`, 'warn') : mark(`Live from ${place()}`, 'good')

@@ -20,12 +20,13 @@ export function answers() {
   }))
 }
 
-export function conditions() {
+/** @param {boolean} isUrgent Critical conditions and warnings, or the others. */
+export function conditions(isUrgent) {
   const { conditions: all, warnings } = state.status
-  if (!all) return warnings.map((text) => notice('warn', text))
-  return h('div', { id: 'conditions', key: 'conditions' }, all.map((condition) => {
+  if (!all) return isUrgent && warnings.map((text) => notice('warn', text))
+  return h('div', { key: `conditions ${isUrgent}` }, all.map((condition) => {
     const kind = severities[condition.severity] ?? 'warn'
-    return notice(kind,
+    return (kind !== 'none') === isUrgent && notice(kind,
       h('p', {}, mark(condition.severity, kind), ' ', h('strong', {}, condition.cause)),
       condition.consequences.length > 0 && h('ul', {}, condition.consequences.map(({ effect, remedy }) =>
         h('li', {}, effect, h('span', { class: 'quiet' }, ` – ${remedy}`)))),

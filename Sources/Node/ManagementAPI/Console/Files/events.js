@@ -109,7 +109,7 @@ function takeStatus(origin, status) {
   state.status = status
   state.statusAt = performance.now()
   // Without a token, the other nodes would not know who asks.
-  nodesAre(hasToken() ? status.nodes.map((node) => node.api).filter(Boolean) : [])
+  nodesAre(hasToken() ? status.nodes.filter((node) => !node.witness).map((node) => node.api).filter(Boolean) : [])
   isHeard(origin)
   changed()
 }

@@ -22,12 +22,12 @@ const measures = {
   p99: ['Latency', 'p99', (point) => point?.p99Microseconds, latency, byDecades],
 }
 
-/** A graph of these series for each of the `measures` named; nothing before the first figures. */
-export function graphs(series, names = Object.keys(measures)) {
+/** A graph of these series for each of the `measures`; nothing before the first figures. */
+export function graphs(series) {
   const cluster = seriesBy('cluster')[0]
   if (!cluster) return []
   const times = [...new Set([...cluster.history, cluster.current].map((point) => point.at))]
-  return h('div', { class: 'columns', key: 'graphs' }, names.map((name) => graph(series, times, ...measures[name])))
+  return h('div', { class: 'columns', key: 'graphs' }, Object.values(measures).map((measure) => graph(series, times, ...measure)))
 }
 
 /** From 0 to the next number that begins with 1, 2 or 5. */

@@ -11,7 +11,7 @@ import { paged, turning } from './pages.js'
 import { explained, field, mark, panel, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
-import { isAvailable, remembered } from './state.js'
+import { isAvailable, remembered, state } from './state.js'
 
 const filter = remembered(() => ({ partition: undefined, search: undefined }))
 
@@ -63,7 +63,7 @@ function keyTable() {
   return table('Keys', [
     { title: 'Label', kind: 'wide', cell: (key) => explained(h('strong', {}, key.label || key.lifecycle?.label), `ID ${key.id}`) },
     { title: 'Partition', cell: (key) => key.partition },
-    { title: 'State', kind: 'wide', cell: (key) => key.lifecycle ? keyState(key.lifecycle) : mark(key.state) },
+    { title: 'State', cell: (key) => key.lifecycle ? keyState(key.lifecycle) : mark(key.state) },
     { title: 'Type and uses', kind: 'wide', cell: (key) => explained(key.type, key.uses.join(', ')) },
     { title: 'Replicas', cell: replicas },
     { title: 'Last use', cell: (key) => key.lastUsedAt ? time(key.lastUsedAt) : '–' },
@@ -78,8 +78,9 @@ function keyTable() {
 function replicas(key) {
   if (key.replicas.length === 0) return 'on no HSM'
   const available = key.replicas.filter(isAvailable).length
-  const kind = available === 0 ? 'bad' : available < Math.max(2, key.replicas.length) ? 'warn' : 'good'
-  return explained(mark(`${available} of ${key.replicas.length} available`, kind), key.singleReplica && 'single replica')
+  const wanted = key.singleReplica ? 1 : state.status.endpoints.filter((endpoint) => endpoint.state !== 'removed').length
+  const kind = available === 0 ? 'bad' : available < Math.max(2, wanted) ? 'warn' : 'good'
+  return explained(mark(`${available} of ${wanted} available`, kind), key.singleReplica && 'single replica')
 }
 
 /** @param {object} key An InventoryItem of the API. */

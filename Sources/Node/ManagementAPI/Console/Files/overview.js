@@ -22,7 +22,7 @@ export const overview = {
   enter: loadUsage,
   poll: loadUsage,
   draw: () => [
-    answers(), conditions(), tiles(), topology(), graphs(seriesBy('endpoint'), ['throughput', 'p99']),
+    answers(), conditions(true), topology(), tiles(), conditions(false), graphs(seriesBy('endpoint')),
     members(), endpoints(), replicas(),
   ],
 }
@@ -75,9 +75,10 @@ function endpoints() {
 }
 
 function seen(endpoint, node) {
-  if (endpoint.nodes?.includes(node.id) === false) return h('span', { class: 'quiet' }, 'through other nodes')
+  if (endpoint.nodes?.includes(node.id) === false) return h('span', { class: 'quiet' }, 'does not open it')
   const observation = endpoint.observedBy?.find((each) => each.node === node.id)
   if (!observation || node.state !== 'alive') return h('span', { class: 'quiet' }, 'unknown')
+  if (observation.callError) return mark('calls fail', 'bad')
   return observation.state === 'in service'
     ? mark(observation.latencyMicroseconds === undefined ? 'reachable' : latency(observation.latencyMicroseconds), 'good')
     : h('span', { title: observation.error }, (observation.state === endpoint.state ? shortMark : mark)(observation.state))

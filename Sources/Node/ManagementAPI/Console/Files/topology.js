@@ -65,8 +65,9 @@ function link(node, peer, centres) {
 }
 
 function route(node, endpoint, centres) {
+  const seen = endpoint.observedBy?.find((each) => each.node === node.id)
   return {
-    name: `node ${node.id} to ${endpoint.name}`, kind: kindOf(endpoint.observedBy?.find((each) => each.node === node.id)?.state),
+    name: `node ${node.id} to ${endpoint.name}`, kind: seen?.callError ? 'bad' : kindOf(seen?.state),
     path: `M${centres.get(node)} ${size.nodes + size.boxHeight}L${centres.get(endpoint)} ${size.endpoints}`,
   }
 }

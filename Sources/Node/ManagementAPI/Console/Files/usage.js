@@ -40,7 +40,7 @@ export const usagePage = {
 
 /** @param {number[]} nodes The nodes that do not report. */
 export function missingNotice(nodes) {
-  return nodes.length > 0 && notice('warn', `The calls and applications of node ${nodes.join(', ')} are unknown.`)
+  return nodes.length > 0 && notice('warn', `The calls and applications of ${nodes.map((id) => `node ${id}`).join(' and ')} are unknown.`)
 }
 
 /** @param {object[]} all UsageSeries of the API. They keep their order, and so their colours. */

@@ -3,7 +3,7 @@
 
 /// The bytes around the content of a backup.
 package enum BackupEnvelope {
-    private static let title = Array("hsmcluster backups save 1\n".utf8)
+    private static let title = Array("hsmcluster backup 1\n".utf8)
     private static let hashBytes = 32
 
     /// The content as a file.

@@ -35,9 +35,13 @@ extension Catalog {
             .exempt("an application manages its own objects")
         case .object(.change(let number, let attributes), _): dualControl(ofChanging: number, attributes)
         case .object(.destroy(let number), _):
-            shownKey(number)?.isPublicHalf == false
-                ? .approval(.destruction, "Destroy key \(number)", context: objectName(number))
-                : .exempt("holds no secret key")
+            if let (key, isPublicHalf) = shownKey(number), !isPublicHalf {
+                .approval(
+                    .destruction, "Destroy key \(number)",
+                    context: "\(objectName(number)) in \(partitions.name(of: key.partition))")
+            } else {
+                .exempt("holds no secret key")
+            }
         case .beginKey(let intent): .approval(.generate, "Generate \(intent.summary)")
         case .beginSealed(let intent, _, _, isImported: false):
             .approval(.generate, "Generate \(intent.summary), in the software key store")

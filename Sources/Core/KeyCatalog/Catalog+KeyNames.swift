@@ -52,4 +52,15 @@ extension Catalog {
             hidesLabel || key.applicationLabel.isEmpty ? "key \(key.number)" : key.applicationLabel.quoted
         return "\(name) in partition \(partitions.name(of: key.partition))"
     }
+
+    /// Like `qualifiedName`, but the label of a master key or an internal key is quoted too.
+    func quotedName(of key: ManagedKey) -> String {
+        key.application == nil || key.isInternal ? key.displayName.quoted : qualifiedName(of: key)
+    }
+
+    /// The context of an approval request for a key, whose own text has only the label and the ID.
+    func approvalContext(of key: ManagedKey, effect: String?) -> String {
+        let place = key.application.map { _ in "in partition \(partitions.name(of: key.partition))" }
+        return [place, effect].compactMap(\.self).joined(separator: "; ")
+    }
 }

@@ -16,7 +16,7 @@ extension Knowledge {
                 && [key.sources, key.verifiedEndpoints].contains { $0.filter(available.contains) == [name] }
         }
         guard !needing.isEmpty, catalog.keysNeeding(name).isEmpty else { return nil }
-        return .keysNeedEndpoint(
-            name, labels: needing.prefix(CatalogLimits.labelsNamed).map(\.label), count: needing.count)
+        let names = needing.prefix(CatalogLimits.labelsNamed).map { catalog.qualifiedName(of: $0) }
+        return .keysNeedEndpoint(name, labels: Array(names), count: needing.count)
     }
 }

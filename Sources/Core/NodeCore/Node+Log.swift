@@ -235,12 +235,13 @@ extension Node {
     }
 
     private mutating func noticeEnd(of key: ManagedKey) {
+        let name = catalog.qualifiedName(of: key)
         switch key.state {
         case .usable:
             let names = key.verifiedEndpoints.map(\.rawValue).joined(separator: ", ")
-            notice(.info, "\(key.label) is usable, with verified replicas on \(names)", ["label": key.label])
+            notice(.info, "\(name) is usable, with verified replicas on \(names)", ["label": key.label])
         case .failed(let reason):
-            notice(.warning, "\(key.label) was abandoned: \(reason)", ["label": key.label])
+            notice(.warning, "\(name) was abandoned: \(reason)", ["label": key.label])
         case .pending: break
         }
     }

@@ -66,7 +66,7 @@ extension Catalog {
         guard isForced || dependent.isEmpty else {
             throw .rule(
                 .conflict,
-                "'\(name)' is the only recovery key for \(Self.summary(dependent.map(\.displayName))).",
+                "'\(name)' is the only recovery key for \(Self.summary(dependent.map { qualifiedName(of: $0) })).",
                 "Add another recovery key and wait until it covers them, or use --force.")
         }
         for (operation, var escrow) in wrapped {

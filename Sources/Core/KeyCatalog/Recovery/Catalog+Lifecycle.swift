@@ -31,9 +31,9 @@ extension Catalog {
         _ changes: inout [RowChange]
     ) throws(CatalogRefusal) {
         var key = key
-        let name = key.displayName
+        let name = quotedName(of: key)
         func refusal(_ condition: String, _ advice: String) -> CatalogRefusal {
-            .rule(.keyState, "'\(name)' \(condition).", advice)
+            .rule(.keyState, "\(name) \(condition).", advice)
         }
         func enter(_ state: KeyState, from allowed: [KeyState]) throws(CatalogRefusal) {
             guard !key.isDeleted else {
@@ -96,7 +96,8 @@ extension Catalog {
         let template = key.application?.template ?? key.template ?? []
         guard template.value(CKA.DESTROYABLE) != [0] else {
             throw .rule(
-                .keyState, "'\(key.displayName)' has CKA_DESTROYABLE set to false.", "Deactivate it instead.")
+                .keyState, "\(quotedName(of: key)) has CKA_DESTROYABLE set to false.",
+                "Deactivate it instead.")
         }
         guard key.application == nil else { return }
         guard activeKeyStore?.activeKey != key.operation else {
@@ -149,7 +150,9 @@ extension Catalog {
         if transition == .undelete {
             return Self.effect(ofReturning: key.isDeleted ? key.application?.removedUses ?? [] : [])
         }
-        let others = copies(of: key).filter { $0.state == .usable }.map { "\($0.number)" }
+        let others = copies(of: key).filter { $0.state == .usable }.map {
+            "\(qualifiedName(of: $0)) (ID \($0.number))"
+        }
         guard !others.isEmpty else { return nil }
         return (transition == .compromise ? "also compromises" : "does not affect")
             + " the keys with the same value: \(Self.summary(others))"

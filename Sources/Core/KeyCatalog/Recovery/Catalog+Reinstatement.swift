@@ -105,7 +105,7 @@ extension Catalog {
         guard known == nil || known?.generated?.proof == saved.generated?.proof, known?.state != .pending
         else {
             throw .rule(
-                .conflict, "The backup holds a different key than the cluster's '\(saved.displayName)'.",
+                .conflict, "The backup holds a different key than the cluster's \(quotedName(of: saved)).",
                 "Use another backup.")
         }
         let returning = usesRemoved(since: saved)

@@ -155,13 +155,15 @@ extension Catalog {
             return .approval(
                 grantsUse ? .keyAccess : .destruction,
                 "Change a key's state: \(transition.rawValue) \(subject)",
-                context: keys[operation].flatMap { sideEffect(of: transition, on: $0) } ?? "")
+                context: keys[operation].map {
+                    approvalContext(of: $0, effect: sideEffect(of: transition, on: $0))
+                } ?? "")
         case .beginRecovery: return .approval(.import, "Recover all \(subject)")
         case .reinstate(let key):
             let digest = Hex.encode(Array(SHA256.hash((try? CBOREncoder.encode(key)) ?? []).prefix(16)))
             return .approval(
                 .import, "Restore \(subject) from a backup (record \(digest))",
-                context: Self.effect(ofReturning: usesRemoved(since: key)) ?? "")
+                context: approvalContext(of: key, effect: Self.effect(ofReturning: usesRemoved(since: key))))
         }
     }
 

@@ -211,21 +211,22 @@ extension KeyCustody {
             failure, by: copy.failedStage == .exporting ? copy.source ?? copyKey.endpoint : copyKey.endpoint)
         guard let key = catalog.keys[copyKey.operation] else { return }
         if copy.failure?.count == 1 { noteTransferFailure(of: key) }
+        // The problem appears in the status, which every role reads.
+        let name = catalog.qualifiedName(of: key, hidesLabel: key.partition != Partition.defaultSlot)
         if failure.kind == .keyNotFound, let path = verifiedPath(of: key, besides: copyKey.endpoint) {
             // The vendor's replication takes time.
             if key.state != .pending {
                 noteCopy(
                     to: copyKey.endpoint,
-                    problem:
-                        "\(key.label) is on \(path) but has not appeared on this path to the shared store")
+                    problem: "\(name) is on \(path) but has not appeared on this path to the shared store")
             }
             return
         }
-        noteCopy(to: copyKey.endpoint, problem: "\(key.label): \(failure.detail)")
+        noteCopy(to: copyKey.endpoint, problem: "\(name): \(failure.detail)")
         guard copy.failure?.count == 1 else { return }
         notice(
             .warning,
-            "copying \(key.label) to \(copyKey.endpoint) failed: "
+            "copying \(catalog.qualifiedName(of: key)) to \(copyKey.endpoint) failed: "
                 + failure.detail, ["endpoint": "\(copyKey.endpoint)", "kind": failure.kind.rawValue])
     }
 

@@ -260,7 +260,9 @@ extension KeyCustody {
         case .success: break
         case .failure(let failure):
             if failures == 1 {
-                notice(.warning, "cannot wrap \(key.label) for a recovery key: \(failure.detail)")
+                notice(
+                    .warning,
+                    "cannot wrap \(catalog.qualifiedName(of: key)) for a recovery key: \(failure.detail)")
             }
             // A source that has only failed may still be able to wrap the key.
             guard failure.isPolicyRefusal else { return }

@@ -123,7 +123,7 @@ extension KeyCustody {
             }
             start(next, identity)
         case (_, .failure(let failure)) where failures == 1:
-            notice(.warning, "cannot seal \(key.label): \(failure.detail)")
+            notice(.warning, "cannot seal \(catalog.qualifiedName(of: key)): \(failure.detail)")
         default: break
         }
     }

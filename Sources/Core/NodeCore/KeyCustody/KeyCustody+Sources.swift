@@ -95,7 +95,8 @@ extension KeyCustody {
         case (.restrict(let name), .success):
             proposeRecovery(maintenanceName(key), .sourceRestricted(key.operation, name))
         case (_, .failure(let failure)) where failures == 1:
-            notice(.warning, "cannot adjust the sources of \(key.label): \(failure.detail)")
+            notice(
+                .warning, "cannot adjust the sources of \(catalog.qualifiedName(of: key)): \(failure.detail)")
         default: break
         }
     }

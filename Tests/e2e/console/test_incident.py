@@ -34,7 +34,9 @@ def test_every_screen_agrees_with_the_application(browser, cluster, token, pictu
             page.until(stage, ANSWERS, use, creation, next_failure)
             assert (outcome(session.encrypt, key) == "OK") == (use == "yes")
             assert (outcome(session.aes, secrets.token_hex(3)) == "OK") == (creation == "yes")
-            picture(page, stage)
+            for scheme, suffix in ("dark", "-dark"), ("light", ""):
+                page.colours(scheme)
+                picture(page, stage + suffix)
 
         agrees("healthy", "yes", "yes", "nothing")
         show_usage(browser.open(cluster.url(1) + "/"), token, lambda: session.encrypt(key), picture)

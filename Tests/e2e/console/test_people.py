@@ -114,4 +114,5 @@ def wrong_pin(page, cluster):
             "environment": {"SOFTHSM2_CONF": configuration},
         },
     )
-    page.sees("hsm-new: its token rejected the PIN.")
+    page.sees("hsm-new cannot be used (the token rejected the PIN")
+    page.sees("it will not be retried")

@@ -101,7 +101,7 @@ def back_up_and_destroy(cluster):
 def refill(cluster, names, shares):
     cluster.json("endpoints", "refill", "--all", "--yes")
     await_endpoints(cluster, "in service", names)
-    assert warns(cluster, "backup restore")
+    assert warns(cluster, "backups restore")
     cluster.json("backup", "restore", "cluster.backup", *shares)
 
 

@@ -6,6 +6,8 @@ import subprocess
 
 import pytest
 
+from e2e.security.people import add_person
+
 pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, nodes=1)]
 
 
@@ -62,6 +64,7 @@ def test_every_command_takes_o_and_yes(cluster):
 def test_a_terminal_guards_passwords_and_dual_control(cluster):
     status, shown = at_terminal(cluster, "Password", "eleven-char", "users", "add", "weak", "--partition", "default")
     assert status == 64 and "at least 12" in shown
+    add_person(cluster, "second", "administrator", "custodian")
     cluster.json("policy", "require", "generate")
     assert at_terminal(cluster, "Turn dual control off?", "n", "policy", "require")[0] != 0
     assert cluster.json("policy", "show")["approvals"] == ["generate"]

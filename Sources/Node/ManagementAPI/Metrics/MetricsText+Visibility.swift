@@ -28,21 +28,25 @@ extension MetricsText {
     }
 
     mutating func writeUsage(_ usage: [UsageSeries.Dimension: [String: LatencyHistogram]]) {
-        let metrics: [(by: UsageSeries.Dimension, duration: String, errors: String)] = [
-            (.partition, "hsmcluster_partition_call_duration_seconds", "hsmcluster_partition_errors_total"),
-            (
-                .application, "hsmcluster_application_call_duration_seconds",
-                "hsmcluster_application_errors_total"
-            ),
-        ]
-        for (by, duration, errors) in metrics {
-            let series: [(Labels, LatencyHistogram)] = (usage[by] ?? [:]).sorted { $0.key < $1.key }.map {
-                ([(by.rawValue, $0.key)], $0.value)
+        func durations(by dimension: UsageSeries.Dimension) -> [(Labels, LatencyHistogram)] {
+            (usage[dimension] ?? [:]).sorted { $0.key < $1.key }.map {
+                ([(dimension.rawValue, $0.key)], $0.value)
             }
-            write(duration, "Duration of HSM calls in this node's token hosts, by \(by.rawValue).", series)
-            write(
-                errors, .counter, "Failed and rejected calls, by \(by.rawValue).",
-                series.map { ($0, Double($1.failures)) })
         }
+        func errors(by dimension: UsageSeries.Dimension) -> [(Labels, Double)] {
+            durations(by: dimension).map { ($0, Double($1.failures)) }
+        }
+        write(
+            "hsmcluster_partition_call_duration_seconds",
+            "Duration of HSM calls in this node's token hosts, by partition.", durations(by: .partition))
+        write(
+            "hsmcluster_partition_errors_total", .counter, "Failed and rejected calls, by partition.",
+            errors(by: .partition))
+        write(
+            "hsmcluster_application_call_duration_seconds",
+            "Duration of HSM calls in this node's token hosts, by application.", durations(by: .application))
+        write(
+            "hsmcluster_application_errors_total", .counter, "Failed and rejected calls, by application.",
+            errors(by: .application))
     }
 }

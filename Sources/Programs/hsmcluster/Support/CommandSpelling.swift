@@ -1,6 +1,6 @@
-// Commands are `hsmcluster NOUNS VERB`. This translates the spellings of earlier releases, which no help text shows, and
-// suggests a command for a wrong word. ArgumentParser's own aliases appear in the help, and with a default subcommand
-// it blames an option instead of the word.
+// Commands are `hsmcluster NOUNS VERB`. This translates the spellings of earlier releases, which no help text shows,
+// and suggests a command for a wrong word. ArgumentParser's own aliases appear in the help, and with a default
+// subcommand it blames an option instead of the word.
 
 import ArgumentParser
 

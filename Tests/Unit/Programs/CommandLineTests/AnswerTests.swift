@@ -163,7 +163,7 @@ import Testing
         for shell in ["bash", "zsh", "fish"] {
             let script = try await Command.run(CommandLine.program, ["completion", shell], environment: [:])
             #expect(script.status == 0)
-            #expect(script.standardOutput.contains("masterkey"))
+            #expect(script.standardOutput.contains("master-keys"))
         }
         let bash = try await Command.run(
             "/bin/bash", ["-c", "bash -n <('\(CommandLine.program)' completion bash)"],

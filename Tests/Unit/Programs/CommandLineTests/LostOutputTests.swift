@@ -33,7 +33,7 @@ import Testing
         try await CommandLine.with(ScriptedCluster()) { line in
             _ = try await line.run("access", "add", "cms", "--role", "front-end")
             let lost = try await run(line, "access token cms", ">/dev/full")
-            #expect(lost.status == 1 && lost.standardError.contains("hsmcluster access revoke cms "))
+            #expect(lost.status == 1 && lost.standardError.contains("hsmcluster accounts revoke cms "))
         }
     }
 

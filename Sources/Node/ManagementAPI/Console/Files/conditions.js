@@ -26,7 +26,8 @@ export function conditions(isUrgent) {
   if (!all) return isUrgent && warnings.map((text) => notice('warn', text))
   return h('div', { key: `conditions ${isUrgent}` }, all.map((condition) => {
     const kind = severities[condition.severity] ?? 'warn'
-    return (kind !== 'none') === isUrgent && notice(kind,
+    // Screen readers announce the loss of redundancy too, not only an outage.
+    return (kind !== 'none') === isUrgent && h('div', { class: `notice ${kind}`, role: isUrgent ? 'alert' : 'status' },
       h('p', {}, mark(condition.severity, kind), ' ', h('strong', {}, condition.cause)),
       condition.consequences.length > 0 && h('ul', {}, condition.consequences.map(({ effect, remedy }) =>
         h('li', {}, effect, h('span', { class: 'quiet' }, ` – ${remedy}`)))),

@@ -28,7 +28,11 @@ extension Refusal {
 
     var explanation: String {
         if let reason { return reason }
-        if origin == .module { return "\(hsm ?? "the HSM") returned this error" }
+        if origin == .module {
+            let source = "\(hsm ?? "the HSM") returned this error"
+            guard code == CKR_DEVICE_MEMORY else { return source }
+            return source + ": it is busy, or out of sessions or memory, and no other HSM completed the call"
+        }
         return switch code {
         case CKR_DEVICE_ERROR: "no reachable HSM in service could complete the call; see 'hsmcluster status'"
         case CKR_DEVICE_MEMORY: "the HSMs are busy, or out of sessions or memory"

@@ -74,7 +74,7 @@ extension EndpointStatus: DocumentedType {
             "state", "The state. Newer nodes may return other values.",
             .examples([
                 "in service", "out of service", "unreachable", "credential error", "starting", "zeroized",
-                "swapped", "receiving keys", "drained", "faulty", "removed", "unknown",
+                "swapped", "receiving keys", "drained", "faulty", "failing", "removed", "unknown",
             ])),
         .member(
             "inService",

@@ -20,6 +20,7 @@ package struct Condition: Hashable, Sendable, Codable {
         case endpointDrained = "endpoint-drained"
         case endpointReadOnly = "endpoint-read-only"
         case callsFailing = "calls-failing"
+        case hsmFull = "hsm-full"
         case softwareStoreLocked = "software-store-locked"
         case routeDown = "route-down"
         case siteDown = "site-down"

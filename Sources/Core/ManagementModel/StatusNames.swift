@@ -74,6 +74,8 @@ package struct EndpointState: RawRepresentable, Hashable, Sendable, Codable, Cus
     package static let drained = EndpointState(rawValue: "drained")
     /// Taken out of service for wrong results, until an operator enables it.
     package static let faulty = EndpointState(rawValue: "faulty")
+    /// It passes its health checks, but all recent calls have failed.
+    package static let failing = EndpointState(rawValue: "failing")
     /// Taken out of the cluster by an operator.
     package static let removed = EndpointState(rawValue: "removed")
     /// No reachable node observes it.

@@ -47,10 +47,8 @@ package struct TokenHostVitals: Hashable, Sendable, Codable {
     package var activity: ApplicationActivity?
     /// Likewise.
     package var usage: HostUsage?
-    /// How the latest cryptographic calls have failed, if all of them have.
-    package var callFailure: String?
-    /// A cryptographic call has just succeeded.
-    package var hasSucceeded: Bool?
+    /// Nil from an older token host.
+    package var calls: CallAssessment?
     /// The terms of the ping that is answered. They apply to all later requests.
     package var terms: ServiceTerms?
     package init(

@@ -82,9 +82,10 @@ final class DataPath: Sendable {
     }
 
     /// Counts a request of the node.
-    func count(_ request: EndpointRequest, nanoseconds: Int64, hasFailed: Bool) {
+    func count(_ request: EndpointRequest, nanoseconds: Int64, failure: EndpointFailure?) {
         guard let kind = request.kind else { return }
-        service.look { $0 }?.usage.counter(for: nil).addCall(nanoseconds: nanoseconds, hasFailed: hasFailed)
+        let hasFailed = failure != nil
+        service.look { $0 }?.didServeNode(kind, nanoseconds: nanoseconds, failure: failure)
         shared.look {
             $0?.count(RingDeed(kind: kind.rawValue, hasFailed: hasFailed), nanoseconds: nanoseconds)
         }
@@ -105,9 +106,8 @@ final class DataPath: Sendable {
         return usage == HostUsage() ? nil : usage
     }
 
-    func assessCalls() -> (failure: String?, hasSucceeded: Bool) {
+    func assessCalls() -> CallAssessment? {
         service.look { $0 }?.recentCalls.assess(longest: vitals().longestMilliseconds, at: RingClock.now())
-            ?? (nil, false)
     }
 
     /// Call regularly: an HSM that is out of service receives no request that would notice it.

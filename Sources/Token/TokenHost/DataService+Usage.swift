@@ -2,6 +2,7 @@ import ClusterModel
 import OperationWire
 import PKCS11
 import RingLink
+import TokenHostLink
 
 // Attributes requests to application users.
 
@@ -24,17 +25,33 @@ extension DataService {
         for client: DataClient?
     ) {
         let (now, code) = (RingClock.now(), reply.returnValue)
-        let isDeviceError =
-            code != CKR.OK && reply.reason == nil && client != nil
-            && (code == CKR.TOKEN_NOT_PRESENT
-                || custodian.meaning.isDeviceTrouble(ReturnValue(rawValue: UInt(code))))
-        recentCalls.end(operation.kind, reply, isDeviceError: isDeviceError, at: now)
+        let blamesHSM =
+            code != CKR.OK && reply.reason == nil && client != nil && isFaultOfHSM(code, in: operation.kind)
+        recentCalls.end(operation.kind, reply, blamesHSM: blamesHSM, at: now)
         // Providers provoke this reply on a new route, and then log in.
         guard let client, code != CKR.USER_NOT_LOGGED_IN else { return }
         if reply.reason != nil {
             usageCounter(of: client).addRejections(1)
         } else if operation.kind != nil {
             usageCounter(of: client).addCall(nanoseconds: now - start, hasFailed: reply.isFailure)
+        }
+    }
+
+    private func isFaultOfHSM(_ code: UInt64, in kind: CallKind?) -> Bool {
+        let value = ReturnValue(rawValue: UInt(code))
+        if code == CKR.TOKEN_NOT_PRESENT || custodian.meaning.isDeviceTrouble(value) { return true }
+        // An HSM without room for another object can still use its keys.
+        return kind != .generate && kind != .other && custodian.meaning.isLackOfCapacity(value)
+    }
+
+    func didServeNode(_ kind: CallKind, nanoseconds: Int64, failure: EndpointFailure?) {
+        usage.counter(for: nil).addCall(nanoseconds: nanoseconds, hasFailed: failure != nil)
+        guard kind == .generate else { return }
+        guard let failure else { return recentCalls.endCreation(with: nil, at: RingClock.now()) }
+        if failure.isFull {
+            recentCalls.endCreation(with: .full, at: RingClock.now())
+        } else if let value = failure.returnValue, custodian.meaning.isDeviceTrouble(failure) {
+            recentCalls.endCreation(with: .deviceError(RecentCalls.name(of: value)), at: RingClock.now())
         }
     }
 

@@ -51,6 +51,11 @@ struct FailureMeaning: Sendable {
         }
     }
 
+    /// The HSM is busy, or has no session or memory to spare.
+    func isLackOfCapacity(_ value: PKCS11.ReturnValue) -> Bool {
+        table.classify(value.rawValue)?.failureClass == .capacity
+    }
+
     /// The PIN itself was refused; trying it again could lock the token. What is a rejected PIN with one
     /// vendor and unknown with this one is taken for one, too: a PIN tried once too often cannot be taken
     /// back.

@@ -1,14 +1,17 @@
 import ClusterModel
 import OperationWire
 import RingLink
+import TokenHostLink
 
-// An HSM can pass its health check while every cryptographic call fails or hangs. This follows the outcomes of real
-// calls for the status. It sends nothing to the HSM, and has no effect on routing.
+// An HSM can pass its health check while every cryptographic call fails or hangs, or while it is full. This follows the
+// outcomes of real calls for the status. It sends nothing to the HSM, and has no effect on routing.
 
 final class RecentCalls: Sendable {
     private static let failuresInARow = 3
     /// How long an outcome counts if no further call follows.
     private static let memory: Int64 = 15_000_000_000
+    /// Keys are created less often than they are used.
+    private static let creationMemory: Int64 = 60_000_000_000
     private static let hangMilliseconds: Int64 = 3_000
 
     private struct State {
@@ -18,6 +21,7 @@ final class RecentCalls: Sendable {
         var lastError = CKR.OK
         /// Calls in progress that may rightly take minutes.
         var generations = 0
+        var creation: (failure: CreationFailure, at: Int64)?
     }
 
     private let state = UnfairMutex(State())
@@ -26,11 +30,12 @@ final class RecentCalls: Sendable {
         if kind == .generate { state.withLock { $0.generations += 1 } }
     }
 
-    func end(_ kind: CallKind?, _ reply: OperationReply, isDeviceError: Bool, at now: Int64) {
+    /// - Parameter blamesHSM: The call has failed, and its arguments are not the cause.
+    func end(_ kind: CallKind?, _ reply: OperationReply, blamesHSM: Bool, at now: Int64) {
         guard let kind else { return }
         state.withLock { state in
             if kind == .generate { state.generations -= 1 }
-            if isDeviceError {
+            if blamesHSM {
                 state.failures = state.failedAt > now - Self.memory ? state.failures + 1 : 1
                 (state.failedAt, state.lastError) = (now, reply.returnValue)
             } else if !reply.isFailure, kind != .random, kind != .other {
@@ -40,13 +45,27 @@ final class RecentCalls: Sendable {
         }
     }
 
-    /// - Parameter longest: The age of the oldest call in progress, in milliseconds.
-    func assess(longest: Int64, at now: Int64) -> (failure: String?, hasSucceeded: Bool) {
-        let state = state.withLock { $0 }
-        guard state.succeededAt < now - Self.hangMilliseconds * 1_000_000 else { return (nil, true) }
-        if state.failures >= Self.failuresInARow, state.failedAt > now - Self.memory {
-            return (CKR.name(of: state.lastError) ?? "a vendor's error", false)
-        }
-        return (longest > Self.hangMilliseconds && state.generations == 0 ? "no response" : nil, false)
+    /// Notes the outcome of generating or importing a token key; nil is a success.
+    func endCreation(with failure: CreationFailure?, at now: Int64) {
+        state.withLock { state in state.creation = failure.map { ($0, now) } }
     }
+
+    /// - Parameter longest: The age of the oldest call in progress, in milliseconds.
+    func assess(longest: Int64, at now: Int64) -> CallAssessment {
+        let state = state.withLock { $0 }
+        var assessment = CallAssessment()
+        if let (failure, time) = state.creation, time > now - Self.creationMemory {
+            assessment.creationFailure = failure
+        }
+        if state.succeededAt >= now - Self.hangMilliseconds * 1_000_000 {
+            assessment.hasSucceeded = true
+        } else if state.failures >= Self.failuresInARow, state.failedAt > now - Self.memory {
+            assessment.failure = Self.name(of: state.lastError)
+        } else if longest > Self.hangMilliseconds, state.generations == 0 {
+            assessment.failure = "no response"
+        }
+        return assessment
+    }
+
+    static func name(of returnValue: UInt64) -> String { CKR.name(of: returnValue) ?? "a vendor's error" }
 }

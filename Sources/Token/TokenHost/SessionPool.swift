@@ -152,8 +152,8 @@ final class SessionPool: Sendable {
             guard case .job(let job)? = assignment else { return worker.closeSession() }
             let begin = RingClock.now()
             let result = crashSlot.serve { worker.run(job) }
-            let hasFailed = if case .failure = result { true } else { false }
-            dataPath.count(job.request, nanoseconds: RingClock.now() - begin, hasFailed: hasFailed)
+            let failure: EndpointFailure? = if case .failure(let failure) = result { failure } else { nil }
+            dataPath.count(job.request, nanoseconds: RingClock.now() - begin, failure: failure)
             shared.change { $0.workers[number]?.job = nil }
             inbox.post(.finished(number: job.number, result: result))
         }

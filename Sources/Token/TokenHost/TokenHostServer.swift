@@ -197,8 +197,7 @@ package final class TokenHostServer {
             var vitals = vitals()
             vitals.activity = dataPath.takeActivity()
             vitals.usage = dataPath.takeUsage(after: &connection.reportedApplications)
-            let calls = dataPath.assessCalls()
-            (vitals.callFailure, vitals.hasSucceeded) = (calls.failure, calls.hasSucceeded)
+            vitals.calls = dataPath.assessCalls()
             vitals.terms = terms
             _ = connection.send(.pong(sequence: sequence, vitals: vitals))
         case .request(let id, let request, let deadline, let pinned) where connection.isGreeted:

@@ -66,6 +66,7 @@ def test_every_screen_agrees_with_the_application(browser, cluster, token, pictu
         page.until("the unknown route", BROKEN, "node 2 to hsm-b: unknown")
         view(page, "Applications")
         page.sees("C_GenerateKey CKR_DEVICE_ERROR")
+        page.sees("expires 2")
         picture(page, "applications")
         cancel_a_request(page, picture)
 

@@ -11,7 +11,7 @@ from e2e.console.console import NEW_INSTALLATION, sign_in, view
 STATE = """
     const row = [...document.querySelectorAll('table[aria-label=Nodes] tbody tr')]
         .find((each) => each.querySelector('strong').innerText === String(args[0]))
-    return row && /not answering|dead/.test(row.innerText)"""
+    return row && /not responding/.test(row.innerText)"""
 
 
 @pytest.mark.short

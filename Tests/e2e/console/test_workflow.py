@@ -103,7 +103,7 @@ def generate_while_the_leader_dies(page, cluster, picture):
     view(page, "Overview")
     page.until(
         "the dead node",
-        "return document.body.innerText.includes('not responding') || document.body.innerText.includes('dead')",
+        "return document.body.innerText.includes('not responding')",
     )
     picture(page, "lost-node")
     cluster.script("start", "node", str(leader))

@@ -28,8 +28,7 @@ final class ClusterMonitor: Sendable {
     private struct Host {
         var connections: [ApplicationConnection] = []
         var outstanding = 0
-        var callFailure: String?
-        var hasSucceeded = false
+        var calls: CallAssessment
         var heardAt = ContinuousClock.now
     }
 
@@ -99,8 +98,7 @@ final class ClusterMonitor: Sendable {
         state.withLock { state in
             state.hosts[endpoint] = Host(
                 connections: usage.connections?.map(located) ?? state.hosts[endpoint]?.connections ?? [],
-                outstanding: vitals.busyThreads, callFailure: vitals.callFailure,
-                hasSucceeded: vitals.hasSucceeded == true)
+                outstanding: vitals.busyThreads, calls: vitals.calls ?? CallAssessment())
             if !usage.samples.isEmpty {
                 state.next.calls.append(.init(endpoint: endpoint, samples: usage.samples))
             }
@@ -178,8 +176,9 @@ final class ClusterMonitor: Sendable {
     var outcomes: CallOutcomes {
         let hosts = state.withLock { $0.hosts }.filter { .now - $0.value.heardAt < Self.lifetime }
         return CallOutcomes(
-            failing: hosts.compactMapValues(\.callFailure),
-            succeeding: hosts.filter(\.value.hasSucceeded).map(\.key))
+            failing: hosts.compactMapValues(\.calls.failure),
+            succeeding: hosts.filter(\.value.calls.hasSucceeded).map(\.key),
+            creationFailures: hosts.compactMapValues(\.calls.creationFailure))
     }
 
     var load: LoadReport {

@@ -1,5 +1,6 @@
 import ClusterModel
 import ManagementModel
+import TokenHostLink
 
 // What each node sends to its peers every second. It is only displayed, never stored, and decides nothing. Older nodes
 // skip the frame.
@@ -37,10 +38,11 @@ struct NodeObservation: Sendable, Codable {
     var outcomes: CallOutcomes
 }
 
-/// What the latest calls on a node's token hosts have shown. An idle endpoint is in neither list.
+/// What the latest calls on a node's token hosts have shown. An idle endpoint is in no list.
 struct CallOutcomes: Sendable, Codable {
     var failing: [EndpointName: String] = [:]
     var succeeding: [EndpointName] = []
+    var creationFailures: [EndpointName: CreationFailure] = [:]
 }
 
 struct NodeApplications: Hashable, Sendable, Codable {

@@ -51,7 +51,8 @@ extension Condition {
         switch Code(rawValue: code) {
         case .nodeUnreachable, .nodeStopped, .nodeJoining, .nodeUnhealthy, .noQuorum, .linkDown,
             .endpointUnavailable,
-            .endpointFaulty, .endpointDrained, .endpointReadOnly, .callsFailing, .softwareStoreLocked:
+            .endpointFaulty, .endpointDrained, .endpointReadOnly, .callsFailing, .hsmFull,
+            .softwareStoreLocked:
             true
         default: false
         }

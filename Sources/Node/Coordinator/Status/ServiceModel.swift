@@ -135,6 +135,11 @@ struct ServiceModel {
             }
         }
         guard let worst = found.first else {
+            guard creation != .no else {
+                return AvailabilityAnswer(
+                    .keyCreation,
+                    "Key creation has already stopped. Key use survives the loss of any one node or HSM.")
+            }
             return AvailabilityAnswer(
                 .nothing,
                 creation == .yes

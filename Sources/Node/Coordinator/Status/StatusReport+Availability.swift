@@ -4,6 +4,7 @@ import KeyCatalog
 import LogModel
 import ManagementModel
 import NodeCore
+import TokenHostLink
 
 // Answers whether keys can be used and created. A node without a quorum cannot tell whether its peers have failed or
 // it is cut off itself, so what depends on them is unknown.
@@ -15,23 +16,26 @@ extension StatusReport {
                 .unknown, "Node \(node.settings.id) is not a working member. Ask another node.")
             return ClusterAvailability(useKeys: unknown, createKeys: unknown, nextFailure: unknown)
         }
-        let model = model(of: status)
+        let checked = model(of: status)
         let silent = node.voters.filter { !isRunning($0) }
         let doubt = " The state of \(silent.named) is unknown."
-        if node.catalog.activeKeyStore?.isSoftware == true, !model.members.values.contains(where: \.hasVault)
+        if node.catalog.activeKeyStore?.isSoftware == true,
+            !checked.members.values.contains(where: \.hasVault)
         {
             list.add(
                 .softwareStoreLocked, cause: "no reachable node has the passphrase of the software key store",
                 remedy: "set softwareStore in node.yaml, and restart the node", affected: [.softwareStore])
         }
-        var (use, creation) = (keyUse(model, &list), keyCreation(model, status, &list))
+        // A failing signature says little about key creation, so calls can only make that answer unknown.
+        let model = withoutFailingRoutes(checked)
+        var (use, creation) = (keyUse(model, &list), keyCreation(checked, status, &list))
         let proven = withoutDoubtfulHSMs(model)
         let untested = AvailabilityAnswer(
             .unknown,
             "Calls fail on \(Set(model.usable).subtracting(proven.usable).sorted().listed()), and no other route there is in use."
         )
         if proven.keyUse != model.keyUse { use = untested }
-        if proven.keyCreation != model.keyCreation { creation = untested }
+        if let doubt = doubtAboutCreation(checked, proven, &list) { creation = doubt }
         var next = proven.keyUse == model.keyUse ? proven.nextFailure : untested
         guard mayBeCutOff(model) else {
             return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)
@@ -46,14 +50,43 @@ extension StatusReport {
         return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)
     }
 
-    /// If calls fail on one route while the others are idle, either the route or the HSM may be at fault.
-    private func withoutDoubtfulHSMs(_ model: ServiceModel) -> ServiceModel {
-        let all = model.members.keys.compactMap(outcomes(on:))
+    private func withoutFailingRoutes(_ model: ServiceModel) -> ServiceModel {
         var model = model
-        for name in Set(all.flatMap(\.failing.keys)).subtracting(all.flatMap(\.succeeding)) {
-            model.hsms[name] = nil
+        for name in model.hsms.keys {
+            model.hsms[name]?.nodes.removeAll { outcomes(on: $0)?.failing[name] != nil }
         }
         return model
+    }
+
+    /// If calls fail on one route while the others are idle, either the route or the HSM may be at fault.
+    private func withoutDoubtfulHSMs(_ model: ServiceModel) -> ServiceModel {
+        var model = model
+        for name in failingEndpoints.keys { model.hsms[name] = nil }
+        return model
+    }
+
+    /// Nil unless the answer depends on HSMs whose latest calls have failed.
+    private func doubtAboutCreation(
+        _ checked: ServiceModel, _ proven: ServiceModel, _ list: inout ConditionList
+    )
+        -> AvailabilityAnswer?
+    {
+        var proven = proven
+        var errors: [EndpointName: String] = [:]
+        for case (let name, .deviceError(let error)) in creationFailures where checked.hsms[name] != nil {
+            errors[name] = error
+            proven.hsms[name]?.isWritable = false
+        }
+        guard proven.keyCreation != checked.keyCreation else { return nil }
+        guard !errors.isEmpty else {
+            let names = Set(checked.writable).subtracting(proven.writable).sorted()
+            return AvailabilityAnswer(.unknown, "It depends on \(names.listed()), where calls fail.")
+        }
+        let places = errors.sorted { $0.key < $1.key }.map { "\($0) (\($1))" }.listed()
+        list.add(
+            .callsFailing, cause: "the latest attempt to create a key has failed on \(places)",
+            remedy: "see the HSM's own log", affected: errors.keys.sorted().map(AffectedItem.endpoint))
+        return AvailabilityAnswer(.unknown, "The latest attempt has failed on \(places).")
     }
 
     private func mayBeCutOff(_ model: ServiceModel) -> Bool {
@@ -77,8 +110,9 @@ extension StatusReport {
         return .init(holders: holders, needed: isConfirmed ? 2 : 1)
     }
 
+    /// What works according to the health checks.
     private func model(of status: ClusterStatus) -> ServiceModel {
-        let catalog = node.catalog
+        let (catalog, full) = (node.catalog, fullEndpoints)
         var model = ServiceModel()
         for member in status.nodes where isRunning(member.id) {
             let serves = member.isLocal ? outage == nil : peers[member.id]?.servesApplications != false
@@ -90,11 +124,8 @@ extension StatusReport {
         }
         for endpoint in status.endpoints where endpoint.state == .inService {
             model.hsms[endpoint.name] = .init(
-                site: endpoint.site,
-                nodes: workingNodes(of: endpoint.name).filter {
-                    outcomes(on: $0)?.failing[endpoint.name] == nil
-                },
-                isWritable: catalog.isWritable(endpoint.name))
+                site: endpoint.site, nodes: workingNodes(of: endpoint.name),
+                isWritable: catalog.isWritable(endpoint.name) && !full.contains(endpoint.name))
         }
         for key in keysInUse { model.keys[group(of: key), default: 0] += 1 }
         // A node that has lost only its link to the leader still hears from the leader's followers.
@@ -180,13 +211,19 @@ extension StatusReport {
         if isLocked {
             block("the software key store is locked", remedy: "unlock it", causes: [.softwareStore])
         }
-        let separated = model.usable.filter { !writable.contains($0) && node.catalog.isWritable($0) }
+        let separated = model.usable.filter { !writable.contains($0) && model.hsms[$0]?.isWritable == true }
+        let full = fullEndpoints.filter(model.usable.contains)
         if state != .yes, !separated.isEmpty {
             block(
                 model.leader == nil
                     ? "no node reaches enough HSMs" : "the leader has no route to \(separated.listed())",
                 remedy: "repair the links between the nodes",
                 causes: separated.flatMap(workingNodes).map(AffectedItem.node))
+        } else if writable.count < needed, !full.isEmpty {
+            block(
+                "\(needed) endpoints must have room for a replica, and only \(writable.count) do",
+                remedy: "free space on \(full.listed(with: "or")), or add an endpoint",
+                causes: full.map(AffectedItem.endpoint))
         } else if writable.count < needed {
             let names = missing.map {
                 "\($0.name)" + ([.faulty, .drained].contains($0.state) ? " (\($0.state))" : "")

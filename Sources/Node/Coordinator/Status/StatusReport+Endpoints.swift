@@ -54,7 +54,7 @@ extension StatusReport {
                 addRouteConditions(of: endpoint, to: &list)
             }
         }
-        addFailingCalls(endpoints.filter { $0.state == .inService }, to: &list)
+        addCallConditions(endpoints.filter { $0.state == .inService }, to: &list)
         guard !lost.isEmpty else { return }
         // One condition for all, because their consequences follow from losing them together.
         let causes = Dictionary(grouping: lost) { $0.error ?? $0.state.rawValue }.map {
@@ -64,20 +64,6 @@ extension StatusReport {
             .endpointUnavailable, cause: causes.sorted().joined(separator: "; "),
             remedy: "run 'hsmcluster endpoints check\(lost.count == 1 ? " \(lost[0].name)" : "")'",
             affected: lost.map { .endpoint($0.name) })
-    }
-
-    private func addFailingCalls(_ endpoints: [EndpointStatus], to list: inout ConditionList) {
-        let failing: [(name: EndpointName, text: String)] = endpoints.compactMap { endpoint in
-            let routes = (endpoint.observedBy ?? []).filter { $0.callError != nil }
-            return routes.first?.callError.map {
-                (endpoint.name, "\(endpoint.name) through \(routes.map(\.node).named) (\($0))")
-            }
-        }
-        guard !failing.isEmpty else { return }
-        list.add(
-            .callsFailing, cause: "all recent calls have failed on \(failing.map(\.text).listed())",
-            remedy: "run 'hsmcluster endpoints check', and see the HSM's own log",
-            affected: failing.map { .endpoint($0.name) })
     }
 
     private func addRouteConditions(of endpoint: EndpointStatus, to list: inout ConditionList) {

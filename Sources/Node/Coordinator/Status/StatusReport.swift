@@ -56,6 +56,7 @@ struct StatusReport {
         recovery.addConditions(to: &list, naming, at: Clock.wallClockSeconds)
         SealingReport(catalog: node.catalog).addConditions(to: &list, naming)
         addMaintenanceConditions(status.nodes, to: &list)
+        status.endpoints = markingFailures(of: status.endpoints)
         (status.conditions, status.warnings) = (list.grouped, list.warnings)
         status.publicDataObjects = objects.isEmpty ? nil : objects
         return status

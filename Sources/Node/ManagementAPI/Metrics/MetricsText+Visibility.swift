@@ -4,18 +4,13 @@ import ManagementModel
 
 extension MetricsText {
     mutating func writeConditions(of status: ClusterStatus) {
-        let conditions = status.conditions ?? []
-        func series(_ items: [(code: String, severity: Condition.Severity)]) -> [(Labels, Double)] {
-            Dictionary(grouping: items, by: \.code).sorted { $0.key < $1.key }.map { code, items in
-                (
-                    [("code", code), ("severity", items.map(\.severity).max()?.rawValue ?? "")],
-                    Double(items.count)
-                )
-            }
-        }
+        let counts = Dictionary(
+            (status.conditions ?? []).map { ([$0.code, $0.severity.rawValue], 1.0) }, uniquingKeysWith: +)
         write(
             "hsmcluster_conditions", .gauge, "The conditions in the status, without their consequences.",
-            series(conditions.map { ($0.code, $0.severity) }))
+            counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map {
+                ([("code", $0.key[0]), ("severity", $0.key[1])], $0.value)
+            })
         guard let availability = status.availability else { return }
         write(
             "hsmcluster_availability", .gauge,

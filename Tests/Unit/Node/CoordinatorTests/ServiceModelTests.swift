@@ -32,6 +32,13 @@ import Testing
         }
     }
 
+    @Test func stoppedKeyCreationIsNotReportedAsRedundant() {
+        var model = attached()
+        model.hasLeader = false
+        #expect(model.nextFailure.knownState == .keyCreation)
+        #expect(model.nextFailure.detail.hasPrefix("Key creation has already stopped."))
+    }
+
     @Test func aSingleReplicaDependsOnItsHSMAndItsNode() {
         var model = attached()
         model.keys[.init(holders: [names[1]])] = 1

@@ -62,7 +62,7 @@ export const audit = {
           : mark(record.outcome, record.outcome.startsWith('done') ? 'good' : 'bad') },
         { title: 'Hash', cell: (record) => h('code', { title: record.hash }, `${record.hash?.slice(0, 12) ?? '–'}…`) },
       ], list.answer.records, { key: (record) => record.number, empty: 'No matching records.' })
-        : h('p', { class: 'empty' }, 'Loading…')),
+        : !list.problem && h('p', { class: 'empty' }, 'Loading…')),
       h('p', { class: 'quiet' }, 'hsmcluster audit verify checks the whole chain and its signatures.'),
     ]
   },

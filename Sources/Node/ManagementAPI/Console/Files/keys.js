@@ -11,7 +11,7 @@ import { paged, turning } from './pages.js'
 import { explained, field, mark, panel, refusal, rowButton, table, values } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
-import { isAvailable, remembered, state } from './state.js'
+import { isAvailable, remembered, state, unknownSuffix } from './state.js'
 
 const filter = remembered(() => ({ partition: undefined, search: undefined }))
 
@@ -80,7 +80,7 @@ function replicas(key) {
   const available = key.replicas.filter(isAvailable).length
   const wanted = key.singleReplica ? 1 : state.status.endpoints.filter((endpoint) => endpoint.state !== 'removed').length
   const kind = available === 0 ? 'bad' : available < Math.max(2, wanted) ? 'warn' : 'good'
-  return explained(mark(`${available} of ${wanted} available`, kind), key.singleReplica && 'single replica')
+  return explained(mark(`${available} of ${wanted} available${unknownSuffix(key.replicas)}`, kind), key.singleReplica && 'single replica')
 }
 
 /** @param {object} key An InventoryItem of the API. */

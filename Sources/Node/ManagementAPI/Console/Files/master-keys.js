@@ -6,7 +6,7 @@ import { count, several, time } from './format.js'
 import { choice, explained, field, mark, notice, panel, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
-import { changed, isAvailable, state } from './state.js'
+import { changed, isAvailable, isUnknown, state, unknownSuffix } from './state.js'
 
 export const masterKeys = {
   title: 'Master keys',
@@ -37,12 +37,13 @@ function replicas(key) {
   if (key.replicas.length === 0) return '–'
   if (key.replicas.length <= named) {
     return key.replicas.map((replica) => [h('span', { title: replica.error ?? replica.verifiedAt },
-      replica.verified && !isAvailable(replica) ? mark(`${replica.endpoint} (unavailable)`, 'bad')
-        : mark(replica.endpoint, replica.verified ? 'good' : 'warn')), ' '])
+      isUnknown(replica) ? mark(`${replica.endpoint} (unknown)`, 'none')
+        : replica.verified && !isAvailable(replica) ? mark(`${replica.endpoint} (unavailable)`, 'bad')
+          : mark(replica.endpoint, replica.verified ? 'good' : 'warn')), ' '])
   }
   const lacking = key.replicas.filter((replica) => !isAvailable(replica))
   return explained(
-    mark(`${key.replicas.length - lacking.length} of ${key.replicas.length} available`, lacking.length > 0 ? 'warn' : 'good'),
+    mark(`${key.replicas.length - lacking.length} of ${key.replicas.length} available${unknownSuffix(key.replicas)}`, lacking.length > 0 ? 'warn' : 'good'),
     lacking.length > 0 && `not on ${lacking.map((replica) => replica.endpoint).join(', ')}`)
 }
 

@@ -10,7 +10,8 @@ import { state } from './state.js'
 /** What gossip says of a node, in the words and marks of this console. */
 export function nodeState(node) {
   if (node.membership === 'removed') return mark('removed', 'none')
-  return node.state === 'suspect' ? mark('not responding', 'bad') : mark(node.state)
+  // A node that nobody hears may still be running.
+  return ['suspect', 'dead'].includes(node.state) ? mark('not responding', 'bad') : mark(node.state)
 }
 
 /** How much of the log a node lacks; only the leader knows. */

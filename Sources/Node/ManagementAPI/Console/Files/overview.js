@@ -9,8 +9,9 @@ import { graphs } from './graphs.js'
 import { loadUsage, seriesBy, usage } from './load.js'
 import { behind, nodeState } from './nodes.js'
 import { explained, mark, panel, shortMark, table } from './parts.js'
-import { isAvailable, state } from './state.js'
+import { isAvailable, isUnknown, state, unknownSuffix } from './state.js'
 import { topology } from './topology.js'
+import { missingNotice } from './usage.js'
 
 /** So many keys have their replicas shown here; the others are under Master keys. */
 const keysShown = 12
@@ -22,8 +23,8 @@ export const overview = {
   enter: loadUsage,
   poll: loadUsage,
   draw: () => [
-    answers(), conditions(true), topology(), tiles(), conditions(false), graphs(seriesBy('endpoint')),
-    members(), endpoints(), replicas(),
+    answers(), conditions(true), topology(), tiles(), conditions(false),
+    missingNotice(usage.missingNodes), graphs(seriesBy('endpoint')), members(), endpoints(), replicas(),
   ],
 }
 
@@ -43,7 +44,7 @@ function tiles() {
     tile('Endpoints in service', `${kept.filter((each) => each.state === 'in service').length} of ${kept.length}`,
       unknown > 0 ? `${unknown} unknown` : orphans > 0 ? `${several(orphans, 'orphaned object')} known` : 'no orphaned objects'),
     tile('Active master key', key?.label ?? 'none', key
-      ? `${key.algorithm}, ${several(key.replicas.filter(isAvailable).length, 'available replica')}`
+      ? `${key.algorithm}, ${several(key.replicas.filter(isAvailable).length, 'available replica')}${unknownSuffix(key.replicas)}`
       : 'generate one under Master keys'),
     tile('Last backup', lastBackup(), h('a', { href: '#/backups' }, 'Backups')),
     now && tile('Operations per second', count(Math.round(now.reduce((sum, each) => sum + each.operationsPerSecond, 0))),
@@ -100,6 +101,7 @@ function replicas() {
 
 function replica(key, endpoint, show) {
   const found = key.replicas.find((each) => each.endpoint === endpoint.name)
+  if (found && isUnknown(found)) return show('unknown', 'none')
   if (found?.verified) return isAvailable(found) ? show('verified') : show('unavailable', 'bad')
   return found ? h('span', { title: found.error }, show('not verified', 'warn')) : show('none', 'none')
 }

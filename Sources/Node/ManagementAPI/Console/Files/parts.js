@@ -12,7 +12,7 @@ const kinds = {
     'to be copied',
   ],
   bad: [
-    'dead', 'compromised', 'zeroized', 'swapped', 'faulty', 'unreachable', 'credential error', 'failed', 'missing', 'different', 'refused',
+    'failing', 'compromised', 'zeroized', 'swapped', 'faulty', 'unreachable', 'credential error', 'failed', 'missing', 'different', 'refused',
     'denied',
   ],
 }

@@ -56,10 +56,22 @@ export function nodeAt(origin) {
   return state.status?.nodes.find((node) => node.api === origin)
 }
 
+const stateOf = (replica) => replica.verified && state.status.endpoints.find((each) => each.name === replica.endpoint)?.state
+
 /** Whether a replica can be used now: it is verified, and its endpoint is in service. */
 export function isAvailable(replica) {
-  const endpoint = state.status.endpoints.find((each) => each.name === replica.endpoint)
-  return Boolean(replica.verified && endpoint?.state === 'in service')
+  return stateOf(replica) === 'in service'
+}
+
+/** Whether a replica is on an HSM that no reachable node observes. */
+export function isUnknown(replica) {
+  return stateOf(replica) === 'unknown'
+}
+
+/** What follows a count of available replicas, if some are unknown. */
+export function unknownSuffix(replicas) {
+  const unknown = replicas.filter(isUnknown).length
+  return unknown > 0 ? `, ${unknown} unknown` : ''
 }
 
 /** Runs `body` each second, as long as the page lives. */

@@ -21,13 +21,16 @@ import Testing
         for line in text.split(separator: "\n") {
             let subject = line.prefix { $0 != " " }
             let words = subject.split(separator: "_").dropFirst().map(String.init)
-            let help = try await Command.run(Command.built("hsmcluster"), words + ["--help"]).standardOutput
+            // `backup FILE` is selected by its argument.
+            let typed = words + (words == ["backup"] ? ["FILE"] : []) + ["--help"]
+            let help = try await Command.run(Command.built("hsmcluster"), typed).standardOutput
             let usage = try #require(
                 help.split(separator: "\n").first { $0.hasPrefix("USAGE: ") }, "\(subject)")
             // Tests/e2e/visibility/test_command_line.py runs these two options.
             let options = line.dropFirst(subject.count).replacing(" --algorithm=", with: " --type=")
                 .replacing(" --master=", with: " --master-key=")
-            let name = usage.split(separator: " ").dropFirst().prefix(words.count + 1).joined(separator: "_")
+            let name = usage.split(separator: " ").dropFirst().prefix { $0.first?.isLetter == true }
+                .joined(separator: "_")
             lines.append((words == ["help"] ? String(subject) : name) + options)
         }
         return lines.joined(separator: "\n")
@@ -35,8 +38,9 @@ import Testing
 
     @Test(arguments: Release.all)
     func theCommandLineTakesWhatItTook(release: Release) async throws {
-        let released = Promises(try await respelled(release.text("command-line.txt")))
-        #expect(released.subjects.count == release.commands)
+        let text = try release.text("command-line.txt")
+        #expect(Promises(text).subjects.count == release.commands)
+        let released = Promises(try await respelled(text))
         let help = try await Command.run(Command.built("hsmcluster"), ["--experimental-dump-help"])
         let today = try await promises("command-line", of: help.standardOutput)
         #expect(released.broken(by: today) == [])

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from e2e.console.console import add_account
+from e2e.security.people import add_person, request_approval
 from e2e.support.commands import eventually, wait_for
 from e2e.support.session import PASSWORD, Session, outcome
 from e2e.visibility.prometheus import scrape
@@ -104,6 +105,9 @@ def test_the_audit_log_is_filtered(cluster):
     wanted = [one["number"] for one in records if "'tls'" in one["subject"] or str(key["number"]) in one["subject"]]
     assert found("--key-name", "tls") == wanted and len(wanted) >= 2
     assert found("--key-name", key["number"], "--action", "key.suspend") == [suspension["number"]]
+    assert found("--key-name", key["number"]) == wanted
+    assert found("--key-name", "web") == []
+    assert found("--since", "2999-01-01T00:00:00+01:00") == []
     assert found("--key-name", "tls", "--before", wanted[-1], "--limit", 1) == [wanted[-2]]
     assert found("--key-name", "tls", "--after", wanted[0], "--limit", 1) == [wanted[1]]
     assert suspension["number"] in found("--actor", "admin", "--since", suspension["at"], "--until", suspension["at"])
@@ -123,3 +127,10 @@ def test_only_readers_of_the_inventory_learn_labels_and_users(cluster):
     assert cluster.call("/v1/applications", token=token)[0] == 403
     for name in VENDORS:
         cluster.json("endpoints", "enable", name)
+
+
+def test_an_approver_sees_the_partition_of_a_key(cluster):
+    add_person(cluster, "anna", "administrator", "custodian")
+    cluster.json("policy", "require", "destruction")
+    request = request_approval(cluster, "keys", "compromise", "payroll", "--partition", "web", "--yes", by="anna")
+    assert "'payroll'" in request["subject"] and "in partition web" in request["subject"]

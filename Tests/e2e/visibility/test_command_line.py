@@ -32,6 +32,9 @@ def at_terminal(cluster, prompt, typed, *arguments):
         ("stauts", "status"),
         ("user list", "users"),
         ("keys delete tls", "keys destroy"),
+        ("key list", "keys"),
+        ("nodes delete 1", "nodes remove"),
+        ("approvals reject 1", "approvals refuse"),
         ("backups sav", "backups save"),
         ("users ad web --partition default", "users add"),
     ],
@@ -51,13 +54,17 @@ def test_former_spellings_work_and_are_hidden(cluster):
         "diversify", "--master-key", label, *card
     )
     cluster.cli("backup", "old.backup")
-    assert (cluster.folder / "old.backup").exists()
+    assert (cluster.folder / "old.backup").read_bytes().startswith(b"hsmcluster backup 1\n")
+    assert cluster.status()["lastBackupAt"] in cluster.cli("backup", "status").text
     helps = cluster.cli("--help").text + cluster.cli("masterkey", "generate", "--help").text
     assert "masterkey" not in helps and "--algorithm" not in helps
 
 
 def test_every_command_takes_o_and_yes(cluster):
     assert '"id" : 1' in cluster.cli("-o", "json", "nodes", "show", 1, "--yes").text
+    assert '"id" : 1' in cluster.cli("nodes", "-o", "json", "show", 1).text
+    assert cluster.json("master-keys", "show", 4099)["label"] == "CMS MK 4099"
+    assert cluster.json("audit", "show", 2)["number"] == 2
     assert cluster.cli("users", "show", "nobody", "-o", "json", ok=False).returncode == 2
 
 

@@ -8,6 +8,10 @@ import NodeCore
 extension ClusterAccess {
     /// Bounds the work for a label that many keys share. Most records also quote the label.
     private static let keysOfLabel = 32
+    /// The groups of actions in which a quoted name can be a key's label. Others quote partitions, users and the like.
+    private static let keyActions: Set<Substring> = [
+        "key", "master-key", "object", "approval", "sealing", "audit",
+    ]
 
     func searchAudit(_ question: AuditQuestion) async throws(ManagementError) -> AuditList {
         let catalog = try await currentNode().catalog
@@ -42,15 +46,22 @@ extension ClusterAccess {
         let keys = catalog.keysInOrder.filter { $0.number == number || $0.displayName == text }.suffix(
             keysOfLabel)
         let purged = number ?? 0 >= ApplicationObjectLimits.firstNumber ? [text] : []
-        let names = [text.quoted] + purged + keys.map { $0.application == nil ? $0.label : "\($0.number)" }
-        // The request for a master key is recorded before the key has a label.
-        let origins = keys.filter { $0.application == nil }.compactMap {
-            catalog.history(of: $0).first?.cause
+        let identifiers = purged + keys.map { $0.application == nil ? $0.label : "\($0.number)" }
+        // The request for a key is recorded before the key has a number.
+        let origins = keys.compactMap { key in
+            catalog.history(of: key).first.map { (key: key, cause: $0.cause) }
         }
         return { record in
-            names.contains(where: record.subject.contains(name:))
-                || record.action.hasPrefix("master-key.") && !record.subject.contains(KeyLabel.prefix)
-                    && origins.contains { $0.at == record.at && $0.actor == record.actor }
+            if identifiers.contains(where: record.subject.contains(name:)) { return true }
+            let group = record.action.prefix { $0 != "." }
+            if keyActions.contains(group), record.subject.contains(name: text.quoted) { return true }
+            return origins.contains { key, cause in
+                guard cause?.at == record.at, cause?.actor == record.actor else { return false }
+                guard key.application == nil else {
+                    return group == "object" && record.subject.contains(name: key.displayName.quoted)
+                }
+                return group == "master-key" && !record.subject.contains(KeyLabel.prefix)
+            }
         }
     }
 }

@@ -15,7 +15,8 @@ struct Audit: ParsableCommand {
             The audit log is a hash chain of all changes and rejected requests. The cluster retains the \
             latest 50,000 records; use 'audit export' to archive them.
             """,
-        subcommands: [List.self, Verify.self, Export.self, Key.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowCommand<AuditList.Record>.self, Verify.self, Export.self, Key.self],
+        defaultSubcommand: List.self)
 
     /// How many records are fetched at once.
     static let page = 1_000

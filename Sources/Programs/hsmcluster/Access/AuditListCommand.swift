@@ -81,7 +81,7 @@ extension Audit {
         }
     }
 
-    /// A time or a day in UTC, or a period before now.
+    /// A time with its zone, a day in UTC, or a period before now.
     struct Time: ExpressibleByArgument {
         var seconds: ClosedRange<Int64>
 
@@ -89,7 +89,8 @@ extension Audit {
             let ago = LifecyclePolicyCommand.Period(argument: argument).map {
                 Int64(Date.now.timeIntervalSince1970) - $0.seconds
             }
-            if let time = Timestamp.seconds(of: argument) ?? ago {
+            let zoned = ISO8601DateFormatter().date(from: argument).map { Int64($0.timeIntervalSince1970) }
+            if let time = Timestamp.seconds(of: argument) ?? zoned ?? ago {
                 seconds = max(0, time)...max(0, time)
             } else if let day = Timestamp.seconds(of: argument + "T00:00:00Z") {
                 seconds = day...day + 86_399

@@ -82,7 +82,9 @@ extension ManagementClient {
 extension ApplicationInfo: ShownResource {
     static let wording = (command: "applications", noun: "application process", example: "4711")
     var selectors: [String] { [id, "\(process)", user].compactMap(\.self) }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.applications(ApplicationQuery(user: nil, partition: nil))
     }
 }

@@ -352,6 +352,8 @@ struct BackupCommands: AsyncParsableCommand {
                 let status = try await client.call(API.getRecovery)
                 guard options.output == .text else { return Output.json(status) }
                 if let incarnation = status.incarnation { print("This is \(incarnation.printable).\n") }
+                let last = try await client.call(API.getStatus).lastBackupAt
+                print("Last backup that a reachable node has recorded: \(last?.printable ?? "none")\n")
                 print(RecoveryKeys.table(status))
                 for key in status.excluded where !status.recoveryKeys.isEmpty {
                     print("Not included: \(key.name): \(key.reason)".printable)

@@ -12,8 +12,10 @@ enum CommandSpelling {
         "masterkey": ["master-keys"], "masterkeys": ["master-keys"], "changes": ["bulk-change"],
         "tickets": ["bulk-ticket"],
         "create": ["generate", "save", "add"], "declare": ["add"], "define": ["add"], "register": ["add"],
-        "delete": ["remove"], "passwd": ["set-password"],
+        "passwd": ["set-password"],
     ]
+    /// Elsewhere `delete` is only suggested, so that a guess removes nothing.
+    private static let formerCommands = [["partitions", "delete"]: "remove"]
     private static let formerOptions = ["--algorithm": "--type", "--master": "--master-key"]
 
     /// These are only suggested, because some cannot be undone.
@@ -23,6 +25,7 @@ enum CommandSpelling {
         ["list", "ls", "status"], ["show", "get", "info", "describe", "status"],
         ["change", "update", "edit", "modify", "set"],
         ["disable", "suspend", "drain"], ["enable", "resume", "activate"], ["set-password", "password"],
+        ["refuse", "reject", "deny"], ["carry-out", "execute"],
         ["endpoints", "hsm", "hsms"], ["applications", "apps", "clients"],
     ]
 
@@ -34,13 +37,20 @@ enum CommandSpelling {
         var position = start
         while position < arguments.count, !group.subcommands.isEmpty {
             let (word, names) = (arguments[position], group.subcommands.map { $0._commandName })
-            let name = ([word] + (formerWords[word] ?? [])).first(where: names.contains)
+            let name =
+                formerCommands[Array(arguments[start...position])]
+                ?? ([word] + (formerWords[word] ?? [])).first(where: names.contains)
             if given.first == "backup", name == nil || word == "save" && given.count == 2 {
                 // `backup FILE` is a released form. With `backups`, a mistyped verb must not become a file.
                 if word != "--help", word != "-h" { arguments.insert("save", at: position) }
                 break
             }
             guard let name, let index = names.firstIndex(of: name) else {
+                let moved = GlobalOptions.behindTheCommand(Array(arguments[position...]))
+                if word.hasPrefix("-"), names.contains(moved[0]) {
+                    arguments.replaceSubrange(position..., with: moved)
+                    continue
+                }
                 // The default subcommand of `connections` takes endpoint names.
                 if word.hasPrefix("-") || given.first == "connections" { break }
                 throw unknown(word, among: names, after: arguments[start..<position])
@@ -65,7 +75,7 @@ enum CommandSpelling {
             (name: $0, distance: $0.hasPrefix(typed) ? 1 : Array($0).difference(from: Array(typed)).count)
         }
         let nearest = distances.filter { $0.distance <= max(2, typed.count / 3) }.min {
-            $0.distance < $1.distance
+            ($0.distance, $0.name.count) < ($1.distance, $1.name.count)
         }
         let guess =
             synonyms.filter { $0.contains(typed) }.joined().first(where: names.contains) ?? nearest?.name

@@ -9,7 +9,9 @@ protocol ShownResource: Encodable, Sendable {
     static var wording: (command: String, noun: String, example: String) { get }
     /// The texts that select it.
     var selectors: [String] { get }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self]
+    /// At least the items that the name selects.
+    static func candidates(for name: String, from client: ManagementClient)
+        async throws(ManagementClientError) -> [Self]
 }
 
 struct ShowCommand<Resource: ShownResource>: AsyncParsableCommand {
@@ -27,7 +29,7 @@ struct ShowCommand<Resource: ShownResource>: AsyncParsableCommand {
 
     func run() async throws {
         let all = try await options.perform { client throws(ManagementClientError) in
-            try await Resource.all(from: client)
+            try await Resource.candidates(for: name, from: client)
         }
         let found = all.filter { $0.selectors.contains(name) }
         guard let item = found.first, found.count == 1 else {

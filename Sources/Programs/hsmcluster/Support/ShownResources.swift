@@ -7,7 +7,9 @@ import ManagementModel
 extension NodeStatus: ShownResource {
     static let wording = (command: "nodes", noun: "node", example: "2")
     var selectors: [String] { ["\(id)"] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listNodes)
     }
 }
@@ -15,7 +17,9 @@ extension NodeStatus: ShownResource {
 extension SiteStatus: ShownResource {
     static let wording = (command: "sites", noun: "site", example: "north")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listSites)
     }
 }
@@ -23,7 +27,9 @@ extension SiteStatus: ShownResource {
 extension EndpointStatus: ShownResource {
     static let wording = (command: "endpoints", noun: "endpoint", example: "hsm-a")
     var selectors: [String] { [name.rawValue] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.getStatus).endpoints
     }
 }
@@ -31,7 +37,9 @@ extension EndpointStatus: ShownResource {
 extension VendorMechanismInfo: ShownResource {
     static let wording = (command: "mechanisms", noun: "mechanism", example: "0x80000A02")
     var selectors: [String] { [type, name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listMechanisms).mechanisms
     }
 }
@@ -39,15 +47,19 @@ extension VendorMechanismInfo: ShownResource {
 extension KeyStoreStatus: ShownResource {
     static let wording = (command: "key-stores", noun: "key store", example: "main")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listKeyStores)
     }
 }
 
 extension MasterKeyStatus: ShownResource {
     static let wording = (command: "master-keys", noun: "master key", example: "'CMS MK 4099'")
-    var selectors: [String] { [label] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    var selectors: [String] { [label, "\(keyID)"] }
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listMasterKeys)
     }
 }
@@ -55,7 +67,9 @@ extension MasterKeyStatus: ShownResource {
 extension CeremonyInfo: ShownResource {
     static let wording = (command: "ceremonies", noun: "ceremony", example: "ID")
     var selectors: [String] { ["\(id)"] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listCeremonies)
     }
 }
@@ -63,7 +77,9 @@ extension CeremonyInfo: ShownResource {
 extension CredentialTypeInfo: ShownResource {
     static let wording = (command: "credentials types", noun: "card type", example: "staff")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listCredentialTypes)
     }
 }
@@ -71,7 +87,9 @@ extension CredentialTypeInfo: ShownResource {
 extension CampaignInfo: ShownResource {
     static let wording = (command: "credentials campaigns", noun: "campaign", example: "ID")
     var selectors: [String] { ["\(id)"] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listCampaigns)
     }
 }
@@ -79,7 +97,9 @@ extension CampaignInfo: ShownResource {
 extension ApplicationUserInfo: ShownResource {
     static let wording = (command: "users", noun: "application user", example: "nginx")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listUsers)
     }
 }
@@ -87,7 +107,9 @@ extension ApplicationUserInfo: ShownResource {
 extension AccountInfo: ShownResource {
     static let wording = (command: "accounts", noun: "account", example: "alice")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listAccounts)
     }
 }
@@ -95,7 +117,9 @@ extension AccountInfo: ShownResource {
 extension ApprovalInfo: ShownResource {
     static let wording = (command: "approvals", noun: "approval request", example: "ID")
     var selectors: [String] { ["\(id)"] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.listApprovals)
     }
 }
@@ -103,7 +127,20 @@ extension ApprovalInfo: ShownResource {
 extension RecoveryKeyInfo: ShownResource {
     static let wording = (command: "recovery-keys", noun: "recovery key", example: "vault")
     var selectors: [String] { [name] }
-    static func all(from client: ManagementClient) async throws(ManagementClientError) -> [Self] {
+    static func candidates(for _: String, from client: ManagementClient) async throws(ManagementClientError)
+        -> [Self]
+    {
         try await client.call(API.getRecovery).recoveryKeys
+    }
+}
+
+extension AuditList.Record: ShownResource {
+    static let wording = (command: "audit", noun: "audit record", example: "1200")
+    var selectors: [String] { ["\(number)"] }
+    static func candidates(for name: String, from client: ManagementClient)
+        async throws(ManagementClientError) -> [Self]
+    {
+        guard let number = UInt64(name), number > 0 else { return [] }
+        return try await client.call(API.getAudit, AuditQuestion(after: number - 1, limit: 1)).records
     }
 }

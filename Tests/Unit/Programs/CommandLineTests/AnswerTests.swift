@@ -17,6 +17,12 @@ import Testing
                 result.standardOutput == """
                     Cluster local: quorum, leader node 2, term 7, commit index 42, applied 41
 
+                    Applications can use keys: yes. On hsm-a.
+                    Keys can be created:       no. Too few HSMs.
+                    The next failure stops:    key use. Losing hsm-a.
+
+                    warning: hsm-b needs an operator: correct the PIN
+
                     NODE         ROLE      MEMBER  STATE  TERM  MATCH  ADDRESS         HEALTH
                     1 (queried)  follower  -       alive  7     -      127.0.0.1:7101  -
                     2            leader    -       alive  7     42     127.0.0.1:7102  -
@@ -33,8 +39,6 @@ import Testing
                     CREATED               REPLICAS                                     COMMENT
                     CMS MK 4099 *  4099    AES256     66E94B  active  -       0            HSM Keystore  \
                     2026-11-25T02:11:09Z  hsm-a, hsm-b (not verified: out of service)  -
-
-                    warning: hsm-b needs an operator
 
                     """)
         }

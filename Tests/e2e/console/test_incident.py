@@ -1,5 +1,5 @@
-"""An application is onboarded in the console. Then an HSM, a link, the quorum and all HSMs are lost, and at each stage the
-console must agree with what that application experiences."""
+"""An application is onboarded in the console. Then an HSM, a link, the quorum and all HSMs are lost, and at each stage
+the console must agree with what that application experiences."""
 
 import secrets
 
@@ -101,7 +101,9 @@ def show_usage(page, token, work, picture):
     """A new page has the history, although the application prefers other nodes."""
     sign_in(page, token)
     view(page, "Usage")
-    drawn = "return /nginx [1-9]/.test(document.querySelector('.graph')?.ariaLabel) && /L/.test(document.querySelector('.graph .curve').getAttribute('d'))"
+    drawn = """
+        return /nginx [1-9]/.test(document.querySelector('.graph')?.ariaLabel)
+            && /L/.test(document.querySelector('.graph .curve').getAttribute('d'))"""
     wait_for("the curve", lambda: [work() for _ in range(50)] and page.run(drawn))
     picture(page, "usage")
 

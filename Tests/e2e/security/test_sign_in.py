@@ -50,7 +50,7 @@ def test_doctor_compares_settings_and_watches_administrators(cluster):
 
 
 def test_a_link_starts_one_short_session(cluster):
-    step = next(line for line in cluster.prepared.splitlines() if "access link" in line)
+    step = next(line for line in cluster.prepared.splitlines() if "accounts link" in line)
     link = re.search(r"hsmc_\w+", cluster.run("bash", "-c", step).stdout)[0]
     assert cluster.call("/v1/status", token=link)[0] == 401
     with ThreadPoolExecutor() as pool:

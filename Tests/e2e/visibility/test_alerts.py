@@ -108,7 +108,7 @@ def test_alerts_of_neglect(cluster):
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_alerts_of_lost_keys(cluster):
-    cluster.json("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2, "--to", "vault")
+    cluster.json("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2)
     with cluster.direct("hsm-a") as token:
         while objects := token.module.find(token.handle):
             token("C_DestroyObject", objects[0])
@@ -116,7 +116,7 @@ def test_alerts_of_lost_keys(cluster):
     for name in ("hsm-b", "hsm-c"):
         cluster.json("endpoints", "remove", name, "--force", "--yes")
     fires(cluster, "KeysLackReplicas", unless=["KeysNotInBackups"])
-    cluster.json("recovery-keys", "add", "vault", "vault/vault.pem", "--yes")
+    cluster.json("recovery-keys", "add", "vault", "vault.pem", "--yes")
     fires(cluster, "KeysNotInBackups")
 
 

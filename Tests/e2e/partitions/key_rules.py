@@ -119,7 +119,8 @@ CALLS_WITHOUT_RULE = {
     "reveals nothing about a key's value": "objectSize listObjects listPublicObjects",
     "only a node may send it; see the API's `diversify`": "diversify",
     "names no existing key": "generate create generateKey generateKeyPair generatePackaged createObject randomBytes "
-    "seedRandom logIn logOut closeSession clients cancel report reportResult streamRest streamAbandon sealData openData",
+    "seedRandom logIn logOut closeSession clients cancel report reportResult streamRest streamAbandon sealData "
+    "openData",
     "takes only session objects; see RevocationTests": "destroyObject setAttributes restore fingerprint",
 }
 

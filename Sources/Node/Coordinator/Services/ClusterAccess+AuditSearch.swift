@@ -49,14 +49,15 @@ extension ClusterAccess {
         let identifiers = purged + keys.map { $0.application == nil ? $0.label : "\($0.number)" }
         // The request for a key is recorded before the key has a number.
         let origins = keys.compactMap { key in
-            catalog.history(of: key).first.map { (key: key, cause: $0.cause) }
+            catalog.history(of: key).first?.cause.map { (key: key, cause: $0) }
         }
+        let quoted = text.quoted
         return { record in
             if identifiers.contains(where: record.subject.contains(name:)) { return true }
             let group = record.action.prefix { $0 != "." }
-            if keyActions.contains(group), record.subject.contains(name: text.quoted) { return true }
+            if keyActions.contains(group), record.subject.contains(name: quoted) { return true }
             return origins.contains { key, cause in
-                guard cause?.at == record.at, cause?.actor == record.actor else { return false }
+                guard cause.at == record.at, cause.actor == record.actor else { return false }
                 guard key.application == nil else {
                     return group == "object" && record.subject.contains(name: key.displayName.quoted)
                 }

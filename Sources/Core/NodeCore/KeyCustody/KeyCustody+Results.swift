@@ -100,15 +100,17 @@ extension KeyCustody {
         func supporters(of digest: ResultDigest) -> [EndpointName] {
             all.filter { $0.digest == digest }.map(\.endpoint).sorted()
         }
+        // Results that vary everywhere show a randomized mechanism, even if two of them happen to be equal.
+        func isConsistent(_ endpoint: EndpointName) -> Bool { all.count { $0.endpoint == endpoint } == 1 }
         for (endpoint, result) in all {
-            let others = all.filter { $0.digest.contradicts(result) }
-            if others.contains(where: { $0.endpoint == endpoint }) {
-                noteFault(of: endpoint, "it returned different results for the same input")
-            } else if supporters(of: result).count == 1,
-                let majority = others.map({ supporters(of: $0.digest) }).first(where: { $0.count > 1 })
-            {
+            let majority = all.filter { $0.digest.contradicts(result) }.map { supporters(of: $0.digest) }
+                .first { $0.count > 1 && $0.allSatisfy { $0 == endpoint || isConsistent($0) } }
+            if let majority, supporters(of: result).count == 1 {
+                let names = majority.filter { $0 != endpoint }.map(\.rawValue).joined(separator: " and ")
                 noteFault(
-                    of: endpoint, "it was outvoted by \(majority.map(\.rawValue).joined(separator: " and "))")
+                    of: endpoint,
+                    majority.contains(endpoint)
+                        ? "it returned different results for the same input" : "it was outvoted by \(names)")
             } else {
                 // Also the majority, in case two HSMs have the same fault.
                 suspect(endpoint, with: key)

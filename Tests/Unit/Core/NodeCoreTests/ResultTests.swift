@@ -54,9 +54,23 @@ import Testing
         #expect(cluster.catalogsAgree)
     }
 
-    @Test func hsmThatContradictsItselfLeavesService() {
+    @Test func hsmThatContradictsItselfLeavesServiceOnceAnotherConfirmsOneResult() {
+        report([(a, [1]), (a, [2])])
+        #expect(catalog.endpointsInService == [a, b, c])
+        report([(b, [2])])
+        #expect(catalog.endpointsInService == [b, c])
+    }
+
+    @Test func hsmThatContradictsItselfIsTested() throws {
+        try corrupt(a)
         report([(a, [1]), (a, [2])])
         #expect(catalog.endpointsInService == [b, c])
+    }
+
+    @Test func randomizedResultsTakeNoHSMOutOfService() {
+        report([(a, [1]), (b, [2]), (c, [3]), (a, [4]), (b, [5]), (c, [6])])
+        report([(b, [1])])
+        #expect(catalog.endpointsInService == [a, b, c])
     }
 
     @Test func resultOfAnotherLengthIsNoProofOfAFault() {

@@ -75,7 +75,8 @@ extension Library {
     private func prepareComparison(of operation: inout ActiveOperation, in view: DirectoryView)
         throws(Refusal)
     {
-        guard let key = operation.key, operation.mechanism.mechanism.isDeterministic else { return }
+        guard let key = operation.key, operation.mechanism.mechanism.isComparable(in: operation.function)
+        else { return }
         let hasSecond = view.router.deviceCount(view.able(key).intersection(view.usable)) > 1
         if view.masterKeyRule == .first || !view.comesFromMasterKey(key) {
             guard try samples(operation.sources, hasSecond: hasSecond, in: view) else { return }

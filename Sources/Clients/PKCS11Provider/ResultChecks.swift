@@ -180,7 +180,7 @@ extension KeySource {
         guard case .session(let object) = self else { return true }
         let recipe = object.recipe.withLock { $0 }
         if recipe.mechanism != nil, let creation = recipe.operation(ObjectReference.placeholders(2)),
-            !creation.isComparable || !creation.canProveFault
+            !creation.isComparable || creation.mayHideInvalidPadding
         {
             return false
         }

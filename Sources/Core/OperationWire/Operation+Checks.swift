@@ -3,32 +3,6 @@ import ClusterModel
 // Which operations can be compared between HSMs, and which failures need a second HSM. The provider and the token host
 // must agree on both.
 
-extension WireMechanism {
-    /// Symmetric ciphers, MACs and key wraps whose output the standard fixes. Tokens differ in CKM_AES_KEY_WRAP_PAD.
-    private static let deterministic: [ClosedRange<UInt64>] = [
-        CKM.DES3_ECB...CKM.DES3_CMAC, CKM.SHA_1_HMAC...CKM.SHA_1_HMAC_GENERAL,
-        CKM.SHA256_HMAC...CKM.SHA256_HMAC_GENERAL, CKM.SHA384_HMAC...CKM.SHA384_HMAC_GENERAL,
-        CKM.SHA512_HMAC...CKM.SHA512_HMAC_GENERAL, CKM.AES_ECB...CKM.AES_GMAC, CKM.AES_OFB...CKM.AES_KEY_WRAP,
-        CKM.AES_KEY_WRAP_KWP...CKM.AES_KEY_WRAP_PKCS7,
-    ]
-
-    /// An HSM that returns an output has chosen an IV of its own.
-    package var isDeterministic: Bool { !returnsOutputs && Self.deterministic.contains { $0.contains(type) } }
-
-    /// Whether it removes padding. Some tokens return arbitrary data for invalid padding.
-    fileprivate var isPadded: Bool {
-        [
-            CKM.AES_CBC_PAD, CKM.DES3_CBC_PAD, CKM.RSA_PKCS, CKM.RSA_PKCS_OAEP, CKM.AES_KEY_WRAP_PAD,
-            CKM.AES_KEY_WRAP_PKCS7,
-        ].contains(type)
-    }
-
-    /// Another party's public value is part of the input.
-    fileprivate var hasPublicValue: Bool {
-        [CKM.DH_PKCS_DERIVE, CKM.X9_42_DH_DERIVE, CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE].contains(type)
-    }
-}
-
 extension Operation {
     /// Whether its output depends on the value of a key. Objects that it creates are checked when they are used.
     package var givesResult: Bool {
@@ -44,10 +18,11 @@ extension Operation {
     package var isComparable: Bool {
         switch self {
         case .data(let function, _, let mechanism, _, _):
-            mechanism.isDeterministic || function == .decrypt && mechanism.type == CKM.RSA_PKCS_OAEP
-        case .wrap(_, let mechanism, _): mechanism.isDeterministic
+            mechanism.isComparable(in: function)
+        case .wrap(_, let mechanism, _): mechanism.isComparable(in: .encrypt)
         // Tokens truncate an agreed secret at different ends.
-        case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _): !mechanism.hasPublicValue
+        case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _):
+            mechanism.family != .keyAgreement
         case .unwrap, .fingerprint: true
         // Tokens compute the check value of a derived key in different ways.
         case .getAttributes(_, let types): types.contains(CKA.VALUE)
@@ -56,12 +31,15 @@ extension Operation {
     }
 
     /// Whether a result that differs from those of other HSMs shows a fault, whatever the input.
-    package var canProveFault: Bool {
+    package var canProveFault: Bool { !mayHideInvalidPadding && mechanism?.isAmbiguous != true }
+
+    /// Whether invalid input can give an arbitrary result instead of an error.
+    package var mayHideInvalidPadding: Bool {
         switch self {
         case .data(.decrypt, _, let mechanism, _, _), .streamBegin(_, .decrypt, _, let mechanism),
             .unwrap(_, let mechanism, _, _):
-            !mechanism.isPadded
-        default: true
+            mechanism.isPadded
+        default: false
         }
     }
 
@@ -72,7 +50,7 @@ extension Operation {
         case .data(.verify, _, _, _, _), .data(.verifyRecover, _, _, _, _): CKR.SIGNATURE_INVALID
         case .unwrap: CKR.WRAPPED_KEY_INVALID
         case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _):
-            mechanism.hasPublicValue ? CKR.MECHANISM_PARAM_INVALID : nil
+            mechanism.family == .keyAgreement ? CKR.MECHANISM_PARAM_INVALID : nil
         case .createObject: CKR.ATTRIBUTE_VALUE_INVALID
         default: nil
         }
@@ -83,7 +61,7 @@ extension Operation {
     package var removesPadding: Bool {
         switch self {
         case .data(.decrypt, _, let mechanism, _, _), .unwrap(_, let mechanism, _, _):
-            mechanism.type == CKM.RSA_PKCS
+            mechanism.family == .rsaPKCS
         default: false
         }
     }

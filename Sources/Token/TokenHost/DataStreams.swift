@@ -106,7 +106,7 @@ extension DataWorker {
             guard key != nil || function == .digest else { throw DataRefusal.keyHandle }
             let token = try service.custodian.dataToken()
             let stream = Monitor(try Self.begin(function, token, key, mechanism))
-            let compared = request.check != nil && wire.isDeterministic
+            let compared = request.check != nil && wire.isComparable(in: DataFunction(function))
             let lineage = compared ? lineage(of: request.operation, client) : nil
             let uncheckedKey = uncheckedKey(of: request, client)
             stream.look {

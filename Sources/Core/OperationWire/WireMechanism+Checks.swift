@@ -1,0 +1,71 @@
+import ClusterModel
+
+// What a mechanism's family and parameter imply for comparing its results between HSMs. A vendor's mechanism has no
+// family, so its output is not compared.
+
+extension WireMechanism {
+    var family: MechanismFamily? { MechanismTable.row(type)?.family }
+
+    /// Whether two HSMs can be expected to return the same result. Wrapping counts as encryption.
+    package func isComparable(in function: DataFunction) -> Bool {
+        switch family {
+        case .mac, .cipher, .paddedCipher, .keyWrap, .paddedKeyWrap, .ambiguous: true
+        case .authenticated: function == .decrypt || function == .verify || !letsHSMChooseNonce
+        case .rawRSA: function == .encrypt || function == .decrypt
+        case .rsaOAEP: function == .decrypt
+        // Some tokens hide invalid padding by returning arbitrary data, which a comparison would reveal.
+        case .rsaPKCS: false
+        case .unsupported, .generation, .digest, .signature, .randomizedKeyWrap, .derivation, .keyAgreement,
+            nil:
+            false
+        }
+    }
+
+    /// Whether decryption removes padding. Some tokens return arbitrary data for invalid padding.
+    var isPadded: Bool {
+        switch family {
+        case .paddedCipher, .paddedKeyWrap, .rsaPKCS, .rsaOAEP: true
+        case .unsupported, .generation, .digest, .signature, .mac, .cipher, .authenticated, .keyWrap,
+            .randomizedKeyWrap, .ambiguous, .rawRSA, .derivation, .keyAgreement, nil:
+            false
+        }
+    }
+
+    /// Whether correct tokens may read the mechanism or this parameter differently. Their results are still compared,
+    /// but an application must not be able to have one make of HSM outvoted by another.
+    var isAmbiguous: Bool {
+        switch family {
+        case .ambiguous, .paddedKeyWrap, .rawRSA: true
+        // Only some tokens use an IV here.
+        case .mac: parameter != .none && layout?.ignoresOthers == true
+        case .keyWrap: parameter != .none
+        // Tokens have different defaults for a missing IV.
+        case .cipher, .paddedCipher: parameter == .none && layout?.ignoresOthers == false
+        // Tokens differ in which of the two lengths they use.
+        case .authenticated: gcmIV.map { $0.statedBits != $0.bits } ?? false
+        case .unsupported, .generation, .digest, .signature, .randomizedKeyWrap, .rsaPKCS, .rsaOAEP,
+            .derivation, .keyAgreement, nil:
+            false
+        }
+    }
+
+    private var layout: ParameterLayout? { MechanismTable.row(type)?.layout }
+
+    /// The length of the IV in CK_GCM_PARAMS, and the value of ulIvBits.
+    private var gcmIV: (bits: UInt64, statedBits: UInt64)? {
+        guard let values, values.encoding == .gcm, let iv = values.strings.first,
+            let stated = values.numbers.first
+        else { return nil }
+        return (UInt64(iv.count) * 8, stated)
+    }
+
+    /// An HSM either writes its nonce to the parameter or appends it to the output. Luna does the latter if the IV is
+    /// empty, and from firmware 7.9.3 replaces the last ulIvBits bits of an IV that is longer than that.
+    private var letsHSMChooseNonce: Bool {
+        if returnsOutputs, layout?.hasOutputs == true { return true }
+        if values?.strings.first?.isEmpty == true { return true }
+        guard let (bits, stated) = gcmIV else { return false }
+        // Many applications leave ulIvBits zero or uninitialized, or set it to the length in bytes.
+        return stated > 0 && stated < bits && stated != bits / 8
+    }
+}

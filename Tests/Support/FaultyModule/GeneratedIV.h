@@ -1,11 +1,12 @@
 // An HSM that chooses the IV of AES-GCM when the caller passes zeros, and writes it into the caller's parameter during
 // C_Encrypt or C_WrapKey. SoftHSM 2.6 cannot wrap with AES-GCM, so the model encrypts the value of a readable key.
+// If the caller passes no IV at all, the HSM appends its own to the ciphertext instead, as a Luna in FIPS mode does.
 
 enum { GENERATED_IV_BYTES = 12, WRAPPED_VALUE_BYTES = 64, PENDING_IVS = 256 };
 
 typedef struct {
     CK_SESSION_HANDLE session;
-    // The caller's buffer, which it must keep until the operation ends.
+    // The caller's buffer, which it must keep until the operation ends. Null if the IV is appended.
     CK_BYTE *target;
     CK_BYTE iv[GENERATED_IV_BYTES];
 } pending_iv_t;
@@ -21,13 +22,15 @@ static int asks_for_iv(const CK_MECHANISM *mechanism) {
         return 0;
     }
     const CK_GCM_PARAMS *given = mechanism->pParameter;
+    if (given->ulIvLen == 0) return 1;
     return given->pIv != NULL && given->ulIvLen == sizeof zeros && memcmp(given->pIv, zeros, sizeof zeros) == 0;
 }
 
 static CK_RV begin_with_new_iv(S, MECHANISM, KEY, pending_iv_t *pending) {
     CK_GCM_PARAMS own = *(CK_GCM_PARAMS *)mechanism->pParameter;
-    *pending = (pending_iv_t){.session = session, .target = own.pIv};
+    *pending = (pending_iv_t){.session = session, .target = own.ulIvLen == 0 ? NULL : own.pIv};
     own.pIv = pending->iv;
+    own.ulIvLen = sizeof pending->iv;
     return without_ivs.C_GenerateRandom(session, pending->iv, sizeof pending->iv)
         ?: without_ivs.C_EncryptInit(session, &(CK_MECHANISM){CKM_AES_GCM, &own, sizeof own}, key);
 }
@@ -58,20 +61,39 @@ static CK_RV iv_C_EncryptInit(S, MECHANISM, KEY) {
     return result;
 }
 
-// Writes the IV if the call has ended the operation successfully.
-static CK_RV deliver_iv(CK_RV result, S, const CK_BYTE *output) {
-    if (result == CKR_BUFFER_TOO_SMALL || (result == CKR_OK && output == NULL)) return result;
+static CK_RV write_iv(const pending_iv_t *pending, OUT(output), CK_ULONG room) {
+    CK_BYTE *target = pending->target;
+    if (target == NULL) {
+        if (*output_length + sizeof pending->iv > room) return CKR_GENERAL_ERROR;
+        target = output + *output_length;
+        *output_length += sizeof pending->iv;
+    }
+    memcpy(target, pending->iv, sizeof pending->iv);
+    return CKR_OK;
+}
+
+// Writes the IV if the call has ended the operation successfully. A required length includes room for it.
+static CK_RV deliver_iv(CK_RV result, S, OUT(output), CK_ULONG room) {
     pending_iv_t pending = exchange_iv(session, (pending_iv_t){0});
-    if (result == CKR_OK && pending.target != NULL) memcpy(pending.target, pending.iv, sizeof pending.iv);
-    return result;
+    if (pending.session == CK_INVALID_HANDLE) return result;
+    if (result == CKR_BUFFER_TOO_SMALL || (result == CKR_OK && output == NULL)) {
+        exchange_iv(session, pending);
+        if (pending.target == NULL) *output_length += sizeof pending.iv;
+        return result;
+    }
+    return result ?: write_iv(&pending, output, output_length, room);
 }
 
 static CK_RV iv_C_Encrypt(S, IN(data), OUT(output)) {
-    return deliver_iv(without_ivs.C_Encrypt(session, data, data_length, output, output_length), session, output);
+    CK_ULONG room = *output_length;
+    CK_RV result = without_ivs.C_Encrypt(session, data, data_length, output, output_length);
+    return deliver_iv(result, session, output, output_length, room);
 }
 
 static CK_RV iv_C_EncryptFinal(S, OUT(output)) {
-    return deliver_iv(without_ivs.C_EncryptFinal(session, output, output_length), session, output);
+    CK_ULONG room = *output_length;
+    CK_RV result = without_ivs.C_EncryptFinal(session, output, output_length);
+    return deliver_iv(result, session, output, output_length, room);
 }
 
 static CK_RV iv_C_WrapKey(S, MECHANISM, CK_OBJECT_HANDLE wrapping, KEY, OUT(output)) {
@@ -80,15 +102,15 @@ static CK_RV iv_C_WrapKey(S, MECHANISM, CK_OBJECT_HANDLE wrapping, KEY, OUT(outp
     CK_ATTRIBUTE query = {CKA_VALUE, value, sizeof value};
     if (without_ivs.C_GetAttributeValue(session, key, &query, 1) != CKR_OK) return CKR_KEY_NOT_WRAPPABLE;
     CK_ULONG needed = query.ulValueLen + ((CK_GCM_PARAMS *)mechanism->pParameter)->ulTagBits / 8;
-    if (output == NULL || *output_length < needed) {
-        *output_length = needed;
+    CK_ULONG room = *output_length;
+    if (output == NULL || room < needed + GENERATED_IV_BYTES) {
+        *output_length = needed + GENERATED_IV_BYTES;
         return output == NULL ? CKR_OK : CKR_BUFFER_TOO_SMALL;
     }
     pending_iv_t pending;
     CK_RV result = begin_with_new_iv(session, mechanism, wrapping, &pending)
         ?: without_ivs.C_Encrypt(session, value, query.ulValueLen, output, output_length);
-    if (result == CKR_OK) memcpy(pending.target, pending.iv, sizeof pending.iv);
-    return result;
+    return result ?: write_iv(&pending, output, output_length, room);
 }
 
 static CK_RV iv_C_GetMechanismInfo(CK_SLOT_ID slot, CK_MECHANISM_TYPE type, CK_MECHANISM_INFO *info) {

@@ -32,10 +32,20 @@ extension Library {
         second.stepSize.largestPiece = operation.stepSize.largestPiece
         func run(_ one: inout ActiveOperation, avoiding other: ActiveOperation) -> Refusal? {
             one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
+            one.isConfirmation =
+                other.lastStep.map { !one.isSampled && !one.requiresComparison(in: $0.view) } ?? false
+            defer { (one.isConfirmation, one.delays) = (false, []) }
             do throws(Refusal) {
                 one.unreleased += try advanceStream(&one, by: step, &state, session)
+                if let last = one.lastStep {
+                    last.view.router.confirmed(one.mechanism.mechanism.type, on: last.route)
+                }
                 return nil
-            } catch { return error }
+            } catch {
+                let now = network.now()
+                let present = one.delays.filter { !$0.view.router.recordAbsence(after: $0.wait, at: now) }
+                return present.isEmpty || error.blamesInput ? error : .confirmationOverdue
+            }
         }
         let firstError = run(&operation, avoiding: second)
         // The first stream has not begun anywhere, or its input is invalid.
@@ -68,6 +78,7 @@ extension Library {
             abandon(second, session)
             // One HSM has accepted what the other has rejected.
             guard !error.blamesInput else { throw .device }
+            guard !error.isConfirmationOverdue else { throw error }
             return try continueUnchecked(&operation)
         }
     }
@@ -85,7 +96,7 @@ extension Library {
         guard hasSecond else { return }
         var second = operation
         (operation.role, second.role) = (.original, .repetition)
-        second.isOptional = !operation.requiresComparison(in: view)
+        second.isOptional = operation.isSampled && !operation.requiresComparison(in: view)
         operation.comparison = [second]
     }
 
@@ -126,6 +137,17 @@ extension Library {
 }
 
 extension ActiveOperation {
+    /// Remembers a failed step unless its error was definite, because its HSM may be only busy or slow.
+    mutating func noteFailure(on stream: Stream, isBusy: Bool, timingOutAt deadline: Instant, at now: Instant)
+    {
+        let (route, limit) = (EndpointSet(stream.endpoint), stream.view.router.settings.deadline)
+        guard isConfirmation, isBusy || deadline - now < limit / 4 else { return }
+        let wait = ConfirmationWait(
+            routes: route, timedOut: isBusy ? EndpointSet() : route, mechanism: mechanism.mechanism.type,
+            start: deadline - limit)
+        delays.append((stream.view, wait))
+    }
+
     fileprivate func requiresComparison(in view: DirectoryView) -> Bool {
         (isSampled ? view.sampleRule : view.masterKeyRule) == .required
     }

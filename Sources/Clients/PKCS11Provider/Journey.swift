@@ -69,9 +69,11 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
+        call.mechanism = check.mechanism
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
         if check.isOptional { way.makeOptional(at: now) }
+        if check.isConfirmation { way.makeConfirmation(at: now) }
     }
 
     var deadline: Instant { way.deadline }
@@ -373,6 +375,10 @@ struct Journey {
             return nil
         }
         guard !reply.isAnswer else { return reply }
+        guard !reply.isOverloadNotice else {
+            ended(endpoint, .overloaded)
+            return nil
+        }
         let isWrongPassword = CK_RV(clamping: reply.returnValue) == CKR_PIN_INCORRECT
         switch flight.step {
         case .login where isWrongPassword, .authentication where isWrongPassword:
@@ -470,6 +476,7 @@ struct Journey {
         case .noEndpoint: .device
         case .disagreement: Refusal(CKR_DEVICE_ERROR, "the HSMs returned different results")
         case .unconfirmed: .unconfirmed
+        case .confirmationOverdue: .confirmationOverdue
         case .crashedHosts: .crash
         }
     }

@@ -42,9 +42,10 @@ extension Library {
         do throws(Refusal) {
             _ = try perform(
                 session: session, in: view, sources: [], excluding: view.router.device(at: route),
-                check: CallCheck(isOptional: true)
+                check: CallCheck(isConfirmation: true)
             ) { _ in .openData(sealed) }
         } catch {
+            if error.isConfirmationOverdue { throw error }
             if error.code == CKR_ENCRYPTED_DATA_INVALID { throw .device }
         }
     }

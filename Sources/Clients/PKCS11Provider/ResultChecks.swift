@@ -13,6 +13,9 @@ struct CallCheck {
     var role: OperationRequest.CheckRole?
     /// The caller can do without this call, and waits only briefly.
     var isOptional = false
+    /// The call confirms another, whose result may be used alone only if no HSM for this one is present.
+    var isConfirmation = false
+    var mechanism: UInt64 = 0
     var valueForBadInput: UInt64?
     var isOfDESKey = false
     var canProveFault = true
@@ -63,7 +66,8 @@ extension Library {
         for operation: Operation, _ sources: [KeySource], among eligible: inout EndpointSet, session: UInt64,
         in view: DirectoryView
     ) throws(Refusal) -> CallCheck {
-        var check = CallCheck(valueForBadInput: operation.valueForBadInput)
+        var check = CallCheck(
+            mechanism: operation.mechanism?.type ?? 0, valueForBadInput: operation.valueForBadInput)
         check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
         guard view.directory.resultChecks != nil, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
@@ -128,7 +132,7 @@ extension Library {
             ) { .fingerprint($0[0]) }
         } catch {
             // Some HSMs do not let a key compute anything that its template has not asked for.
-            guard error.code != CKR_DEVICE_ERROR else { throw error }
+            guard error.code != CKR_DEVICE_ERROR, error != .busy else { throw error }
             guard view.masterKeyRule != .required else { throw .unconfirmed }
             return false
         }

@@ -81,7 +81,7 @@ extension Library {
                 guard let kept = operation.kept else { throw .device }
                 do throws(Refusal) {
                     try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
-                } catch { throw rejection ?? error }
+                } catch { throw error.isConfirmationOverdue ? error : rejection ?? error }
             }
             if operation.kept == nil { operation.stream?.fallbacks = EndpointSet() }
             // Only once, so that an operation on HSMs that are all slow does not keep moving.
@@ -103,6 +103,10 @@ extension Library {
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
             operation.wasRestarted = true
+            let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
+                .failureClass
+            operation.noteFailure(
+                on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: network.now())
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
                 throw .crash
@@ -125,8 +129,6 @@ extension Library {
                 rejection = refusal
             }
             // Wrong input is wrong everywhere.
-            let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
-                .failureClass
             guard failureClass != .badRequest else { throw refusal }
             if isLoss, mayReconnect, network.now() < timesOutAt {
                 // Perhaps only the connection was lost, and this route may be the only one.
@@ -207,7 +209,9 @@ extension Library {
         }
         guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
             let table = stream.view.failureTables[stream.endpoint]
-            if let classification = table.classify(UInt(reply.returnValue)) { note(.failure(classification)) }
+            if let classification = table.classify(UInt(reply.returnValue)) {
+                note(reply.isOverloadNotice ? .overloaded : .failure(classification))
+            }
             let refusal = Refusal(reply)
             // Only a token host can say that the key is gone. A module speaks of its own handle.
             throw refusal == .keyHandle && reply.origin == .module ? .objectHandle : refusal
@@ -257,7 +261,11 @@ extension Library {
         let able = own.reduce(view.usable.subtracting(excluded)) { $0.intersection(view.able($1)) }
             .intersection(view.endpoints(for: mechanism))
         if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
-        let check = operation.role.map { CallCheck(role: $0, isOptional: operation.isOptional) }
+        let check = operation.role.map {
+            CallCheck(
+                role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
+                mechanism: mechanism.mechanism.type)
+        }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,
             check: check

@@ -16,6 +16,10 @@ package struct Instant: Hashable, Comparable, Sendable, Codable {
         Instant(nanoseconds: left.nanoseconds + span.wholeNanoseconds)
     }
     /// The time from `right` to `left`; negative when `right` is later.
+    package static func - (left: Instant, span: Duration) -> Instant {
+        Instant(nanoseconds: left.nanoseconds - span.wholeNanoseconds)
+    }
+
     package static func - (left: Instant, right: Instant) -> Duration {
         .nanoseconds(left.nanoseconds - right.nanoseconds)
     }

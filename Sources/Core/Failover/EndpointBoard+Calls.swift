@@ -7,8 +7,11 @@ extension EndpointBoard {
 
     func advance(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         if case .fail(let failure) = call.pending { return .fail(failure) }
+        if call.unconfirmedSince != nil { excludeAbsent(&call, at: now) }
         guard now < call.deadline else { return giveUpLate(&call, at: now) }
-        if let end = call.patienceEnds, now >= end { return giveUpConfirmation(&call, at: now) }
+        if let end = call.patienceEnds, now >= end, !extendPatience(&call, at: now) {
+            return giveUpConfirmation(&call, at: now)
+        }
         switch call.pending {
         case .retry(let position): return send(&call, to: position, reopening: false, at: now)
         case .reopen(let position): return send(&call, to: position, reopening: true, at: now)
@@ -83,7 +86,7 @@ extension EndpointBoard {
         let mayChange =
             call.hasPassingFailure
             || last.failureClass == .staleSession && call.staleRounds < RouterSettings.staleRounds
-        guard mayChange, call.hasRoundsLeft else {
+        guard mayChange, call.hasRoundsLeft, call.unconfirmedSince == nil || !able.isEmpty else {
             call.pending = .fail(.allFailed(last: last))
             return .fail(.allFailed(last: last))
         }
@@ -210,7 +213,11 @@ extension EndpointBoard {
             if outcome == .crashed { noteCrash(&call, on: attempt.endpoint) }
         case .failure(let classification):
             follow(&call, attempt, classification, hasRetried: hasRetried)
+        case .overloaded:
+            let busy = Classification(returnValue: nil, failureClass: .capacity)
+            follow(&call, attempt, busy, hasRetried: hasRetried)
         }
+        noteFailure(of: attempt, outcome, in: &call, at: now)
         // What remains in flight is known to be stuck, so the next copy need not wait.
         if call.isWaiting, inFlightAreEjected(call) { call.hedgeAt = now.nanoseconds }
         return .goOn

@@ -1,4 +1,5 @@
 import ClusterModel
+internal import Synchronization
 
 // What answers, failures and silence do to the endpoints: out, and back in. Being out never means being
 // refused when nobody else is left (`Choice`), so that nothing here can make a cluster of slow endpoints an
@@ -10,7 +11,12 @@ extension EndpointBoard {
     ) {
         let position = attempt.endpoint
         switch outcome {
+        case .overloaded:
+            cells[position].presence.noteProgress(at: now)
+            clearWaits(on: position, for: nil)
+            change(position) { $0.wasBusy(position: attempt.position, at: now) }
         case .success:
+            cells[position].presence.noteProgress(at: now)
             noteAnswer(attempt, isSuccess: true, at: now)
         case .unsuitable:
             noteAnswer(attempt, isSuccess: false, at: now)
@@ -23,6 +29,10 @@ extension EndpointBoard {
         case .failure(let classification):
             switch classification.failureClass {
             case .capacity:
+                // Without a return value, a queue on the way is full, which it also is if the HSM hangs.
+                if classification.returnValue != nil {
+                    cells[position].presence.respondedAt.store(now.nanoseconds, ordering: .relaxed)
+                }
                 change(position) { $0.wasBusy(position: attempt.position, at: now) }
             case .badRequest:
                 noteAnswer(attempt, isSuccess: false, at: now)
@@ -74,6 +84,7 @@ extension EndpointBoard {
     func holdAgainst(_ call: inout RoutedCall, at now: Instant) {
         for index in 0..<call.inFlightCount {
             let attempt = call.attempt(at: index)
+            if hasTimedOut(attempt, at: now) { call.timedOut.insert(attempt.endpoint) }
             guard !attempt.isOverdue,
                 now.nanoseconds - attempt.sentAt.nanoseconds >= settings.hedgeNanoseconds
             else { continue }
@@ -133,8 +144,12 @@ extension EndpointBoard {
 
     func landProbe(_ position: Int, succeededIn response: Int64?, at now: Instant) {
         guard (0..<count).contains(position), isEjected(position) else { return }
-        change(position) { $0.noteProbe(isAnswered: response != nil, at: now, settings) }
-        if let response { return cure(position, response: response, at: now) }
+        let isTimeout = change(position) { $0.noteProbe(isAnswered: response != nil, at: now, settings) }
+        if let response {
+            noteProbeAnswer(position)
+            return cure(position, response: response, at: now)
+        }
+        if isTimeout { noteProbeTimeout(position, at: now) }
         change(position) { state in
             if case .halfOpen = state.standing(at: now) { state.probeFailed(at: now, settings) }
         }

@@ -19,9 +19,11 @@ extension EndpointBoard {
             $0.subtracting(device(at: $1))
         }
         let age = now.nanoseconds - call.begunAt.nanoseconds
+        let skipped =
+            call.insistsOnConfirmation
+            ? absent(among: candidates, for: call.mechanism, at: now) : silent(among: candidates, at: now)
         guard
-            case .endpoint(let position, _) = preference(
-                call, candidates.subtracting(silent(among: candidates, at: now)), age, at: now),
+            case .endpoint(let position, _) = preference(call, candidates.subtracting(skipped), age, at: now),
             let outstanding = claim(position, within: score(of: position).limit)
         else { return nil }
         return begin(&call, on: position, outstanding, isHedge: false, at: now)
@@ -38,11 +40,20 @@ extension EndpointBoard {
 
     /// Lets a call go on for `patience`, with the routes that are not known to be silent.
     func limit(_ call: inout RoutedCall, to patience: Duration, at now: Instant) {
-        call.patienceEnds = now + patience
+        (call.patienceEnds, call.patienceStep, call.unconfirmedSince) = (now + patience, patience, nil)
         call.excluded = call.excluded.union(silent(among: able(call), at: now))
     }
 
-    /// The call's patience has ended. Later calls do not wait for these routes again, for a while.
+    /// An HSM that completes other calls is only busy, so the call keeps its place in the queue.
+    func extendPatience(_ call: inout RoutedCall, at now: Instant) -> Bool {
+        guard hasProgressed(able(call).subtracting(call.failed), after: now - call.patienceStep) else {
+            return false
+        }
+        call.patienceEnds = now + call.patienceStep
+        return true
+    }
+
+    /// The call's patience has ended. For a while, later calls do not wait for optional answers on these routes.
     func giveUpConfirmation(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         holdAgainst(&call, at: now)
         // An answer that is merely late must not exempt later calls from their check.

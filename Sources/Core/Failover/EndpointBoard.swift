@@ -115,6 +115,7 @@ final class EndpointCell: Sendable {
     let halfOpenAt = Atomic<Int64>(EndpointScore.available)
     let outSince = Atomic<Int64>(.min)
     let silentAt = Atomic<Int64>(.min)
+    let presence = RoutePresence()
     /// Its HSM was outvoted, and is not used before this time.
     let distrustedUntil = Atomic<Int64>(.min)
     private let state: Mutex<EndpointState>

@@ -191,9 +191,12 @@ package struct EndpointState: Hashable, Sendable {
     }
 
     /// A probe that fails at once shows a route that costs a call no time.
-    mutating func noteProbe(isAnswered: Bool, at now: Instant, _ settings: RouterSettings) {
+    /// - Returns: Whether it has timed out.
+    mutating func noteProbe(isAnswered: Bool, at now: Instant, _ settings: RouterSettings) -> Bool {
         let waited = probeAt.map { now.nanoseconds - $0.nanoseconds } ?? 0
-        if isAnswered { silentAt = nil } else if waited >= settings.hedgeNanoseconds { silentAt = now }
+        let isTimeout = !isAnswered && waited >= settings.hedgeNanoseconds
+        if isAnswered { silentAt = nil } else if isTimeout { silentAt = now }
+        return isTimeout
     }
 
     // MARK: Out and back in

@@ -10,9 +10,9 @@ package struct ResultVote: Sendable {
         case first
         /// Two answers of any kind, so that the duration does not depend on the kind.
         case paired
-        /// Two equal results, if a second HSM responds within the hedge time.
+        /// Two equal results, if a second HSM responds within the hedge time, or later while it makes progress.
         case sampled
-        /// Two equal results, unless no second HSM is reachable.
+        /// Two equal results, unless all other HSMs are absent.
         case compared
         /// Two equal results.
         case required

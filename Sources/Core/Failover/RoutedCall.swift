@@ -29,6 +29,8 @@ package enum AttemptOutcome: Hashable, Sendable {
     case unsuitable
     /// The token host crashed while serving the request. Counts as `gone`, and against the request.
     case crashed
+    /// The HSM completes calls, but this one has waited too long for its turn. Counts as `capacity`.
+    case overloaded
 }
 
 /// What the caller is to do next.
@@ -65,6 +67,8 @@ package enum CallFailure: Hashable, Sendable {
     case disagreement
     /// A second HSM must confirm the result, and none has.
     case unconfirmed
+    /// A second HSM could confirm the result, but is too busy or too slow.
+    case confirmationOverdue
 }
 
 /// What an answer means for the call.
@@ -87,6 +91,8 @@ package struct RoutedCall: Sendable {
     /// Who can do it with less effort, such as those where a session object stands already. They are asked
     /// first, while one of them is available and not busy.
     package var preferred = EndpointSet()
+    /// The CKM_ number, or 0. An HSM may fail to confirm the results of one mechanism and serve the others.
+    package var mechanism: UInt64 = 0
     /// How long an endpoint may be silent, where that is longer than usual, in nanoseconds.
     private(set) var patience: Int64 = 0
     /// How many requests were sent so far.
@@ -120,6 +126,16 @@ package struct RoutedCall: Sendable {
     var excluded = EndpointSet()
     /// Set once the call can end without a further answer. It then begins no new round.
     var patienceEnds: Instant?
+    /// By how much that time is extended while an awaited HSM makes progress.
+    var patienceStep = Duration.zero
+    /// Whether a result needs the confirmation of any HSM that is not absent.
+    var insistsOnConfirmation = false
+    /// Since when the call has had a result that it may use unconfirmed only if all other HSMs are absent.
+    var unconfirmedSince: Instant?
+    /// The routes that have failed with a definite error in this round.
+    var broken = EndpointSet()
+    /// The routes on which a request has timed out, in any round.
+    var timedOut = EndpointSet()
     /// Whether routes that outlast this patience count as silent.
     var marksSilence = true
     var hedgeAt: Int64 = 0
@@ -153,6 +169,8 @@ package struct RoutedCall: Sendable {
         deadline = max(deadline, begunAt + total)
     }
 
+    mutating func end(by time: Instant) { deadline = min(deadline, time) }
+
     /// Who has it now.
     package var inFlight: EndpointSet {
         var endpoints = EndpointSet()
@@ -175,13 +193,14 @@ package struct RoutedCall: Sendable {
     }
 
     /// Whether the endpoints that have failed may be tried again.
-    var hasRoundsLeft: Bool { round + 1 < rounds && patienceEnds == nil }
+    var hasRoundsLeft: Bool { unconfirmedSince != nil || round + 1 < rounds && patienceEnds == nil }
 
     /// Makes the endpoints that have failed eligible again.
     mutating func beginRound() {
         round += 1
         if !hasPassingFailure { staleRounds += 1 }
         failed = EndpointSet()
+        broken = EndpointSet()
         repeated = EndpointSet()
         hasPassingFailure = false
     }

@@ -43,6 +43,7 @@ package struct RoutedOperation<Flight> {
         vote = ResultVote(rule)
         self.call.width = vote.missing
         self.call.marksSilence = rule != .sampled
+        self.call.insistsOnConfirmation = rule == .compared || rule == .required
     }
 
     /// When it must have ended.
@@ -80,8 +81,11 @@ package struct RoutedOperation<Flight> {
 
     /// Decides with the answers so far, since no further HSM has one. Nil if the call goes on.
     private mutating func conclude(after failure: CallFailure, at now: Instant) -> Step? {
-        guard let best = vote.best else { return .fail(failure) }
         if case .rejected = failure { return .fail(failure) }
+        if router.board.isConfirmationOverdue(call, after: failure, at: now) {
+            return .fail(.confirmationOverdue)
+        }
+        guard let best = vote.best else { return .fail(failure) }
         if vote.isDisputed {
             guard !isRepeated, failure != .crashedHosts, now < call.deadline else {
                 return .fail(.disagreement)
@@ -108,17 +112,27 @@ package struct RoutedOperation<Flight> {
         router.board.limit(&call, to: router.settings.hedgeAfter * hedges, at: now)
     }
 
+    /// For a call that confirms the result of another. It fails with `confirmationOverdue` if an HSM is only busy.
+    package mutating func makeConfirmation(at now: Instant) { router.board.awaitConfirmation(&call, at: now) }
+
     /// Records an HSM's answer, which `next` then weighs against the others.
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
         ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
+        router.confirmed(call.mechanism, on: endpoint)
         call.width = vote.missing
         guard call.width > 0 else {
             if distrustsOutvoted { router.board.distrust(vote.outvoted, at: now) }
             return
         }
         call.excluded = call.excluded.union(router.device(at: endpoint))
-        if vote.rule != .required || vote.isDisputed || vote.hasOnlyAbstentions { makeOptional(at: now) }
+        guard call.insistsOnConfirmation, !vote.isDisputed, !vote.hasOnlyAbstentions else {
+            return makeOptional(at: now)
+        }
+        // An earlier abstention has made further answers optional.
+        call.patienceEnds = nil
+        call.excluded = vote.answers.reduce(EndpointSet()) { $0.union($1.device) }
+        if vote.rule == .compared || ballot == .invalidInput { makeConfirmation(at: now) }
     }
 
     /// The role of a request to this route; nil if the call needs one answer only.

@@ -138,6 +138,21 @@ package final class Router: Sendable {
         board.letGo(&call, at: now)
     }
 
+    /// Records a wait outside of a call, as for a step of a stream, and returns whether its HSMs are absent.
+    package func recordAbsence(after wait: ConfirmationWait, at now: Instant) -> Bool {
+        board.recordAbsence(after: wait, at: now)
+    }
+
+    /// Records that the HSM at this position has taken part in a comparison.
+    package func confirmed(_ mechanism: UInt64, on position: Int) {
+        board.clearWaits(on: position, for: mechanism)
+    }
+
+    /// Whether one of these routes has completed a call since `time`, or has reported an overload.
+    package func hasProgressed(_ routes: EndpointSet, after time: Instant) -> Bool {
+        board.hasProgressed(routes, after: time)
+    }
+
     /// True when an endpoint is out, so that `takeProbe` is worth a call.
     package var hasEjected: Bool { board.hasEjected }
 

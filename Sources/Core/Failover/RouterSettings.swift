@@ -97,10 +97,18 @@ package struct RouterSettings: Hashable, Sendable {
     /// While fewer than two HSMs are well, the others are probed so soon after a failure, however long they are
     /// out.
     static let urgentPauseNanoseconds: Int64 = 250_000_000
-    /// How many hedge times a call waits for the HSM that is to confirm its result.
+    /// How many hedge times a call waits for an optional answer from an HSM that makes no progress.
     static let confirmationHedges: Int64 = 4
-    /// For this long after a route was found silent, calls do not wait for its confirmation.
+    /// For this long after a route was found silent, calls do not wait for its optional answers.
     static let silenceNanoseconds: Int64 = 3_000_000_000
+    /// How long an HSM that was found absent is not awaited. A probe that times out comes soon enough to prolong it.
+    var absenceNanoseconds: Int64 { deadlineNanoseconds + 1_000_000_000 }
+    /// An HSM that responds, but confirms no result of a mechanism in this many deadlines, is failing and not busy.
+    static let refusedDeadlines: Int64 = 5
+    /// Bounds the wait for a second HSM in a call that has more time than usual.
+    static let longestConfirmation = Duration.seconds(5)
+    /// Deadlines are rounded down on each hop, so a request can expire this much before its call.
+    static let expiryMargin = Duration.milliseconds(10)
     /// How long an outvoted HSM is avoided if the cluster does not take it out of service, as without a quorum.
     static let distrustNanoseconds: Int64 = 60_000_000_000
     /// A well-behaved endpoint is forgiven one ejection after so long.

@@ -94,6 +94,13 @@ package struct OperationReply: Hashable, Sendable {
 
     package var isCrashNotice: Bool { number == .max && self == Self.crashNotice }
 
+    /// The reply to a request that has waited too long behind others. Older callers take it for a busy HSM.
+    package static func overloadNotice(number: UInt64) -> OperationReply {
+        OperationReply(number: number, returnValue: CKR.TOKEN_RESOURCE_EXCEEDED, origin: .tokenHost)
+    }
+
+    package var isOverloadNotice: Bool { returnValue == CKR.TOKEN_RESOURCE_EXCEEDED && origin == .tokenHost }
+
     /// The return value blames the input, but the module reported a device error, which is in the body. Older
     /// providers ignore the body of an error.
     package var isInferred: Bool {

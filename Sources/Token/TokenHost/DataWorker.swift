@@ -22,6 +22,8 @@ final class DataWorker: RingWorker {
     private var handles: [ObjectReference: ObjectHandle] = [:]
     private let crashSlot = CrashReporter.Slot()
     private var lane: RingLane?
+    /// A thread that replaces a stuck one also finds old requests, but must not report that the HSM makes progress.
+    private var hasServed = false
     /// Carries out what the node asks for as a whole.
     private var performer: (any EndpointPerformer)?
 
@@ -83,11 +85,17 @@ final class DataWorker: RingWorker {
             return
         }
         defer { decoded.wipe() }
+        if hasServed, let client, LoadShedding.rejects(decoded, of: client, deadline: deadline) {
+            reply = (try? OperationReply.overloadNotice(number: decoded.number).encode()) ?? []
+            lastDeed = nil
+            return
+        }
         let start = service.willServe(decoded.operation)
         let answer = crashSlot.serve(
             in: lane, sender: client?.sender(among: service.nodes) ?? [],
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
+        if decoded.operation.kind != nil, !answer.isFailure { hasServed = true }
         service.didServe(decoded.operation, answer, since: start, for: client)
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)

@@ -63,6 +63,8 @@ struct EndpointJob: Sendable {
     let number: UInt64
     let request: EndpointRequest
     let deadline: HostInstant
+    /// It is rejected as busy if its turn comes later; see `LoadShedding`.
+    var latestStart: HostInstant?
 }
 
 /// Intervals of a token host. Tests hurry; production uses the defaults.

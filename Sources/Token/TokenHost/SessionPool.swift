@@ -174,6 +174,9 @@ private final class SessionWorker {
 
     /// Carries a request out; again when the session or the login turns out to be gone.
     func run(_ job: EndpointJob) -> Result<EndpointReply, EndpointFailure> {
+        if let latestStart = job.latestStart, latestStart < .now {
+            return .failure(EndpointFailure(.busy, detail: "the HSM is overloaded; try again"))
+        }
         var failure = EndpointFailure.waitedTooLong
         for _ in 0..<Self.attempts where HostInstant.now < job.deadline {
             let login = custodian.login()

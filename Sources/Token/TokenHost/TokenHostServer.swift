@@ -228,8 +228,13 @@ package final class TokenHostServer {
         }
         let longest = TokenHostLimits.longestDeadline.wholeMilliseconds
         let limit = min(Int64(clamping: deadlineMilliseconds), longest)
-        let job = EndpointJob(
+        var job = EndpointJob(
             number: takeNumber(), request: request, deadline: HostInstant.now.adding(milliseconds: limit))
+        switch request {
+        case .diversify, .computeForCard:
+            job.latestStart = job.deadline.adding(milliseconds: -LoadShedding.reserve(ofMilliseconds: limit))
+        default: break
+        }
         let isAccepted =
             switch request {
             case .inspect, .logIn, .forgetRejectedPIN: custodian.submit(job)

@@ -384,6 +384,7 @@ private struct RingLine: EndpointLine {
             return .failure("the token host returned an invalid response", .unsuitable)
         }
         guard !reply.isCrashNotice else { return .failure("its token host crashed", .crashed) }
+        guard !reply.isOverloadNotice else { return .failure("the HSM is overloaded", .overloaded) }
         guard reply.returnValue != CKR.OK, !answers.contains(reply.returnValue) else { return .answer(reply) }
         let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
@@ -407,6 +408,10 @@ extension ManagementError {
                 code,
                 detail: "No second HSM confirmed the result, as resultChecks in node.yaml requires.",
                 whatToDo: "Bring back a second HSM that has the key; see 'hsmcluster status'.")
+        case .confirmationOverdue:
+            self.init(
+                code, detail: "The HSM that must confirm the result is busy or slow.",
+                whatToDo: "Try again, with fewer requests at a time.")
         default: return nil
         }
     }

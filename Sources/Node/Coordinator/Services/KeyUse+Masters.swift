@@ -91,7 +91,15 @@ extension KeyUse {
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better
             // served.
             let serving = Set(node.catalog.endpointsInService)
-            let mayBeUnchecked = checkFailure == nil && check.rule != .required
+            let isOverloaded =
+                switch outcome {
+                case .failed(.busy, _), .failed(.deadlineExceeded, _):
+                    view.router.hasProgressed(
+                        view.positions(of: holders), after: Clock.moment.now - view.router.settings.deadline)
+                default: false
+                }
+            let mayBeUnchecked =
+                checkFailure == nil && check.rule != .required && !(isOverloaded && check.rule == .compared)
             for name in reachable(node)
             where mayBeUnchecked && holders.contains(name) && !serving.contains(name)
                 && node.catalog.endpoints[name]?.fault == nil

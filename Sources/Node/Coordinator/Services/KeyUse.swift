@@ -128,7 +128,7 @@ struct KeyUse: ServicePart {
         let outcome = await handle.calls.perform(
             in: view, eligible: part.eligible, within: patience, check: part.check, part.operation)
         if case .failed(.crashedHosts, _) = outcome { throw .crashedHosts }
-        if let error = Self.disagreement(in: outcome) { throw error }
+        if let error = Self.failedCheck(in: outcome) { throw error }
         guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
@@ -183,7 +183,7 @@ struct KeyUse: ServicePart {
                         in: view, eligible: group.part.eligible, within: half, check: group.part.check,
                         group.part.operation)
                 }
-                if let error = outcome.flatMap(Self.disagreement) {
+                if let error = outcome.flatMap(Self.failedCheck) {
                     for place in group.places { results[place] = .failure(error) }
                 }
                 guard case .answer(let reply, _)? = outcome, case .derived(let keys) = reply.body else {
@@ -212,10 +212,10 @@ struct KeyUse: ServicePart {
 
     // MARK: -
 
-    /// A derivation on which HSMs disagree is not tried in another way, which might reach only the faulty one.
-    private static func disagreement(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
-        guard case .failed(.disagreement, _) = outcome else { return nil }
-        return ManagementError(.derivationFailed, ofCheck: .disagreement)
+    /// A result that has not passed its check is not computed in another way, which might reach only a faulty HSM.
+    private static func failedCheck(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
+        guard case .failed(let failure, _) = outcome, failure != .unconfirmed else { return nil }
+        return ManagementError(.derivationFailed, ofCheck: failure)
     }
 
     /// Names the state as the cause. The token host enforces it, but can report only a CKR_ value.

@@ -8,6 +8,12 @@ private struct World {
     enum Behaviour {
         case right, hung, down, inferring, rejecting
         case wrong(UInt8)
+        /// Right, but not before this time.
+        case slow(until: Instant)
+        /// Ends every attempt in this way.
+        case ending(AttemptOutcome)
+        /// Completes the calls of other threads, but not this one.
+        case servingOthers
         /// Wrong for this many calls.
         case wrongAtFirst(Int)
     }
@@ -36,8 +42,12 @@ private struct World {
         case failed(CallFailure)
     }
 
-    mutating func call(_ rule: ResultVote.Rule) -> Outcome {
-        var way = RoutedOperation<Int>(router.begin(at: now), by: router, rule: rule)
+    mutating func call(_ rule: ResultVote.Rule, mechanism: UInt64 = 0, within limit: Duration? = nil)
+        -> Outcome
+    {
+        var call = router.begin(deadline: limit.map { now + $0 }, at: now)
+        call.mechanism = mechanism
+        var way = RoutedOperation<Int>(call, by: router, rule: rule)
         defer { _ = way.finish(at: now) }
         (asked, askedAtOnce) = ([], 0)
         while true {
@@ -48,13 +58,22 @@ private struct World {
             case .wait(let until):
                 if askedAtOnce == 0 { askedAtOnce = asked.count }
                 let position = way.flights.firstIndex {
-                    if case .hung = hsms[$0.endpoint / 2] { false } else { true }
+                    switch hsms[$0.endpoint / 2] {
+                    case .hung, .servingOthers: false
+                    case .slow(let end): now >= end
+                    default: true
+                    }
                 }
-                now = position == nil ? until : now + .milliseconds(1)
+                now = position == nil ? min(until, now + .milliseconds(10)) : now + .milliseconds(1)
+                for case (let hsm, .servingOthers) in hsms.enumerated() {
+                    router.observed(.success, on: 2 * hsm, sentAt: now, at: now)
+                }
                 guard let position else { continue }
                 let route = way.land(position).endpoint
                 if let ballot = answer(of: route / 2) {
                     way.answered(on: route, ballot, at: now)
+                } else if case .ending(let outcome) = hsms[route / 2] {
+                    way.ended(on: route, outcome, at: now)
                 } else {
                     way.ended(on: route, .notDelivered, at: now)
                 }
@@ -69,14 +88,14 @@ private struct World {
 
     private mutating func answer(of hsm: Int) -> ResultVote.Ballot? {
         switch hsms[hsm] {
-        case .right, .wrongAtFirst(0): return .result(Self.right)
+        case .right, .slow, .wrongAtFirst(0): return .result(Self.right)
         case .wrong(let byte): return .result(ResultDigest(of: [byte]))
         case .wrongAtFirst(let count):
             hsms[hsm] = .wrongAtFirst(count - 1)
             return .result(ResultDigest(of: [9]))
         case .inferring: return .inference
         case .rejecting: return .invalidInput
-        case .down, .hung: return nil
+        case .down, .hung, .ending, .servingOthers: return nil
         }
     }
 }
@@ -143,6 +162,87 @@ private struct World {
         world.hsms[1] = .right
         world.now = world.now + .seconds(4)
         #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    private static let busy = World.Behaviour.ending(
+        .failure(Classification(returnValue: UInt(CKR.DEVICE_MEMORY), failureClass: .capacity)))
+    private static let queueFull = World.Behaviour.ending(
+        .failure(Classification(returnValue: nil, failureClass: .capacity)))
+
+    @Test(arguments: turns) func slowHSMIsAwaited(turn: UInt64) {
+        var world = World([.right, .right], firstTurn: turn)
+        for _ in 0..<10 {
+            world.hsms[1] = .slow(until: world.now + .milliseconds(1_900))
+            #expect(world.call(.compared) == .confirmed(right))
+        }
+    }
+
+    @Test(arguments: turns) func resultIsRefusedWhileAnyOtherHSMIsBusy(turn: UInt64) {
+        for busy in [Self.busy, Self.queueFull, .ending(.overloaded), .servingOthers] {
+            for third in [[], [busy], [.down], [.hung], [.inferring]] {
+                for first in [World.Behaviour.wrong(1), .right] {
+                    var world = World([first, busy] + third, firstTurn: turn)
+                    for _ in 0..<3 { #expect(world.call(.compared) == .failed(.confirmationOverdue)) }
+                }
+            }
+            var world = World([.rejecting, busy], firstTurn: turn)
+            #expect(world.call(.compared) == .failed(.confirmationOverdue))
+        }
+    }
+
+    @Test(arguments: turns) func overloadedHSMNeverBecomesAbsent(turn: UInt64) {
+        var world = World([.wrong(1), .ending(.overloaded)], firstTurn: turn)
+        for _ in 0..<30 { #expect(world.call(.compared) == .failed(.confirmationOverdue)) }
+    }
+
+    @Test(arguments: turns) func hsmThatNeverConfirmsAMechanismStopsItForFiveDeadlinesOnly(turn: UInt64) {
+        for failing in [Self.busy, .servingOthers] {
+            var world = World([.right, .right], firstTurn: turn)
+            var outcomes: [World.Outcome] = []
+            for _ in 0..<6 {
+                world.hsms[1] = failing
+                outcomes.append(world.call(.compared, mechanism: 1))
+                world.hsms[1] = .right
+                #expect(world.call(.compared, mechanism: 2) == .confirmed(right))
+            }
+            #expect(outcomes.prefix(4).allSatisfy { $0 == .failed(.confirmationOverdue) })
+            #expect(outcomes.suffix(2).allSatisfy { $0 == .unconfirmed(right) })
+            world.now = world.now + .seconds(4)
+            #expect(world.call(.compared, mechanism: 1) == .confirmed(right))
+            world.hsms[1] = failing
+            #expect(world.call(.compared, mechanism: 1) == .failed(.confirmationOverdue))
+        }
+    }
+
+    @Test(arguments: turns) func shortWaitShowsNoAbsence(turn: UInt64) {
+        var world = World([.right, .hung], firstTurn: turn)
+        #expect(world.call(.compared, within: .milliseconds(500)) == .failed(.confirmationOverdue))
+        world.hsms[0] = .slow(until: world.now + .milliseconds(1_500))
+        #expect(world.call(.compared) == .failed(.confirmationOverdue))
+    }
+
+    @Test(arguments: turns) func timeoutsOfProbesAndOptionalAnswersExemptNoCall(turn: UInt64) throws {
+        var world = World([.right, .hung], firstTurn: turn)
+        _ = world.call(.paired)
+        let probed = try #require(world.router.takeProbe(at: world.now))
+        world.now = world.now + .seconds(2)
+        world.router.probed(probed, succeededIn: nil, at: world.now)
+        world.hsms[1] = .slow(until: world.now + .seconds(1))
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: turns) func failedHSMDelaysNoCall(turn: UInt64) {
+        var world = World([.right, .down], firstTurn: turn)
+        let before = world.now
+        #expect(world.call(.compared) == .unconfirmed(right))
+        #expect(world.now - before == .milliseconds(3))
+    }
+
+    @Test(arguments: turns) func sampleWaitsForAnHSMThatMakesProgressButIsNotRefused(turn: UInt64) {
+        var world = World([.right, .servingOthers], firstTurn: turn)
+        let before = world.now
+        #expect(world.call(.sampled) == .unconfirmed(right))
+        #expect(world.now - before == world.router.settings.deadline)
     }
 
     @Test(arguments: turns) func thirdHSMReplacesAHungOne(turn: UInt64) {

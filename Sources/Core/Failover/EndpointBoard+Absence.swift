@@ -1,0 +1,137 @@
+import ClusterModel
+internal import Synchronization
+
+// A master key result may be used unconfirmed only if every other HSM is absent. Load must never look like absence,
+// and an HSM that hangs or is full must not stop the others. docs/design/results.md states the rules.
+
+/// A wait for a second HSM that has ended without its result.
+package struct ConfirmationWait: Sendable {
+    /// The routes that have not failed with a definite error.
+    package var routes: EndpointSet
+    /// The routes that had the request and let it time out.
+    package var timedOut: EndpointSet
+    package var mechanism: UInt64
+    package var start: Instant
+
+    package init(routes: EndpointSet, timedOut: EndpointSet, mechanism: UInt64, start: Instant) {
+        self.routes = routes
+        self.timedOut = timedOut
+        self.mechanism = mechanism
+        self.start = start
+    }
+}
+
+extension EndpointBoard {
+    /// Makes the call wait for every HSM that is not absent.
+    func awaitConfirmation(_ call: inout RoutedCall, at now: Instant) {
+        guard call.unconfirmedSince == nil else { return }
+        call.unconfirmedSince = now
+        call.end(by: now + max(settings.deadline, RouterSettings.longestConfirmation))
+    }
+
+    /// Stops awaiting routes with a definite error, and those that any call has found absent.
+    func excludeAbsent(_ call: inout RoutedCall, at now: Instant) {
+        call.excluded = call.excluded.union(call.broken.subtracting(call.inFlight))
+            .union(absent(among: able(call), for: call.mechanism, at: now))
+    }
+
+    /// Whether an HSM that could confirm the call's result is merely busy or slow, given how the wait has ended.
+    func isConfirmationOverdue(_ call: RoutedCall, after failure: CallFailure, at now: Instant) -> Bool {
+        guard let since = call.unconfirmedSince, failure != .crashedHosts else { return false }
+        var routes = able(call).reduce(EndpointSet()) {
+            endpoints[$1].isInService ? $0.union(EndpointSet($1)) : $0
+        }
+        // Logging in again has not helped on these.
+        if case .allFailed = failure { routes = routes.intersection(call.timedOut) }
+        // If the first HSM has needed most of the time, the others may be only a little slower.
+        let isConclusive = since - call.begunAt <= now - since
+        let wait = ConfirmationWait(
+            routes: routes, timedOut: isConclusive ? call.timedOut : EndpointSet(), mechanism: call.mechanism,
+            start: call.begunAt)
+        return !recordAbsence(after: wait, at: now)
+    }
+
+    /// Records what the wait has shown, and returns whether all of its routes are absent.
+    func recordAbsence(after wait: ConfirmationWait, at now: Instant) -> Bool {
+        // Responses in the first quarter may have been on their way when the HSM stopped.
+        let quietSince = now - max(now - wait.start, settings.deadline) * 3 / 4
+        for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
+            let (presence, routes) = (cells[position].presence, device(at: position))
+            if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
+                !hasResponded(routes, after: quietSince)
+            {
+                presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+            } else {
+                presence.addWait(for: wait.mechanism, from: wait.start, to: now)
+            }
+        }
+        return absent(among: wait.routes, for: wait.mechanism, at: now) == wait.routes
+    }
+
+    func absent(among routes: EndpointSet, for mechanism: UInt64, at now: Instant) -> EndpointSet {
+        routes.reduce(EndpointSet()) { absent, position in
+            let isAbsent =
+                isUnresponsive(position, at: now)
+                || cells[position].presence.hasWaited(
+                    settings.deadlineNanoseconds * RouterSettings.refusedDeadlines, for: mechanism,
+                    after: now.nanoseconds - settings.absenceNanoseconds)
+            return isAbsent ? absent.union(EndpointSet(position)) : absent
+        }
+    }
+
+    /// Any response of the HSM ends this. It also expires, except on a route that is not ready and so gets no probes.
+    private func isUnresponsive(_ position: Int, at now: Instant) -> Bool {
+        let time = cells[position].presence.unresponsiveAt.load(ordering: .relaxed)
+        guard time != .min, !hasResponded(device(at: position), after: Instant(nanoseconds: time)) else {
+            return false
+        }
+        return time > now.nanoseconds - settings.absenceNanoseconds || !score(of: position).isReady
+    }
+
+    /// A probe also times out behind a long queue, so it can only prolong what a call has found.
+    func noteProbeTimeout(_ position: Int, at now: Instant) {
+        for route in device(at: position) where isUnresponsive(route, at: now) {
+            cells[route].presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+        }
+    }
+
+    /// Calls ask the HSM again. This does not count as its response, because a module may answer a probe by itself.
+    func noteProbeAnswer(_ position: Int) {
+        for route in device(at: position) {
+            cells[route].presence.unresponsiveAt.store(.min, ordering: .relaxed)
+        }
+    }
+
+    /// - Parameter mechanism: Nil for all.
+    func clearWaits(on position: Int, for mechanism: UInt64?) {
+        for route in device(at: position) { cells[route].presence.clearWaits(for: mechanism) }
+    }
+
+    func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {
+        routes.contains { cells[$0].presence.respondedAt.load(ordering: .relaxed) > time.nanoseconds }
+    }
+
+    func hasProgressed(_ routes: EndpointSet, after time: Instant) -> Bool {
+        routes.contains { cells[$0].presence.progressedAt.load(ordering: .relaxed) > time.nanoseconds }
+    }
+
+    /// Whether the attempt has waited long enough for the lack of a response to count as a timeout.
+    func hasTimedOut(_ attempt: Attempt, at now: Instant) -> Bool {
+        now - attempt.sentAt >= min(settings.hedgeAfter, settings.deadline / 2)
+    }
+
+    /// Records whether a route has failed the call with a definite error, or has only run out of time.
+    func noteFailure(
+        of attempt: Attempt, _ outcome: AttemptOutcome, in call: inout RoutedCall, at now: Instant
+    ) {
+        guard call.failed.contains(attempt.endpoint), let last = call.last, last.failureClass != .staleSession
+        else { return }
+        // Token hosts and relays report an expired request as a device error or a lost link.
+        let hasExpired = call.deadline - now < RouterSettings.expiryMargin
+        if outcome != .crashed, hasExpired || last.returnValue == nil, hasTimedOut(attempt, at: now) {
+            call.timedOut.insert(attempt.endpoint)
+        } else if !hasExpired {
+            call.broken.insert(attempt.endpoint)
+        }
+    }
+}

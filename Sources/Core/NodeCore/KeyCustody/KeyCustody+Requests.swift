@@ -147,7 +147,7 @@ extension KeyCustody {
                 KeyStoreOrder(
                     name: KeyStore.defaultName, minimumReplicas: settings.minimumReplicas,
                     repairSources: settings.repairSources, createdAt: item.asking.askedAt,
-                    requestID: item.asking.freshIdentifier, software: nil)))
+                    requestID: item.asking.freshIdentifier.derived(for: "first key store"), software: nil)))
     }
 
     /// Whether something that is no master key of the cluster bears the label: another program's object on a token, or

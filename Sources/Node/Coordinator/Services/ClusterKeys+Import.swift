@@ -18,7 +18,7 @@ extension ClusterKeys {
     package func importMasterKey(
         _ request: ImportMasterKey, requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
-        if let store = try await vault(for: nil, makesDefault: true) {
+        if let store = try await vault(for: nil, creatingDefaultFor: .import) {
             let ceremony = KeyComponents(
                 algorithm: request.algorithm, components: request.components, destinations: [],
                 checkValue: request.checkValue)

@@ -77,16 +77,16 @@ extension ClusterKeys {
     // MARK: Keys
 
     /// How the software key store seals, when a key is to be made there; nil when HSMs are to make it.
-    /// - Parameter makesDefault: whether the software key store is made where nobody has made a key store.
+    /// - Parameter action: How the key is created, if that may also create the first key store.
     func vault(
-        for kind: KeyStoreKind?, makesDefault: Bool = false
+        for kind: KeyStoreKind?, creatingDefaultFor action: ApprovalAction? = nil
     ) async throws(ManagementError) -> VaultParameters? {
         let stores = try await catalogView().keyStores
         guard let active = stores.first(where: \.isActive) else {
-            guard makesDefault, stores.isEmpty, kind != .hsm, configuration.softwareStore != nil else {
+            guard let action, stores.isEmpty, kind != .hsm, configuration.softwareStore != nil else {
                 throw ManagementError(.noKeyStore, detail: "No key store has been created yet.")
             }
-            try await makeDefaultStore()
+            try await makeDefaultStore(for: action)
             return try await vault(for: kind)
         }
         switch kind ?? (active.isSoftware ? .software : .hsm) {
@@ -110,9 +110,17 @@ extension ClusterKeys {
 
     /// The software key store that there is by default: the first master key makes it when nobody has made a key store.
     /// The request is always the same one, so that two nodes that are asked at once make one store.
-    private func makeDefaultStore() async throws(ManagementError) {
+    private func makeDefaultStore(for action: ApprovalAction) async throws(ManagementError) {
+        // An approval is filed under the request's ID, so one request cannot have two.
+        let policy = await onLoop { $0.catalog.access.rules.approvals }
+        guard !ApprovalAction.keyStores.isRequired(by: policy) || !action.isRequired(by: policy) else {
+            throw ManagementError(
+                .noKeyStore, detail: "No key store has been created yet, and it needs its own approval.")
+        }
         let store = CreateKeyStore(name: "System Keystore", kind: .software)
-        _ = try await createKeyStore(store, requestID: RequestID(high: 0, low: 1))
+        // A client may well choose 1 as the ID of its first request.
+        let id = RequestID(high: 0, low: 1).derived(for: store.name)
+        _ = try await createKeyStore(store, requestID: id)
     }
 
     /// Lets the vault make a key, and waits until it is usable.

@@ -51,7 +51,7 @@ struct ClusterKeys: ServicePart {
         // What this node knows suffices where HSMs make the keys: the leader refuses if that has just changed.
         let isForHSMs = await onLoop { $0.catalog.activeKeyStore?.isSoftware == false }
         if !isForHSMs || request.kind == .software,
-            let parameters = try await vault(for: request.kind, makesDefault: true)
+            let parameters = try await vault(for: request.kind, creatingDefaultFor: .generate)
         {
             return try await seal(
                 request.algorithm, request.parameters, requestID, isImported: false

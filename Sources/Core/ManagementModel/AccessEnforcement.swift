@@ -42,15 +42,34 @@ package final class RequestWrites: Sendable {
         package var removedNode: NodeID?
     }
 
-    /// Set by the API server around a change that may withdraw access.
+    /// Set by the API server around a change.
     @TaskLocal package static var current: RequestWrites?
 
     private let state = Mutex<Summary?>(nil)
+    private let hasCommitted = Atomic(false)
 
     package init() {}
 
     /// Nil if nothing was written.
     package var summary: Summary? { state.withLock { $0 } }
+
+    package func noteCommit() { hasCommitted.store(true, ordering: .relaxed) }
+
+    /// Runs a handler. If the node fails it after one of its commands was committed, as in the read for the response,
+    /// the error must not imply that nothing has changed.
+    package func track<Value: Sendable>(_ id: RequestID, _ handler: @Sendable () async throws -> Value)
+        async throws -> Value
+    {
+        do {
+            return try await Self.$current.withValue(self) { try await handler() }
+        } catch {
+            let cause = ManagementError(wrapping: error)
+            guard hasCommitted.load(ordering: .relaxed),
+                cause.isNodeUnavailable || cause.code == .internalError
+            else { throw cause }
+            throw ManagementError(unknownOutcome: cause.detail, requestID: id)
+        }
+    }
 
     package func note(removing node: NodeID? = nil) {
         state.withLock { $0 = Summary(removedNode: node ?? $0?.removedNode) }

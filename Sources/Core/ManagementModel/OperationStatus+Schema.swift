@@ -6,7 +6,7 @@ extension OperationStatus: DocumentedType {
         .member("id", "The request's Idempotency-Key."),
         .member(
             "state", "The progress. Newer nodes may return other values.",
-            .examples(["running", "done", "failed"])),
+            .examples(["running", "done", "failed", "unknown"])),
     ]
 }
 

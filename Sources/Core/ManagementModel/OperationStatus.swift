@@ -17,6 +17,8 @@ package struct OperationStatus: Hashable, Sendable, Codable {
         package static let done = State(rawValue: "done")
         /// It was given up.
         package static let failed = State(rawValue: "failed")
+        /// The node lost track of it, and it may still complete.
+        package static let unknown = State(rawValue: "unknown")
         package var description: String { rawValue }
     }
 
@@ -43,7 +45,7 @@ package struct OperationStatus: Hashable, Sendable, Codable {
     /// The key store that it makes or activates.
     package var keyStore: KeyStoreStatus?
     package var campaign: CampaignInfo?
-    /// Why it was given up.
+    /// Why it was given up, or why its outcome is unknown.
     package var problem: ManagementError?
 
     package init(id: RequestID, state: State) {

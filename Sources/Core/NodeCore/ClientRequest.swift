@@ -222,7 +222,7 @@ extension ClientRequest {
     }
 
     /// Whether any catalog that has come far enough can answer it.
-    var isRead: Bool {
+    package var isRead: Bool {
         switch self {
         case .readCatalog, .readCredentials, .readAccess, .readAudit, .confirmRead: true
         default: false
@@ -250,7 +250,7 @@ package enum ClientReply: Hashable, Sendable, Codable {
     case committed(LogIndex)
     /// To the rest.
     case done
-    /// Nothing came of it.
+    /// It failed, or its outcome is unknown.
     case refused(ClientRefusal)
 }
 
@@ -326,7 +326,7 @@ package struct CredentialCount: Hashable, Sendable, Codable {
     package var credentials: Int
 }
 
-/// Why a request was not carried out.
+/// Why a request did not succeed. Only after `pending`, `timedOut` and `outcomeUnknown` can it still take effect.
 package enum ClientRefusal: Error, Hashable, Sendable, Codable {
     /// Fewer than a majority of the voters can be reached.
     case noQuorum(reachable: Int, voters: Int)
@@ -374,4 +374,17 @@ package enum ClientRefusal: Error, Hashable, Sendable, Codable {
     case controlPlaneUnavailable(String)
     /// A member is not ready for a migration.
     case migrationBlocked(String)
+    /// A leader received the change and may apply it, but the cause prevents this node from finding out. It arises on
+    /// the client's node and is never sent to a peer.
+    indirect case outcomeUnknown(cause: ClientRefusal)
+
+    /// What to report if a leader has left an earlier attempt at the same change unanswered.
+    package var afterUnansweredAttempt: ClientRefusal {
+        switch self {
+        // The catalog recognizes a repeated request, so its verdict covers the earlier attempt.
+        case .catalog, .generationFailed: self
+        case .pending, .timedOut, .outcomeUnknown: self
+        default: .outcomeUnknown(cause: self)
+        }
+    }
 }

@@ -91,20 +91,26 @@ extension Node {
     }
 
     private mutating func finish(_ id: ClientRequestID, _ reply: ClientReply) {
-        switch desk.finish(id) {
-        case nil: break
+        guard let finished = desk.finish(id) else { return }
+        let reply = finished.outcome(reply)
+        switch finished.request {
         case .claimLogin(let name, _): ownEndpoints.claimEnded(name, reply, &known, at: moment.now)
         case .reportLogin(let name, _, _): ownEndpoints.reportEnded(name, reply, &known)
         default: effects.replies.append((id, reply))
         }
     }
 
+    /// Whether the request is waiting for a leader, and none can have acted on it.
+    package func isUnsent(_ id: ClientRequestID) -> Bool {
+        desk.requests[id].map { $0.sentTo == nil && !$0.hasUnansweredAttempt } ?? false
+    }
+
     // MARK: On the leader
 
     mutating func serve(_ forwarded: ForwardedRequest, for peer: NodeID) {
         let ticket = Ticket.remote(peer, life: forwarded.life, sequence: forwarded.sequence)
-        guard isLeader, log.configuration.isMember(peer) else { return bounce(ticket) }
-        guard forwarded.request.isRead || !isWitness else { return bounce(ticket) }
+        guard isLeader, log.configuration.isMember(peer) else { return bounce(ticket, isDeclined: true) }
+        guard forwarded.request.isRead || !isWitness else { return bounce(ticket, isDeclined: true) }
         var forwarded = forwarded
         if isWitness(peer) {
             guard let request = forwarded.request.accepted(fromWitness: peer) else {
@@ -123,6 +129,10 @@ extension Node {
     }
 
     mutating func answer(_ ticket: Ticket, _ reply: ClientReply) {
+        // A new leader's catalog may still lack an earlier attempt at this request.
+        if case .refused(.catalog) = reply, leading?.isReady == false {
+            return bounce(ticket, isDeclined: true)
+        }
         origins[ticket] = nil
         switch ticket {
         case .local(let id): finish(id, reply)
@@ -131,32 +141,37 @@ extension Node {
     }
 
     /// This node cannot say what became of it: whoever asked asks the next leader.
-    mutating func bounce(_ ticket: Ticket) {
+    /// - Parameter isDeclined: This attempt is known to have no effect.
+    mutating func bounce(_ ticket: Ticket, isDeclined: Bool = false) {
         origins[ticket] = nil
         switch ticket {
-        case .local(let id): desk.takeBack(id, at: moment.now)
-        case .remote(let peer, let life, let sequence): send(nil, to: peer, life, sequence)
+        case .local(let id): desk.takeBack(id, at: moment.now, isDeclined: isDeclined)
+        case .remote(let peer, let life, let sequence):
+            send(nil, to: peer, life, sequence, isDeclined: isDeclined)
         }
     }
 
-    private mutating func send(_ reply: ClientReply?, to peer: NodeID, _ life: UInt64, _ sequence: UInt64) {
-        let answer = ForwardedAnswer(life: life, sequence: sequence, reply: reply)
+    private mutating func send(
+        _ reply: ClientReply?, to peer: NodeID, _ life: UInt64, _ sequence: UInt64, isDeclined: Bool = false
+    ) {
+        let answer = ForwardedAnswer(
+            life: life, sequence: sequence, reply: reply, isDeclined: isDeclined ? true : nil)
         effects.send.append(PeerEnvelope(to: peer, message: .answer(answer)))
     }
 
     private mutating func execute(
         _ request: ClientRequest, _ fresh: Identifier128, _ askedAt: Int64, for ticket: Ticket
     ) {
-        guard leading != nil else { return bounce(ticket) }
+        guard leading != nil else { return bounce(ticket, isDeclined: true) }
         if request.isWrite {
             if let refusal = storageRefusal { return answer(ticket, .refused(refusal)) }
-            if log.isImpeded { return bounce(ticket) }
+            if log.isImpeded { return bounce(ticket, isDeclined: true) }
         }
         switch request {
         // These are proposed at once, and the catalog may not show a recovery from quorum loss yet.
         case .sealKey where leading?.isReady != true, .sealFactoryKey where leading?.isReady != true,
             .adoptKey where leading?.isReady != true:
-            bounce(ticket)
+            bounce(ticket, isDeclined: true)
         case .generateKey, .importKey, .importFactoryKey, .importObject, .objects, .sealKey, .sealFactoryKey,
             .adoptKey, .reportResults:
             stepCustody(

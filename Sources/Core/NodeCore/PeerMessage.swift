@@ -61,6 +61,8 @@ package struct ForwardedAnswer: Hashable, Sendable, Codable {
     package var sequence: UInt64
     /// The answer; nil when the node is not the leader (any more): ask again elsewhere.
     package var reply: ClientReply?
+    /// True if there is no reply and this attempt can have no effect. Older nodes omit it.
+    package var isDeclined: Bool?
 }
 
 extension PeerMessage {

@@ -17,6 +17,14 @@ struct LocalRequest: Sendable {
     var firstLeader: NodeID?
     /// Since when there has been no leader to send it to.
     var leaderlessSince: Instant
+    /// A leader may have proposed this change without answering, so a later leader may still commit it.
+    var hasUnansweredAttempt = false
+
+    /// The reply for the client, given the reply to the latest attempt.
+    func outcome(_ reply: ClientReply) -> ClientReply {
+        guard hasUnansweredAttempt, case .refused(let error) = reply else { return reply }
+        return .refused(error.afterUnansweredAttempt)
+    }
 }
 
 /// The requests of this node's clients, on their way to whoever leads. What it wants done it appends to `effects`, in
@@ -160,20 +168,21 @@ struct RequestDesk: Sendable {
         if let reply = answer.reply {
             effects.append(.answer(id, reply))
         } else {
-            takeBack(id, at: standing.now)
+            takeBack(id, at: standing.now, isDeclined: answer.isDeclined == true)
         }
     }
 
     /// The request waits for a leader again.
-    mutating func takeBack(_ id: ClientRequestID, at now: Instant) {
+    mutating func takeBack(_ id: ClientRequestID, at now: Instant, isDeclined: Bool = false) {
+        if !isDeclined, requests[id]?.request.isRead == false { requests[id]?.hasUnansweredAttempt = true }
         requests[id]?.sentTo = nil
         requests[id]?.leaderlessSince = now
     }
 
     /// The request is answered, or nobody waits for it any more. Returns it unless that was so already.
     @discardableResult
-    mutating func finish(_ id: ClientRequestID) -> ClientRequest? {
-        requests.removeValue(forKey: id)?.request
+    mutating func finish(_ id: ClientRequestID) -> LocalRequest? {
+        requests.removeValue(forKey: id)
     }
 }
 

@@ -72,6 +72,7 @@ final class NodeLoop: @unchecked Sendable {
     private struct Waiting {
         var reply: @Sendable (ClientReply) -> Void
         var trace: String?
+        var isChange: Bool
     }
 
     /// What carries out effects.
@@ -166,7 +167,11 @@ final class NodeLoop: @unchecked Sendable {
         timer?.cancel()
         timer = nil
         lastTick.store(.max, ordering: .relaxed)
-        for client in waiting.values { client.reply(.refused(.storageFailed(reason))) }
+        let error = ClientRefusal.storageFailed(reason)
+        for (id, client) in waiting {
+            client.reply(
+                .refused(client.isChange && !node.isUnsent(id) ? error.afterUnansweredAttempt : error))
+        }
         waiting = [:]
         for completion in routedCalls.values {
             completion(.failure(EndpointFailure(.tokenHostLost, detail: reason)))
@@ -292,7 +297,7 @@ final class NodeLoop: @unchecked Sendable {
             reply(.refused(.storageFailed(haltReason)))
             return id
         }
-        waiting[id] = Waiting(reply: reply, trace: trace)
+        waiting[id] = Waiting(reply: reply, trace: trace, isChange: !request.isRead)
         var fresh = fresh
         if case .objects(.generate, let requestID) = request { fresh = requestID.operation(from: fresh) }
         take(.request(request, id: id, freshIdentifier: fresh, origin: origin))

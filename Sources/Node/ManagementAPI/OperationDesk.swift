@@ -50,7 +50,7 @@ final class OperationDesk: Sendable {
             operation.masterKey = value as? MasterKeyStatus
             operation.keyStore = value as? KeyStoreStatus
         case .failure(let problem):
-            operation.state = .failed
+            operation.state = problem.isOutcomeUnknown ? .unknown : .failed
             operation.problem = problem
         }
         state.withLock { $0.operations[id] = operation }

@@ -131,7 +131,9 @@ extension Routes {
             !Self.unguarded.contains(where: path.hasPrefix), request.headers.contains(.idempotencyKey)
         )
         let body = isGuarded || isNamed ? KeptBody() : nil
-        let call = try await CallContext.$body.withValue(body) { try await prepare() }
+        let handler = try await CallContext.$body.withValue(body) { try await prepare() }
+        let writes = RequestWrites()
+        let call: @Sendable () async throws -> Value = { try await writes.track(id, handler) }
         var origin = CallContext.origin
         origin?.requestID = id
         if isGuarded { origin?.asked = body?.bytes.flatMap { AskedRequest(path: path, body: $0) } }
@@ -144,17 +146,15 @@ extension Routes {
             isLongRunning ? .generationPending : .timeout,
             detail: "The cluster did not finish within \(deadline).",
             requestID: id)
-        // The leader checks every card operation, so changes to cards need no confirmation by other nodes.
-        let writes = path.hasPrefix("/v1/credential") ? nil : RequestWrites()
         let end = ContinuousClock.now + deadline
         let value = try await CallContext.$origin.withValue(origin) {
-            try await RequestWrites.$current.withValue(writes) {
-                try await gate.run(deadline: deadline, expired: expired, call)
-            }
+            try await gate.run(deadline: deadline, expired: expired, call)
         }
         var response = try JSONResponse.make(
             value, status: HTTPResponse.Status(code: info.status), requestID: id)
-        if let summary = writes?.summary, let name = HTTPField.Name(UnconfirmedHeader.name),
+        // The leader checks every card operation, so changes to cards need no confirmation by other nodes.
+        if !path.hasPrefix("/v1/credential"), let summary = writes.summary,
+            let name = HTTPField.Name(UnconfirmedHeader.name),
             let nodes = await service.enforcement?.unconfirmedNodes(
                 after: summary, within: end - ContinuousClock.now),
             !nodes.isEmpty

@@ -9,7 +9,7 @@ extension Routes {
     func operation(_ request: Request, _ context: ManagementContext) async throws -> Response {
         try await respond(to: API.getOperation, request, context) { call in
             let id = call.parameters
-            if let known = desk.find(id), known.state != .running { return known }
+            if let known = desk.find(id), known.state == .done || known.state == .failed { return known }
             if let key = try await service.call(API.listMasterKeys).first(where: { $0.requestID == id }) {
                 let store = try await service.call(API.listKeyStores).first { $0.name == key.keyStore }
                 if let operation = OperationStatus(key, minimum: store?.minimumReplicas ?? 1) {

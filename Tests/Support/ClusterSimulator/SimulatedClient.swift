@@ -53,6 +53,8 @@ struct ClientOperation {
     var answeredAs: Int64?
     /// Nil while unknown, and for good when the node died.
     var reply: ClientReply?
+    /// The network delivered the forwarded request twice.
+    var wasDuplicated = false
 }
 
 extension Simulation {

@@ -69,6 +69,11 @@ extension Simulation {
         keep(message, from: from, to: to)
         if isFaulty, dice.chance(swarm.duplication) {
             fault(.messageDoubled)
+            if case .request(let request) = message,
+                let position = nodes[from].clientRequests[request.sequence]
+            {
+                operations[position].wasDuplicated = true
+            }
             deliver(message, from: from, to: to)
         }
     }

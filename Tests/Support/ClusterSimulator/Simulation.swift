@@ -168,6 +168,7 @@ package final class Simulation {
         if violation == nil { converge() }
         if violation == nil { checker.compareAll(self, isPhaseEnd: true) }
         if violation == nil { judgeHistory() }
+        if violation == nil { judgeDefiniteErrors() }
         if violation == nil { endWithRestore() }
         return SimulationReport(
             seed: options.seed, violation: violation, traceHash: traceHash,

@@ -65,6 +65,7 @@ extension ManagementError.Code {
         .operationFailed,
         .operationUnknown,
         .originRefused,
+        .outcomeUnknown,
         .partitionExists,
         .partitionNotEmpty,
         .partitionUnknown,

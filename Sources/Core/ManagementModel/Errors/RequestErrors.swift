@@ -31,6 +31,11 @@ extension ManagementError.Code {
         meaning: "No operation has this ID.",
         whatToDo: "Check the request id. A request that never arrived may be sent again.")
 
+    package static let outcomeUnknown = Self(
+        "outcome-unknown", status: 504, topic: .requests, title: "The outcome is not yet known",
+        meaning: "The change was interrupted and may take effect. Retry with the same request ID.",
+        whatToDo: "When the cluster is available, retry with the same request id.")
+
     package static let requestIDConflict = Self(
         "request-id-conflict", status: 409, topic: .requests,
         title: "The request id was used for another request",

@@ -14,6 +14,8 @@ struct Filling: Sendable {
     var missing: Int
     /// When that was.
     var since: Instant
+    /// Why it is being abandoned. Clients are told after the commit, because until then the next leader would continue.
+    var failure: ClientRefusal?
 }
 
 extension KeyCustody {
@@ -96,9 +98,8 @@ extension KeyCustody {
             .warning,
             "key store \(name) was not activated: \(missing.count) replicas are missing, including "
                 + places.joined(separator: ", "), ["keyStore": name])
-        for ticket in fillings.removeValue(forKey: name)?.waiters ?? [] {
-            answer(ticket, .refused(refusal))
-        }
+        fillings[name]?.failure = refusal
+        fillings[name]?.since = moment.now
         proposeUpkeep("key store \(name)", .abandonKeyStore(name))
     }
 
@@ -124,7 +125,7 @@ extension KeyCustody {
                     ticket,
                     keyStore.isActive
                         ? .keyStore(keyStore)
-                        : .refused(.keyStoreNotFilled(name, missing: [], count: 0)))
+                        : .refused(filling.failure ?? .keyStoreNotFilled(name, missing: [], count: 0)))
             } else {
                 answer(ticket, .refused(.catalog(.keyStoreUnknown(name))))
             }

@@ -11,11 +11,7 @@ extension KeyCustody {
     mutating func startGeneration(
         _ request: ClientRequest.GenerateKey, importedCheckValue: String? = nil, _ asking: Asking
     ) {
-        if let key = catalog.key(ofRequest: request.requestID),
-            key.satisfies(
-                algorithm: request.algorithm, usage: request.parameters.usage, keyStore: request.keyStore,
-                label: request.label, importedCheckValue: importedCheckValue)
-        {
+        if let key = existingKey(for: request, importedCheckValue) {
             return awaitKey(key, for: asking.ticket)
         }
         guard waiting.count < settings.pendingRequests else {
@@ -26,6 +22,18 @@ extension KeyCustody {
                 request: request, importedCheckValue: importedCheckValue, asking: asking,
                 arrivedAt: moment.now))
         isDirty = true
+    }
+
+    /// The key that an earlier attempt at the request has begun.
+    private func existingKey(for request: ClientRequest.GenerateKey, _ importedCheckValue: String?)
+        -> ManagedKey?
+    {
+        guard let key = catalog.key(ofRequest: request.requestID),
+            key.satisfies(
+                algorithm: request.algorithm, usage: request.parameters.usage, keyStore: request.keyStore,
+                label: request.label, importedCheckValue: importedCheckValue)
+        else { return nil }
+        return key
     }
 
     mutating func advanceWaitingGenerations() {
@@ -41,6 +49,12 @@ extension KeyCustody {
     private mutating func giveNumber(to item: WaitingGeneration, _ toSearch: inout Set<EndpointName>) -> Bool
     {
         let (request, ticket) = (item.request, item.asking.ticket)
+        // An earlier attempt may have been committed while this one waited, and then no error below is true.
+        if let key = existingKey(for: request, item.importedCheckValue), !settings.planted("request-repeated")
+        {
+            awaitKey(key, for: ticket)
+            return true
+        }
         let isEarly = moment.now - item.arrivedAt < settings.leaderPatience
         guard let keyStore = request.keyStore.map({ catalog.keyStores[$0] }) ?? catalog.activeKeyStore else {
             guard request.label == nil || !catalog.keyStores.isEmpty else {

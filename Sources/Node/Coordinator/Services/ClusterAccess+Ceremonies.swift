@@ -125,12 +125,13 @@ extension ClusterAccess {
             }
         }
         guard var failure else { return }
+        failure.requestID = nil
+        if failure.isOutcomeUnknown { throw failure }
         // A key that is rejected before its import starts leaves no other record.
         await record(
             AuditEvent(
                 .action, actor: Ceremony.actor, action: "ceremony.complete", subject: "\(ceremony.id)",
                 outcome: "refused: \(failure.code.rawValue)", source: origin.source))
-        failure.requestID = nil
         if failure.code == .componentRefused {
             failure.whatToDo =
                 "The ceremony stays open. Have the wrong component entered again, then repeat yours; or cancel the ceremony."

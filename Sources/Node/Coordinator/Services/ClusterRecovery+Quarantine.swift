@@ -74,6 +74,7 @@ extension ClusterRecovery {
                 try await submit(.recover(record), id)
                 result.recovered.append(record.isInternal ? record.displayName : key.label)
             } catch {
+                if let error = error as? ManagementError, error.isOutcomeUnknown { throw error }
                 if (error as? ManagementError)?.code != .labelTaken { isIncomplete = true }
                 leave(
                     (error as? ManagementError)?.detail ?? (error as? EndpointFailure)?.detail ?? "\(error)")

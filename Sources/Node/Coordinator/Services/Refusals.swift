@@ -21,6 +21,8 @@ extension ManagementError {
                 requestID: requestID)
         case .migrationBlocked(let reason):
             self.init(.migrationBlocked, detail: "Migration rejected: \(reason).", requestID: requestID)
+        case .outcomeUnknown(let cause):
+            self.init(unknownOutcome: ManagementError(cause, requestID: nil).detail, requestID: requestID)
         case .noLeader:
             self.init(.noLeader, detail: "No leader was elected in time.", requestID: requestID)
         case .pending(let id):

@@ -89,8 +89,9 @@ extension ServicePart {
     ) async throws(ManagementError) -> ClientReply {
         if request.isWrite { RequestWrites.current?.note() }
         let reply = await reply(to: request, fresh)
-        guard case .refused(let refusal) = reply else { return reply }
-        throw ManagementError(refusal, requestID: requestID)
+        if case .refused(let refusal) = reply { throw ManagementError(refusal, requestID: requestID) }
+        if request.isWrite { RequestWrites.current?.noteCommit() }
+        return reply
     }
 
     private func reply(to request: ClientRequest, _ fresh: Identifier128) async -> ClientReply {

@@ -84,7 +84,7 @@ import WireFormat
         }
         #expect(
             test.cluster.reply(test.beginWrite(through: leader), of: leader)
-                == .refused(.controlPlaneUnavailable(reason)))
+                == .refused(.outcomeUnknown(cause: .controlPlaneUnavailable(reason))))
         test.etcd.isFull = false
         test.heal()
         test.verify()

@@ -22,7 +22,9 @@ enum ConnectionFailure {
             guard let first = error.connectionErrors.first else {
                 return failure(.nameUnknown, "the host name \(error.host) is not known")
             }
-            return classify(first.error, node: node)
+            var unconnected = classify(first.error, node: node)
+            unconnected.mayHaveArrived = false
+            return unconnected
         case let error as IOError:
             return error.errnoCode == ECONNREFUSED
                 ? failure(.refused, "the connection is refused")

@@ -8,6 +8,7 @@ import ManagementModel
 import NIOCore
 import NIOHTTP1
 import NIOSSL
+import Synchronization
 import TransportSecurity
 
 /// Which nodes to call, with which certificate, and for how long.
@@ -53,6 +54,12 @@ package struct ManagementClient: Sendable {
     private let configuration: ManagementClientConfiguration
     private let http: HTTPClient
     private let anchors: TrustAnchors
+    private let lastChange = LastChange()
+
+    /// The latest change that succeeded.
+    private final class LastChange: Sendable {
+        let id = Mutex<RequestID?>(nil)
+    }
 
     /// The most bytes of a backup: twice as many as a snapshot between nodes may have.
     private static let backupBytes = 512 << 20
@@ -90,7 +97,8 @@ package struct ManagementClient: Sendable {
         do throws(ManagementClientError) {
             result = .success(try await body(client))
         } catch {
-            result = .failure(error)
+            let change = client.lastChange.id.withLock { $0 }
+            result = .failure(change.map { error.following(change: $0) } ?? error)
         }
         await client.shutdown()
         return try result.get()
@@ -122,6 +130,7 @@ package struct ManagementClient: Sendable {
         if operation.info.method == .post {
             var generator = SystemRandomNumberGenerator()
             call.method = .POST
+            call.isChange = operation.info.options.isDisjoint(with: [.cryptographic, .noRequestID])
             call.requestID = requestID ?? .version4(using: &generator)
             // Encoding values of numbers and texts cannot fail.
             call.body = body is NoBody ? nil : try? JSONEncoder().encode(body)
@@ -148,6 +157,7 @@ package struct ManagementClient: Sendable {
         var path: String
         var body: Data?
         var requestID: RequestID?
+        var isChange = false
         var ticket: String?
         /// The most bytes of an answer.
         var answerBytes = 8 << 20
@@ -189,11 +199,26 @@ package struct ManagementClient: Sendable {
                     whatToDo: "Run the original command again with --request-id \(id)."), requestID: id)
         }
         let body = request.body.isEmpty ? nil : Data(request.body.utf8)
-        return try await answer(to: Call(method: .POST, path: request.path, body: body, requestID: id)).data
+        let change = Call(method: .POST, path: request.path, body: body, requestID: id, isChange: true)
+        return try await answer(to: change).data
+    }
+
+    /// One node's error says nothing about an attempt that another node has left unresolved.
+    private func answer(to call: Call) async throws(ManagementClientError) -> Answer {
+        var isUnresolved = false
+        do throws(ManagementClientError) {
+            let answer = try await firstAnswer(to: call, isUnresolved: &isUnresolved)
+            if call.isChange { lastChange.id.withLock { $0 = call.requestID } }
+            return answer
+        } catch {
+            throw call.isChange && isUnresolved ? error.afterUnresolvedAttempt : error
+        }
     }
 
     /// Asks the nodes in order until one answers; again while they say that an election goes on.
-    private func answer(to call: Call) async throws(ManagementClientError) -> Answer {
+    private func firstAnswer(to call: Call, isUnresolved: inout Bool) async throws(ManagementClientError)
+        -> Answer
+    {
         let start = ContinuousClock.now
         let end = start + configuration.deadline
         let electionEnd = min(end, start + configuration.electionPatience)
@@ -209,14 +234,16 @@ package struct ManagementClient: Sendable {
                     }
                     return answer
                 case .failure(let failure):
-                    if let problem = failure.problem, problem.httpStatus != 503 || !problem.retryable {
+                    if failure.mayHaveArrived || failure.problem?.code == .outcomeUnknown {
+                        isUnresolved = true
+                    } else if let problem = failure.problem, problem.httpStatus != 503 || !problem.retryable {
                         throw ManagementClientError(problem, requestID: call.requestID)
                     }
                     failures.append(failure)
                 }
                 if Task.isCancelled { break }
             }
-            let isElecting = failures.contains { $0.problem?.code == .noLeader }
+            let isElecting = failures.contains { [.noLeader, .outcomeUnknown].contains($0.problem?.code) }
             guard isElecting, ContinuousClock.now + Self.electionPause < electionEnd, !Task.isCancelled else {
                 for index in failures.indices where failures[index].kind == .authority && .now < end {
                     await failures[index].diagnose(

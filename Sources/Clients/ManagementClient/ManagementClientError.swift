@@ -49,7 +49,7 @@ package struct ManagementClientError: Error, Hashable, Sendable {
     package init(_ problem: ManagementError, requestID: RequestID?) {
         self.init(
             .problem(problem), title: problem.title, detail: problem.detail, whatToDo: problem.whatToDo,
-            mayHaveArrived: problem.httpStatus == 504, requestID: problem.requestID ?? requestID)
+            mayHaveArrived: problem.isOutcomeUnknown, requestID: problem.requestID ?? requestID)
     }
 }
 
@@ -144,5 +144,28 @@ extension ManagementClientError {
     /// The error that the cluster returned, if it responded.
     package var clusterError: ManagementError? {
         if case .problem(let problem) = kind { problem } else { nil }
+    }
+
+    /// Whether a change may take effect despite this error.
+    package var isOutcomeUnknown: Bool {
+        clusterError?.isOutcomeUnknown ?? (mayHaveArrived && requestID != nil)
+    }
+
+    /// What to report if an earlier attempt at the same change may have reached the cluster.
+    var afterUnresolvedAttempt: ManagementClientError {
+        if isOutcomeUnknown || clusterError?.coversEarlierAttempts == true { return self }
+        return ManagementClientError(
+            ManagementError(unknownOutcome: detail, requestID: requestID), requestID: requestID)
+    }
+
+    /// What to report if the cluster became unavailable for a read, such as of progress, after it accepted a change.
+    func following(change id: RequestID) -> ManagementClientError {
+        let isUnavailable =
+            kind == .unreachable || kind == .timeout || clusterError?.isNodeUnavailable == true
+        guard requestID == nil, isUnavailable else { return self }
+        let problem = ManagementError(
+            .outcomeUnknown,
+            detail: "The cluster accepted the request, but its result cannot be read. \(detail)")
+        return ManagementClientError(problem, requestID: id)
     }
 }

@@ -238,6 +238,14 @@ extension Library {
         var last = Refusal.device
         var crashes = 0
         var mayReconnect = true
+        // The token hosts that may have passed the request on, and have not reported its outcome.
+        var unresolved: Set<Int> = []
+        /// An error of one token host or node says nothing about those attempts.
+        func reported(_ error: Refusal) -> Refusal {
+            guard !unresolved.isEmpty, error.code != CKR_DEVICE_ERROR else { return error }
+            return Refusal(
+                CKR_DEVICE_ERROR, "the change was interrupted and may still be applied; repeat the call")
+        }
         func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
             hosts.removeFirst()
             if hosts.isEmpty, refusal == .device, mayReconnect {
@@ -258,14 +266,15 @@ extension Library {
             guard now < end else {
                 throw Refusal(
                     CKR_DEVICE_ERROR,
-                    "the cluster did not complete the change in time; see 'hsmcluster status'")
+                    "the cluster did not complete the change in time, and may still apply it; see 'hsmcluster status'"
+                )
             }
             let until = min(end, now + ProviderLimits.clusterExchangeNanoseconds)
             let operation: Operation
             do throws(Refusal) {
                 operation = try self.operation(id, request, value, on: host, of: view, until: until)
             } catch {
-                guard mayDoBetterElsewhere(error, than: host, of: view) else { throw error }
+                guard mayDoBetterElsewhere(error, than: host, of: view) else { throw reported(error) }
                 last = error.final
                 try giveUp(on: host, after: error)
                 continue
@@ -275,6 +284,7 @@ extension Library {
                 reply = try exchange(operation, session: 0, with: host, of: view, until: until)
             } catch {
                 mayBeDone = true
+                unresolved.insert(host)
                 try giveUp(on: host, after: error)
                 continue
             }
@@ -286,6 +296,7 @@ extension Library {
                 hosts.removeFirst()
             case (CKR_OK, _):
                 mayBeDone = true
+                unresolved.insert(host)
                 network.sleep(nanoseconds: pause)
                 pause = min(pause * 2, ProviderLimits.clusterPauseNanoseconds.longest)
             case (CKR_USER_NOT_LOGGED_IN, _):
@@ -300,11 +311,16 @@ extension Library {
                 // The token host has been started again.
                 _ = value?.placements.withLock { $0.removeValue(forKey: view.endpoints[host].name) }
             case (CKR_KEY_UNEXTRACTABLE, _) where value != nil:
+                unresolved.remove(host)
                 last = Refusal(CKR_KEY_UNEXTRACTABLE)
                 hosts.removeFirst()
             case (CKR_OBJECT_HANDLE_INVALID, _) where mayBeDone:
-                guard case .destroy = request else { throw .objectHandle }
-                return []
+                if case .destroy = request { return [] }
+                throw value == nil ? Refusal.objectHandle : reported(.objectHandle)
+            case (CKR_DEVICE_MEMORY, _):
+                // This token host or its node may only be busy.
+                unresolved.remove(host)
+                throw reported(Refusal(reply).final)
             case (CKR_DEVICE_ERROR, _):
                 // No node, or no leader: another token host's node may do better.
                 last = Refusal(reply).final
@@ -312,7 +328,7 @@ extension Library {
             default: throw Refusal(reply).final
             }
         }
-        throw last
+        throw reported(last)
     }
 
     /// Waits until this machine's node has published what the cluster has done. One that lags for long does not turn

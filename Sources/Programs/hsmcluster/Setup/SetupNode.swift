@@ -168,7 +168,7 @@ extension Setup {
             Terminal.note("Waiting for node \(number) to catch up.")
             try await retry(
                 for: max(access.deadline, .seconds(300)),
-                while: { $0.clusterError?.code == .membershipConflict }
+                while: { [.membershipConflict, .outcomeUnknown].contains($0.clusterError?.code) }
             ) {
                 () throws(ManagementClientError) in
                 let node = try await client.call(API.promoteNode, request.id).first { $0.id == request.id }

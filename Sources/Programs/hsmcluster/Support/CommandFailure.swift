@@ -80,7 +80,6 @@ struct CommandFailure: Error, Encodable {
         self.init(
             code: "", title: error.title, detail: error.detail, whatToDo: error.whatToDo, retryable: true,
             requestID: error.requestID?.description, exitStatus: ExitStatus.failed)
-        let isUndecided = error.mayHaveArrived && error.requestID != nil
         switch error.kind {
         case .problem(let problem):
             code = problem.code.rawValue
@@ -89,10 +88,10 @@ struct CommandFailure: Error, Encodable {
             exitStatus = Self.exitStatus(of: problem)
         case .unreachable:
             code = "unreachable"
-            exitStatus = isUndecided ? ExitStatus.pending : ExitStatus.unavailable
+            exitStatus = ExitStatus.unavailable
         case .timeout:
             code = "timeout"
-            exitStatus = isUndecided ? ExitStatus.pending : ExitStatus.unavailable
+            exitStatus = ExitStatus.unavailable
         case .certificate:
             (code, retryable, exitStatus) = ("certificate", false, ExitStatus.notAuthorized)
         case .configuration:
@@ -100,6 +99,7 @@ struct CommandFailure: Error, Encodable {
         case .unexpectedAnswer:
             (code, retryable, exitStatus) = ("unexpected-answer", false, ExitStatus.failed)
         }
+        if error.isOutcomeUnknown { exitStatus = ExitStatus.pending }
     }
 
     private init(

@@ -8,7 +8,7 @@ enum SeveralAtOnce {
     /// nothing more is begun.
     /// - Parameters:
     ///   - done: Gets the position of each part with its answer, one at a time, in any order.
-    /// - Returns: The first failure.
+    /// - Returns: A failure whose outcome is unknown, or else the first one.
     static func run<Part: Sendable, Answer: Sendable>(
         _ parts: [Part], atOnce: Int,
         _ work: @escaping @Sendable (Part) async throws(ManagementClientError) -> Answer,
@@ -31,7 +31,7 @@ enum SeveralAtOnce {
             for await (place, result) in group {
                 switch result {
                 case .success(let answer): goesOn = done(place, answer) && goesOn
-                case .failure(let error): failure = failure ?? error
+                case .failure(let error): if failure == nil || error.isOutcomeUnknown { failure = error }
                 }
                 if goesOn, failure == nil { begin() }
             }

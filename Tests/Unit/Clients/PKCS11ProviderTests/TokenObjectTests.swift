@@ -98,6 +98,17 @@ extension ProviderTests {
             #expect(stub.hosts.count == 3)
         }
 
+        @Test(arguments: [false, true]) func aBusyNodeDoesNotDenyAnUnansweredAttempt(isLost: Bool) throws {
+            let application = try Application()
+            _ = ClusterStub(
+                application.network, outcome: .refused(returnValue: CKR.DEVICE_MEMORY, reason: ""))
+            let first = try #require(application.network.hosts.first)
+            if isLost { first.behave(.losesReplies) }
+            var handle: CK_OBJECT_HANDLE = 0
+            #expect(generate(application, into: &handle) == (isLost ? CKR_DEVICE_ERROR : CKR_DEVICE_MEMORY))
+            first.behave(.well)
+        }
+
         @Test func aKeyThatCannotBeCopiedIsRefusedWithoutAskingTheCluster() throws {
             let application = try Application()
             let stub = ClusterStub(application.network, outcome: .done([number]))

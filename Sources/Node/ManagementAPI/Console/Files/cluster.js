@@ -94,6 +94,23 @@ export async function send(origin, path, { method = 'GET', body, key, signal, he
   }
 }
 
+/** Whether an error is a verdict on the request itself, which also holds for earlier attempts with the same key. */
+export function coversEarlierAttempts({ status, code }) {
+  return code === 'generation-failed' || (status >= 400 && status < 500 && ![401, 403, 429].includes(status)
+    && !['membership-conflict', 'migration-blocked', 'node-unknown', 'transfer-failed', 'upgrade-pending'].includes(code))
+}
+
+/** What to report if an attempt at the same change may have reached the cluster. */
+function afterUnresolvedAttempt(error) {
+  if (coversEarlierAttempts(error)) return error
+  return new Problem({
+    code: 'outcome-unknown', status: 504, retryable: true, title: 'The outcome is not yet known',
+    detail: error.code === 'outcome-unknown' ? error.message
+      : `The change may have been applied, or may be applied later. ${error.message}`,
+    whatToDo: 'When the cluster is available, check whether the change has taken effect.',
+  })
+}
+
 /** Asks the cluster, whichever node answers. `told` hears why it takes longer. */
 async function ask(kind, path, options, told = () => {}) {
   const end = performance.now() + limit[kind]
@@ -102,6 +119,8 @@ async function ask(kind, path, options, told = () => {}) {
   let tries = 0
   // A node's reason says more than the silence of the next one.
   let cause = null
+  let isUnresolved = false
+  const reported = (error) => (isUnresolved && options.key ? afterUnresolvedAttempt(error) : error)
   while (true) {
     try {
       const answer = await send(origin, path, { ...options, asker, wait: patience[kind] })
@@ -109,15 +128,17 @@ async function ask(kind, path, options, told = () => {}) {
       return answer.status === 204 ? null : await answer.json()
     } catch (error) {
       if (asker.aborted || options.signal?.aborted) throw error
+      // A browser does not tell whether a failed request was sent, and an error without a code is a proxy's.
+      isUnresolved ||= !(error instanceof Problem) || error.status === 504 || error.code === 'unknown'
       if (error instanceof Problem) {
         if (error.status === 401) refused(error)
         // The leader has decided that, so no other node would do better.
-        if (!error.retryable || error.code === 'not-enough-endpoints') throw error
+        if (!error.retryable || error.code === 'not-enough-endpoints') throw reported(error)
         cause = error
       }
       tries += 1
       const isHopeless = kind === 'read' && cause?.code === 'no-quorum' && tries >= origins.length
-      if (isHopeless || performance.now() > end) throw cause ?? error
+      if (isHopeless || performance.now() > end) throw reported(cause ?? error)
       told(cause ?? error)
       origin = after(origin)
       // Every node has been asked: an election takes about a second.

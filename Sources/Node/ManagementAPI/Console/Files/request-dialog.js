@@ -1,6 +1,7 @@
 // A dialog that asks for a change: first what is to happen, then how it goes. Closing it leaves the request to itself;
 // it is found again under Requests.
 
+import { coversEarlierAttempts } from './cluster.js'
 import { obstacle } from './conditions.js'
 import { closing, open } from './dialog.js'
 import { h } from './dom.js'
@@ -20,11 +21,14 @@ export function requestDialog({
   let asked = null
   let form = null
   let refused = null
+  // Submitting the form again must not duplicate a change that may still take effect.
+  let unresolvedID
   const start = (element) => {
-    asked = request(title, path, body(form), { done, id })
+    asked = request(title, path, body(form), { done, id: id ?? unresolvedID })
     asked.ended.then(() => {
       if (asked.state !== 'failed' || asked.approval) return
       refused = asked.problem
+      unresolvedID = coversEarlierAttempts(refused) ? undefined : asked.id
       asked = form = null
       changed()
       // Once the form is there again.

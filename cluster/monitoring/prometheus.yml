@@ -1,5 +1,5 @@
 # Scrape configuration. Use the token of an account such as an `auditor`, or a client certificate (cert_file and key_file
-# under tls_config).
+# under tls_config). For another cluster, add a job with its own name, such as hsmcluster-staging.
 scrape_configs:
   - job_name: hsmcluster
     scheme: https

@@ -34,6 +34,8 @@ def has_condition(cluster, code):
 @pytest.mark.short
 def test_every_rule_is_tested():
     tested = " ".join(re.findall(r'fires\(cluster((?:, "\w+")+)', Path(__file__).read_text()))
+    # This one needs a second cluster; see test_several_clusters.py.
+    tested += " TargetsMixed"
     assert set(re.findall(r"\w+", tested)) == set(re.findall(r"alert: HSMCluster(\w+)", RULES.read_text()))
 
 

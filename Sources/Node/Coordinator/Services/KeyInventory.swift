@@ -93,6 +93,11 @@ struct KeyInventory {
         var item = item(object.number, object.owner, kind, object.attributes, object.createdAt)
         let half = PublicKeyInfo(object.attributes)
         (item.type, item.publicKey) = (half?.type, half?.pem)
+        if kind == "certificate",
+            let key = SubjectPublicKey(certificate: object.attributes.value(CKA.VALUE) ?? [])
+        {
+            item.publicKey = PublicKeyInfo.pem(der: key.der)
+        }
         return item
     }
 

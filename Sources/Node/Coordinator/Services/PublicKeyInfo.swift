@@ -43,8 +43,11 @@ struct PublicKeyInfo {
     }
 
     private static func pem(_ algorithm: [UInt8], _ key: [UInt8]) -> String {
-        let text = Data(element(0x30, element(0x30, algorithm) + element(3, [0] + key))).base64EncodedString(
-            options: [.lineLength64Characters, .endLineWithLineFeed])
+        pem(der: element(0x30, element(0x30, algorithm) + element(3, [0] + key)))
+    }
+
+    static func pem(der: [UInt8]) -> String {
+        let text = Data(der).base64EncodedString(options: [.lineLength64Characters, .endLineWithLineFeed])
         return "-----BEGIN PUBLIC KEY-----\n\(text)\n-----END PUBLIC KEY-----\n"
     }
 

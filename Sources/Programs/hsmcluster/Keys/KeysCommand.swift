@@ -116,8 +116,8 @@ struct Keys: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Move keys and other objects to another partition.",
             discussion: """
-                Certificates and public keys with the CKA_ID of a private key move with it. Users of the old \
-                partition lose access at once. Master keys cannot be moved.
+                A private key, its public key and its certificates move together if they share a CKA_ID. Users of \
+                the old partition lose access at once. Master keys cannot be moved.
 
                 Example:
                   hsmcluster keys move tls --to web
@@ -150,7 +150,7 @@ struct Keys: AsyncParsableCommand {
                 }
                 inventory = try await client.inventory(partition: partition, includesAll: true)
             }
-            var items = named + inventory.filter { item in named.contains { Self.areCompanions($0, item) } }
+            var items = named.flatMap(KeyCompanions(inventory: inventory).group(of:))
             if let creator {
                 let created = inventory.filter {
                     $0.creator == ApplicationCaller(user: creator).actor && $0.kind != "master-key"
@@ -165,13 +165,6 @@ struct Keys: AsyncParsableCommand {
             try await options.apply(
                 API.moveKeys, (), MoveKeys(ids: Set(items.map(\.id)).sorted(), to: to), request,
                 as: Tables.inventory)
-        }
-
-        /// Keys and certificates that share a CKA_ID. Java labels only the certificate of a key store entry.
-        private static func areCompanions(_ one: InventoryItem, _ other: InventoryItem) -> Bool {
-            one.ckaID != nil && one.ckaID == other.ckaID && one.partition == other.partition
-                && one.kind != other.kind
-                && [one.kind, other.kind].allSatisfy(["private-key", "public-key", "certificate"].contains)
         }
     }
 

@@ -75,7 +75,8 @@ extension KeyCustody {
         if mayNotLeave || catalog.profile(of: target).has(.noImport),
             let foreign = standingOriginal(of: key, on: target)
         {
-            return begin(.importing, key.adopting(generated.identity, foreign), isExtractable: false)
+            // A copy of a replaced original would occupy the replica's CKA_ID and block every later repair.
+            return begin(.comparing(foreign), key.comparing(with: foreign), isExtractable: false)
         }
         guard !sources.isEmpty else { return adoptStanding(key, copyKey, copy, generated) }
         // After a failure another source may do better.
@@ -155,6 +156,12 @@ extension KeyCustody {
             return
         }
         switch (copy.stage, result.map(\.asWrapped)) {
+        case (.comparing(let original), .success(let reply)) where key.isSameKey(as: reply) != false:
+            call(copyKey.endpoint, key.adopting(generated.identity, original), for: .copy(copyKey))
+            copy.stage = .importing
+        case (.comparing, .success):
+            let detail = "the object with the name of its original is another key, or has other uses"
+            fail(&copy, copyKey, EndpointFailure(.keyMismatch, detail: detail))
         case (.exporting, .success(.wrapped(let wrapped))):
             let request = key.importing(generated.identity, wrapped, isExtractable: copy.isExtractable)
             call(copyKey.endpoint, request, for: .copy(copyKey))
@@ -238,7 +245,11 @@ extension KeyCustody {
 
 /// One copy of a key to an endpoint, step by step.
 struct Copy: Sendable {
-    enum Stage: Sendable { case idle, exporting, importing, proving, recording }
+    enum Stage: Equatable, Sendable {
+        case idle, exporting, importing, proving, recording
+        /// Takes the place of the export if the replica is copied from another application's object on the target.
+        case comparing(ForeignKey)
+    }
 
     var stage = Stage.idle
     var source: EndpointName?

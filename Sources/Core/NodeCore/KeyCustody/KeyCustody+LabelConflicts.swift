@@ -6,6 +6,16 @@ import KeyCatalog
 // until the object is gone.
 
 extension KeyCustody {
+    /// Scans do not show a replacement that has the handle, label and CKA_ID of its predecessor.
+    private static let checkValueLifetime = Duration.seconds(3_600)
+
+    /// A new object may have replaced another key of the same name.
+    mutating func forgetCheckValues(of added: [KeyObject], on name: EndpointName) {
+        for object in added {
+            recovery.checkValues[name]?[ForeignKey(label: object.label, identity: object.identity)] = nil
+        }
+    }
+
     /// Compares the latest scan of an endpoint with the recorded conflicts.
     mutating func checkLabelConflicts(on name: EndpointName) {
         guard catalog.recovery.settings != nil, let scan = endpoints[name]?.scan else { return }
@@ -16,6 +26,10 @@ extension KeyCustody {
             KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
         }
         guard !unknown.isEmpty || !recorded.isEmpty else { return recovery.checkValues[name] = nil }
+        if moment.now >= recovery.checkValuesExpireAt[name] ?? moment.now {
+            recovery.checkValues[name] = nil
+            recovery.checkValuesExpireAt[name] = moment.now + Self.checkValueLifetime
+        }
         let owners = Dictionary(
             catalog.masterKeysInOrder.filter { $0.state == .usable || $0.isDestroyed }.map { ($0.label, $0) }
         ) { first, _ in first }

@@ -26,6 +26,7 @@ struct RecoveryWork: Sendable {
     var intact: Set<EndpointName> = []
     /// The check values of objects that share a label with a master key; an empty one if it cannot be computed.
     var checkValues: [EndpointName: [ForeignKey: String]] = [:]
+    var checkValuesExpireAt: [EndpointName: Instant] = [:]
     var examining: Set<EndpointName> = []
 }
 

@@ -57,6 +57,7 @@ extension KeyCustody {
         where update.removed == nil || care.scan?.revision == query?.revision:
             scan = Scan(askedAt: askedAt, query: query, after: care.scan.take())
             scan.apply(update)
+            forgetCheckValues(of: update.added, on: name)
             (scan.revision, scan.unread) = (update.revision, update.unread)
             // A module that renumbers its handles makes every object vanish and as many unread ones appear.
             if let removed = update.removed, !scan.isComplete,

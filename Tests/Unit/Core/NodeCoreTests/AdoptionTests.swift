@@ -109,6 +109,24 @@ private func adoption(
         #expect(reason.contains("not extractable"))
     }
 
+    @Test func aLostReplicaIsNotCopiedFromAReplacedOriginal() throws {
+        let cluster = cluster()
+        cluster.checkValueOf = { "\($0)" }
+        for name in TestCluster.endpointNames {
+            cluster.tokens[name]?.foreign = ["CMS MK 4099": secret]
+            cluster.tokens[name]?.foreignStays = true
+        }
+        _ = try key(cluster.reply(cluster.ask(adoption("CMS MK 4099"), of: NodeID(1)), of: NodeID(1)))
+        cluster.run(milliseconds: 25_000)
+        cluster.tokens[endpoint]?.foreign = ["CMS MK 4099": secret + 1]
+        cluster.tokens[endpoint]?.objects = [:]
+        cluster.run(milliseconds: 30_000)
+        #expect(cluster.tokens[endpoint]?.objects.isEmpty == true)
+        cluster.tokens[endpoint]?.foreign = ["CMS MK 4099": secret]
+        cluster.run(milliseconds: 90_000)
+        #expect(cluster.tokens[endpoint]?.objects.values.map(\.secret) == [secret])
+    }
+
     @Test func labelsInQuestionBlockNewKeysUntilItIsDecided() throws {
         for (numbering, label) in [
             (KeyLabel.Numbering.decimal, "CMS MK 4100"), (.hexadecimal, "CMS MK 409B"),

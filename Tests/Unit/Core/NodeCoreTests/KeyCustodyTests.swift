@@ -359,6 +359,18 @@ private struct Leader {
         #expect(key(try leader.generate(3, label: "CMS MK 4111"))?.state == .usable)
     }
 
+    @Test func aReplacementThatScansCannotShowIsReported() throws {
+        var leader = try Leader()
+        try leader.establish()
+        let made = try #require(key(try leader.generate(1)))
+        leader.plant(made.label, identity: [1], checkValue: "42", on: Leader.names[0])
+        try leader.run(.seconds(11))
+        #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]).isEmpty)
+        leader.plant(made.label, identity: [1], checkValue: "43", on: Leader.names[0])
+        try leader.run(.seconds(3_620))
+        #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]) == [made.label])
+    }
+
     @Test func anotherKeyUnderALabelIsReportedUntilItIsGone() throws {
         var leader = try Leader()
         try leader.establish()

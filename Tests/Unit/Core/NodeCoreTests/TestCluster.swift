@@ -389,7 +389,14 @@ final class TestCluster {
             own.isExtractable = !token.foreignStays
             token.objects[specification.identity] = .init(specification: own, secret: secret)
             return .success(.made(adopted: false))
-        case .inspect, .restrict, .diversify, .combine, .computeForCard, .vault, .examine,
+        case .examine(let foreign):
+            guard let secret = token.foreign[foreign.label] else {
+                return .failure(EndpointFailure(.keyNotFound, detail: "no such key"))
+            }
+            let report = ForeignKeyReport(
+                algorithm: .aes256, keyCheckValue: checkValueOf(secret), isExtractable: !token.foreignStays)
+            return .success(.examined(report))
+        case .inspect, .restrict, .diversify, .combine, .computeForCard, .vault,
             .importWrapped, .signObject, .packageObject, .hsm, .packageForgotten, .claim, .asOwner, .promote:
             return .success(.done)
         case .generate(.application(let object)):

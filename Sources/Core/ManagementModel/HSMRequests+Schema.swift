@@ -13,6 +13,9 @@ extension TokenObject: DocumentedType {
         "An object of another application on an HSM.",
         .member("label", .maximumCount(512)),
         .member("id", "CKA_ID in hexadecimal.", .maximumCount(1024), .hexadecimal),
+        .member("adopted", "True if the cluster was shown to have the same key or value."),
+        .member("differsFrom", "The ID of the cluster's object with this name and another value."),
+        .member("compared", "False if the comparison failed or timed out. Adopting the object repeats it."),
         .member("replicas", "The endpoints that have the key, after its adoption."),
     ]
 }
@@ -23,5 +26,6 @@ extension AdoptObject: DocumentedType {
         .member("label", .maximumCount(512)),
         .member("id", "CKA_ID in hexadecimal.", .maximumCount(1024), .hexadecimal),
         .member("allowSingleReplica", "Accept a key that cannot be replicated."),
+        .member("allowSameName", "Accept a different object of this name outside the default partition."),
     ]
 }

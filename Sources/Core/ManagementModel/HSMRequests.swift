@@ -41,8 +41,12 @@ package struct TokenObject: Hashable, Sendable, Codable {
     package var label: String
     /// CKA_ID in hexadecimal.
     package var id: String
-    /// Whether the cluster has an object of this type, label and CKA_ID.
+    /// Whether the cluster was shown to have the same key or value.
     package var adopted: Bool
+    /// The number of the cluster's object that has this type, label and CKA_ID but another value.
+    package var differsFrom: UInt64?
+    /// False if it is unknown whether the cluster's object of this name is the same.
+    package var compared: Bool?
     /// The endpoints with a verified replica, after a key was adopted.
     package var replicas: [EndpointName]?
 
@@ -61,8 +65,12 @@ package struct AdoptObject: CheckedBody {
     package var id: String
     /// Accept a key that cannot be replicated.
     @JSONMember<Format.OrEmpty<Bool>> package var allowSingleReplica: Bool
+    /// Accept that a different object outside the default partition has this label and CKA_ID.
+    package var allowSameName: Bool?
 
-    package enum CodingKeys: String, CodingKey, CaseIterable { case type, label, id, allowSingleReplica }
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case type, label, id, allowSingleReplica, allowSameName
+    }
 
     package init(_ object: TokenObject, allowSingleReplica: Bool) {
         (type, label, id) = (object.type, object.label, object.id)

@@ -75,7 +75,9 @@ extension API {
     package static let adoptObject = ManagementOperation<EndpointName, AdoptObject, TokenObject>(
         "adoptObject", .post, "/v1/endpoints/{name}/adopt", .endpoint(example: "hsm-a"), for: .custodian,
         "Adopt another application's key or certificate", options: [.longRunning, .importsKeys],
-        errors: [.endpointUnknown, .foreignKeyUnknown, .hsmPolicy, .importNotAllowed],
+        errors: [
+            .endpointUnknown, .foreignKeyUnknown, .hsmPolicy, .importNotAllowed, .keyAmbiguous, .keyState,
+        ],
         examples: [#"{"type": "private-key", "label": "TLS server", "id": "01"}"#])
 
     package static let removeEndpoint = ManagementOperation<EndpointName, RemoveEndpoint, EndpointStatus>(

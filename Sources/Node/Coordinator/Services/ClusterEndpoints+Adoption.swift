@@ -23,18 +23,36 @@ extension ServicePart {
 
 extension ClusterEndpoints {
     package func tokenObjects(_ name: EndpointName) async throws(ManagementError) -> [TokenObject] {
-        let known = try await upgradedCatalog(with: name, nil).namedObjects
+        // Comparing all keys on a large, distant token would exceed the request's deadline.
+        let end = ContinuousClock.now + DiscoveryLimits.whole / 2
+        let candidates = try await upgradedCatalog(with: name, nil).adoptionCandidates
         let result = await list(name, .hsm(.listForeign))
         guard case .success(.hsm(.foreignObjects(let objects))) = result else {
             throw failure(result, name, nil)
         }
-        return objects.compactMap { object in
-            TokenObject.Kind.allCases.first { $0.objectClass == object.objectClass }.map {
-                TokenObject(
-                    type: $0, label: object.name.label, id: Hex.encode(object.name.identity),
-                    adopted: known.contains(object))
+        var listed: [TokenObject] = []
+        for object in objects {
+            guard let type = TokenObject.Kind.allCases.first(where: { $0.objectClass == object.objectClass })
+            else { continue }
+            var item = TokenObject(
+                type: type, label: object.name.label, id: Hex.encode(object.name.identity), adopted: false)
+            if let known = candidates[object] {
+                var comparison: AdoptionComparison?
+                if ContinuousClock.now < end {
+                    comparison = try? await compare(object, on: name, with: known)
+                }
+                switch comparison {
+                case .same?: item.adopted = true
+                case .different(let other, _)?: item.differsFrom = other.number
+                case .absent?, .revoked?: break
+                case nil: item.compared = false
+                }
             }
-        }.sorted { ($0.label, $0.id, $1.type.objectClass) < ($1.label, $1.id, $0.type.objectClass) }
+            listed.append(item)
+        }
+        return listed.sorted {
+            ($0.label, $0.id, $1.type.objectClass) < ($1.label, $1.id, $0.type.objectClass)
+        }
     }
 
     package func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
@@ -53,7 +71,24 @@ extension ClusterEndpoints {
                 whatToDo: "Use 'hsmcluster master-keys adopt' for master keys.", requestID: requestID)
         }
         var adopted = TokenObject(type: request.type, label: request.label, id: request.id, adopted: true)
-        guard !catalog.namedObjects.contains(object) else { return adopted }
+        let comparison: AdoptionComparison
+        do throws(EndpointFailure) {
+            comparison = try await compare(object, on: name, with: catalog.adoptionCandidates[object] ?? [])
+        } catch {
+            throw failure(.failure(error), name, requestID)
+        }
+        switch comparison {
+        case .absent: break
+        case .same: return adopted
+        case .revoked(let key):
+            let state = key.lifecycle?.state ?? key.keyState
+            throw deny("adopt", of: key, .keyState(request.label, state, requestID: requestID))
+        case .different(let other, let isAlsoAdopted):
+            guard request.allowSameName == true, other.partition != Partition.defaultSlot, !isAlsoAdopted
+            else {
+                throw conflict(with: other, on: name, catalog, requestID)
+            }
+        }
         let result = await call(
             name, .hsm(.describeForeign(object, challenge: requestID.challenge)), within: DiscoveryLimits.call
         )
@@ -61,14 +96,6 @@ extension ClusterEndpoints {
         case .success(.hsm(.publicObject(let attributes))):
             _ = try await ask(.objects(.create(attributes), requestID: requestID), requestID: requestID)
         case .success(.hsm(.foreignKey(var key, let proof, let isExtractable))):
-            // The original outlives the purge of a key that was adopted from it.
-            let compromised = catalog.keys.values.first {
-                $0.adopted?.object == object.name && $0.lifecycle?.state == .compromised
-            }
-            if let compromised {
-                throw deny(
-                    "adopt", of: compromised, .keyState(request.label, .compromised, requestID: requestID))
-            }
             let shape = KeyShape(key.kind ?? .aes, isMasterKey: false, isImported: false)
             let reach =
                 isExtractable
@@ -100,6 +127,32 @@ extension ClusterEndpoints {
         return adopted
     }
 
+    /// The remedies name the cluster's object by its number, so they cannot affect the object on the HSM.
+    private func conflict(
+        with other: AdoptionCandidate, on name: EndpointName, _ catalog: Catalog, _ requestID: RequestID
+    ) -> ManagementError {
+        let partition = catalog.partitions.name(of: other.partition)
+        let difference = other.key == nil ? "another value" : "another value or other uses"
+        // Moving a renewed certificate would take its private key away from the application.
+        let remedy =
+            other.key == nil
+            ? """
+            If its private key was also replaced, follow the advice for that key. Otherwise, remove the cluster's \
+            copy with 'hsmcluster keys destroy \(other.number)' if it is outdated. Then repeat the command with \
+            --allow-same-name.
+            """
+            : """
+            To keep the cluster's key, move it to a partition that the application does not use with \
+            'hsmcluster keys move \(other.number) --to PARTITION'. Then repeat the command with --allow-same-name.
+            """
+        return ManagementError(
+            .keyAmbiguous,
+            detail: """
+                Object \(other.number) in partition \(partition) has this label and CKA_ID, but the object on \
+                \(name) has \(difference).
+                """, whatToDo: remedy, requestID: requestID)
+    }
+
     private func upgradedCatalog(with name: EndpointName, _ requestID: RequestID?)
         async throws(ManagementError) -> Catalog
     {
@@ -124,27 +177,5 @@ extension ClusterEndpoints {
             failure.isPolicyRefusal
                 ? .hsmPolicy : isAboutTheObject ? .foreignKeyUnknown : .notEnoughEndpoints,
             detail: "\(name): \(failure.detail).", requestID: requestID)
-    }
-}
-
-extension Catalog {
-    /// The adopted application keys, and the certificates and public keys, by the names that they have on a token.
-    fileprivate var namedObjects: Set<ForeignObject> {
-        let adopted = keys.values.filter { $0.application != nil && $0.state == .usable }.compactMap { key in
-            key.adopted.map {
-                ForeignObject(
-                    objectClass: key.shape.kind.isPair
-                        ? CKO.PRIVATE_KEY : CKO.SECRET_KEY, name: $0.object)
-            }
-        }
-        return Set(
-            adopted
-                + objects.values.map(\.attributes).map {
-                    ForeignObject(
-                        objectClass: $0.number(CKA.CLASS) ?? 0,
-                        name: ForeignKey(
-                            label: String(decoding: $0.value(CKA.LABEL) ?? [], as: UTF8.self),
-                            identity: $0.value(CKA.ID) ?? []))
-                })
     }
 }

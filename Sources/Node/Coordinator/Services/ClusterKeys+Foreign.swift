@@ -122,7 +122,7 @@ extension ClusterKeys {
         )
     }
 
-    private static func isForeign(_ object: KeyObject, _ catalog: Catalog) -> Bool {
+    static func isForeign(_ object: KeyObject, _ catalog: Catalog) -> Bool {
         guard
             KeyLabel.read(object.label, catalog.counters.numbering) != .other
                 || KeyLabel.read(object.label) != .other
@@ -196,6 +196,12 @@ extension ClusterKeys {
                     + "\(request.checkValue).",
                 whatToDo: "Nothing was adopted. Compare the check value with the key owner's records.",
                 requestID: requestID)
+        }
+        let owner = try await catalogView().keys.compactMap(\.master).first {
+            $0.state == .usable && $0.label == DecoratedLabel.plain(object.label)
+        }
+        if let owner = owner?.record, owner.isSameKey(as: .examined(report)) == false {
+            throw labelConflict(with: owner, on: request.endpoint, checkValue: request.checkValue, requestID)
         }
         guard let algorithm = report.algorithm ?? request.algorithm,
             algorithm == request.algorithm ?? algorithm
@@ -277,7 +283,7 @@ extension ClusterKeys {
     }
 
     /// The known objects after a search for a label, which does not wait until a large token has been read.
-    private func search(_ name: EndpointName, for label: String, _ node: Node) async -> [KeyObject] {
+    func search(_ name: EndpointName, for label: String, _ node: Node) async -> [KeyObject] {
         guard node.members(olderThan: HSMCommand.version).isEmpty,
             case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
             token.servesHSMRequests == true

@@ -45,7 +45,8 @@ struct SealingReport {
         return catalog.sealingObstacle(of: key)
             ?? key.adopted.map {
                 "it was adopted, and an HSM may still have a key with the label or CKA_ID of its original on "
-                    + "\($0.endpoint); destroy these with the vendor's tools, then run 'hsmcluster sealing status --check'"
+                    + "\($0.endpoint); with the vendor's tools, destroy those that are the same key and give the "
+                    + "others another label and CKA_ID, then run 'hsmcluster sealing status --check'"
             } ?? "its conversion is being recorded"
     }
 

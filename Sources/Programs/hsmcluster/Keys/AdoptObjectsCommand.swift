@@ -12,7 +12,8 @@ struct AdoptObjects: AsyncParsableCommand {
         discussion: """
             Without a label, --id or --all, the objects are only listed. An adopted object keeps its label, CKA_ID \
             and uses, and appears in the default partition. The original is not modified. The command is safe to \
-            repeat. For master keys, use 'master-keys adopt'.
+            repeat. It fails for an object that the application has replaced since its adoption. For master keys, \
+            use 'master-keys adopt'.
 
             Examples:
               hsmcluster keys adopt --endpoint hsm-a
@@ -35,6 +36,9 @@ struct AdoptObjects: AsyncParsableCommand {
     @Flag(help: "Also adopt keys that cannot be replicated. They are unavailable while this HSM is.")
     var allowSingleReplica = false
 
+    @Flag(help: "Also adopt objects whose label and CKA_ID name a different object in another partition.")
+    var allowSameName = false
+
     @OptionGroup var options: GlobalOptions
 
     private struct Outcome: Encodable {
@@ -49,6 +53,9 @@ struct AdoptObjects: AsyncParsableCommand {
         guard !allowSingleReplica || all || label != nil || id != nil else {
             throw ValidationError("--allow-single-replica requires a label, --id or --all.")
         }
+        guard !allowSameName || all || label != nil || id != nil else {
+            throw ValidationError("--allow-same-name requires a label, --id or --all.")
+        }
     }
 
     func run() async throws {
@@ -62,7 +69,9 @@ struct AdoptObjects: AsyncParsableCommand {
                 var outcome = Outcome(object: object)
                 if all || isSelection, !object.adopted {
                     do throws(ManagementClientError) {
-                        let request = AdoptObject(object, allowSingleReplica: allowSingleReplica)
+                        var request = AdoptObject(object, allowSingleReplica: allowSingleReplica)
+                        // Older nodes reject the member, even if it is false.
+                        if allowSameName { request.allowSameName = true }
                         outcome.object = try await client.call(
                             API.adoptObject, name, body: request, requestID: RequestOptions.fresh)
                     } catch {
@@ -83,16 +92,21 @@ struct AdoptObjects: AsyncParsableCommand {
         guard outcomes.allSatisfy({ $0.error == nil }) else { throw ExitCode(ExitStatus.failed) }
     }
 
+    private static func state(of object: TokenObject) -> String {
+        if let number = object.differsFrom { return "differs from object \(number)" }
+        guard object.adopted else { return object.compared == false ? "not compared" : "not adopted" }
+        guard let replicas = object.replicas else { return "adopted" }
+        return "adopted, on " + replicas.map(\.rawValue).joined(separator: ", ")
+    }
+
     private func show(_ outcomes: [Outcome]) {
         guard options.output == .text else { return Output.json(outcomes) }
         var table = Table("LABEL", "ID", "TYPE", "STATE")
         for outcome in outcomes {
             let object = outcome.object
-            let replicas = object.replicas.map { ", on " + $0.map(\.rawValue).joined(separator: ", ") } ?? ""
             table.add(
                 object.label, object.id.isEmpty ? "-" : object.id, object.type.rawValue,
-                outcome.error.map { "failed: \($0)" }
-                    ?? (object.adopted ? "adopted" + replicas : "not adopted"))
+                outcome.error.map { "failed: \($0)" } ?? Self.state(of: object))
         }
         print(table.text(otherwise: "no objects of other applications"))
     }

@@ -93,7 +93,9 @@ private func encoded(_ body: some Encodable) throws -> String {
         ),
         Sample(RemoveEndpoint.self, #"{"force":false}"#),
         Sample(ShareEndpoint.self, #"{"store":"s","with":[]}"#),
-        Sample(AdoptObject.self, #"{"allowSingleReplica":false,"id":"01","label":"l","type":"secret-key"}"#),
+        Sample(
+            AdoptObject.self,
+            #"{"allowSameName":true,"allowSingleReplica":false,"id":"01","label":"l","type":"secret-key"}"#),
         Sample(ScanModule.self, #"{"environment":{},"module":"/m.so"}"#),
         Sample(AddNode.self, #"{"address":"a:1","api":"https://a:2","id":4}"#),
         Sample(TransferLeadership.self, #"{"to":2}"#),

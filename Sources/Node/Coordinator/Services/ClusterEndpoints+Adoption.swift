@@ -117,6 +117,11 @@ extension ClusterEndpoints {
                 requestID: requestID, operation: requestID, minimumReplicas: max(1, min(minimum, reach)),
                 repairSources: configuration.replicas.sources, createdAt: Clock.wallClockSeconds)
             order.version = key.kind?.commandVersion
+            // The catalog accepts the key types that came with or after partitions only with an owner.
+            if ObjectRequest.generate(key).isRejectedByOlderNodes {
+                order.owner = ObjectOwner(
+                    partition: Partition.defaultSlot, creator: CallContext.origin?.actor)
+            }
             let command = HSMCommand.adoptObject(
                 key, order, .init(endpoint: name, object: object.name), keyCheckValue: proof.keyCheckValue)
             if case .key(let record) = try await ask(.change(.hsm(command)), requestID: requestID) {

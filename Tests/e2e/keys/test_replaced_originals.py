@@ -174,7 +174,7 @@ def test_lost_replica_is_not_copied_from_another_key(cluster):
     with cluster.direct("hsm-a") as token:
         assert not token.find(replica)
     with cluster.application() as session:
-        assert outcome(session.encrypt, session.key("fixed")) != "OK"
+        assert "OK" not in [outcome(session.encrypt, key) for key in session.find("fixed")]
     assert_original(cluster, "fixed", new)
     put_secret(cluster, "fixed", old, EXTRACTABLE=False)
     wait_for("the replica", lambda: cluster.json("keys", "show", "fixed")["replicas"][0]["verified"])

@@ -367,7 +367,8 @@ private struct Leader {
         try leader.run(.seconds(11))
         #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]).isEmpty)
         leader.plant(made.label, identity: [1], checkValue: "43", on: Leader.names[0])
-        try leader.run(.seconds(3_620))
+        leader.now = leader.now + .seconds(3_600)
+        try leader.run(.seconds(11))
         #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]) == [made.label])
     }
 

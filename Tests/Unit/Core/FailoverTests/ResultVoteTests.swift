@@ -224,6 +224,7 @@ private struct World {
     @Test(arguments: turns) func timeoutsOfProbesAndOptionalAnswersExemptNoCall(turn: UInt64) throws {
         var world = World([.right, .hung], firstTurn: turn)
         _ = world.call(.paired)
+        world.now = world.now + .seconds(1)
         let probed = try #require(world.router.takeProbe(at: world.now))
         world.now = world.now + .seconds(2)
         world.router.probed(probed, succeededIn: nil, at: world.now)

@@ -49,7 +49,7 @@ def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
         listed = calls(table.listed(module, slot))
         candidates = {call: computation(token, *call.split()) for call in listed - matching(REJECTED[hsm], listed)}
         work = {call: compute for call, compute in sorted(candidates.items()) if compute}
-        assert "SHA224_HMAC Sign" in work
+        assert {"MD5_HMAC Sign", "AES_CBC Decrypt"} <= set(work)
         # Without a quorum, the corrupt HSM stays in service for all mechanisms.
         cluster.script("kill", "node", 2)
         right = {call: compute() for call, compute in work.items()}

@@ -1,6 +1,9 @@
 import ClusterModel
 internal import Synchronization
 
+// The observations behind the rules of EndpointBoard+Absence.swift. They are not part of `EndpointState`, which drops
+// samples when threads contend for it.
+
 /// What one route has shown about whether its HSM is busy or absent. Times are in nanoseconds; `.min` means never.
 final class RoutePresence: Sendable {
     /// The time that calls with one mechanism have waited in vain for the HSM to confirm a result.

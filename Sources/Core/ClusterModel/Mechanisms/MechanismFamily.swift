@@ -1,3 +1,5 @@
+// Groups the standard mechanisms, so that rules about results need no lists of their own.
+
 /// What a mechanism computes, which determines how its results are checked. Every row of `MechanismTable` names one.
 package enum MechanismFamily: Sendable {
     /// The provider does not offer the mechanism.

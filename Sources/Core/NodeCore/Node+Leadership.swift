@@ -68,10 +68,7 @@ extension Node {
     mutating func checkTransfer() {
         guard let transfer = leading?.transfer, log.transferTarget != transfer.target else { return }
         leading?.transfer = nil
-        for ticket in transfer.tickets {
-            answer(
-                ticket,
-                .refused(.transferFailed(to: transfer.target, reason: "the transfer timed out")))
-        }
+        // The target may still receive the message that starts its election.
+        for ticket in transfer.tickets { answer(ticket, .refused(.timedOut)) }
     }
 }

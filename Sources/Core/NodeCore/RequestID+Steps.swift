@@ -1,5 +1,7 @@
 import ClusterModel
 
+// A request can need several commands, as when the first key also creates its key store.
+
 extension RequestID {
     /// The ID of another command that this request needs. The catalog rejects two commands that share an ID.
     package func derived(for step: String) -> RequestID {

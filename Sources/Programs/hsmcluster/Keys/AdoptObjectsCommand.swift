@@ -75,7 +75,9 @@ struct AdoptObjects: AsyncParsableCommand {
                         outcome.object = try await client.call(
                             API.adoptObject, name, body: request, requestID: RequestOptions.fresh)
                     } catch {
-                        guard case .problem(let problem) = error.kind else { throw error }
+                        guard case .problem(let problem) = error.kind, !problem.isOutcomeUnknown else {
+                            throw error
+                        }
                         outcome.error = "\(problem.detail) \(problem.whatToDo)"
                     }
                 }

@@ -79,11 +79,7 @@ import Testing
         let target = try #require(everyNode.first { $0 != leader })
         cluster.cut = [[leader, target]]
         let number = cluster.ask(.transferLeadership(to: target), of: leader)
-        guard case .refused(.transferFailed(let to, _))? = cluster.reply(number, of: leader) else {
-            Issue.record("no refusal")
-            return
-        }
-        #expect(to == target)
+        #expect(cluster.reply(number, of: leader) == .refused(.timedOut))
         cluster.cut = []
         #expect(cluster.leader == leader)
         let request = ClientRequest.addKeyStore(

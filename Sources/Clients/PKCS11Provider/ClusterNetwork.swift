@@ -118,7 +118,8 @@ final class ClusterNetwork: HostNetwork {
             isReady: path?.isReady ?? false, outstanding: path?.outstanding ?? 0,
             distance: path?.isHealthy == false
                 ? .lastResort
-                : .init(isRelayed: path?.isRelayed ?? true, from: location.ownSite, to: route.site))
+                : .init(isRelayed: path?.isRelayed ?? true, from: location.ownSite, to: route.site),
+            isSaturated: path?.isSaturated ?? false)
     }
 
     func retain(_ route: any HostRoute) {

@@ -69,7 +69,8 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
-        call.mechanism = check.mechanism
+        call.mechanism =
+            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.mechanism
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
         if check.isOptional { way.makeOptional(at: now) }

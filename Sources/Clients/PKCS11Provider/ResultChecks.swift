@@ -42,6 +42,17 @@ extension DirectoryView {
         }
     }
 
+    /// The mechanism with which an HSM keeps failing to create this session key, as when it is full. Uses of the key
+    /// count under that mechanism, so that each of them is not refused for as long again.
+    func failingCreation(of source: KeySource, among eligible: EndpointSet) -> UInt64? {
+        guard case .session(let object) = source,
+            let type = object.recipe.withLock({ $0.mechanism?.mechanism.type }),
+            router.hasGivenUp(type, on: eligible)
+        else { return nil }
+        let lacking = placed([source]).reduce(eligible) { $0.subtracting(router.device(at: $1)) }
+        return router.hasGivenUp(type, on: lacking) ? type : nil
+    }
+
     fileprivate func isSecretKey(_ source: KeySource) -> Bool {
         switch source {
         case .token(let number): key(number: number)?.objectClass == CKO.SECRET_KEY

@@ -41,7 +41,7 @@ final class RingConnection: HostRoute {
     func condition() -> RouteCondition {
         let client = ring.withLockIfAvailable { ring in ring.step() }
         // Another thread is at it: nobody waits for that.
-        guard let client else { return RouteCondition(isReady: true) }
+        guard let client else { return RouteCondition(isReady: true, isSaturated: nil) }
         guard let client else { return RouteCondition(isReady: false) }
         // A host that was started again has to be told, too.
         let count = failovers.load(ordering: .relaxed)
@@ -50,7 +50,7 @@ final class RingConnection: HostRoute {
         note(health)
         return RouteCondition(
             isReady: health.state == .serving, outstanding: Int(health.outstanding),
-            isComputing: health.isComputing)
+            isComputing: health.isComputing, isSaturated: health.isSaturated)
     }
 
     /// Remembers how often the application has turned away from this host, and tells it in passing.

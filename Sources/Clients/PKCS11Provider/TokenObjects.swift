@@ -242,9 +242,11 @@ extension Library {
         var unresolved: Set<Int> = []
         /// An error of one token host or node says nothing about those attempts.
         func reported(_ error: Refusal) -> Refusal {
-            guard !unresolved.isEmpty, error.code != CKR_DEVICE_ERROR else { return error }
+            guard !unresolved.isEmpty, !error.isCrash else { return error }
             return Refusal(
-                CKR_DEVICE_ERROR, "the change was interrupted and may still be applied; repeat the call")
+                CKR_DEVICE_ERROR,
+                "the change may still be applied; repeat the call. The last attempt failed: "
+                    + error.explanation)
         }
         func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
             hosts.removeFirst()

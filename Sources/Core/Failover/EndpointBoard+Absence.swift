@@ -57,7 +57,9 @@ extension EndpointBoard {
         let quietSince = now - max(now - wait.start, settings.deadline) * 3 / 4
         for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
             let (presence, routes) = (cells[position].presence, device(at: position))
-            if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
+            if isSaturated(routes), !hasRejected(routes, after: wait.start) {
+                presence.clearWaits(for: wait.mechanism)
+            } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince)
             {
                 presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
@@ -72,9 +74,7 @@ extension EndpointBoard {
         routes.reduce(EndpointSet()) { absent, position in
             let isAbsent =
                 isUnresponsive(position, at: now)
-                || cells[position].presence.hasWaited(
-                    settings.deadlineNanoseconds * RouterSettings.refusedDeadlines, for: mechanism,
-                    after: now.nanoseconds - settings.absenceNanoseconds)
+                || hasGivenUp(mechanism, on: position, after: now.nanoseconds - settings.absenceNanoseconds)
             return isAbsent ? absent.union(EndpointSet(position)) : absent
         }
     }
@@ -95,8 +95,8 @@ extension EndpointBoard {
         }
     }
 
-    /// Calls ask the HSM again. This does not count as its response, because a module may answer a probe by itself.
-    func noteProbeAnswer(_ position: Int) {
+    /// Calls ask the HSM again.
+    func endUnresponsiveness(of position: Int) {
         for route in device(at: position) {
             cells[route].presence.unresponsiveAt.store(.min, ordering: .relaxed)
         }
@@ -107,12 +107,32 @@ extension EndpointBoard {
         for route in device(at: position) { cells[route].presence.clearWaits(for: mechanism) }
     }
 
-    func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {
-        routes.contains { cells[$0].presence.respondedAt.load(ordering: .relaxed) > time.nanoseconds }
+    func hasGivenUp(_ mechanism: UInt64, on position: Int, after time: Int64) -> Bool {
+        cells[position].presence.hasWaited(
+            settings.deadlineNanoseconds * RouterSettings.refusedDeadlines, for: mechanism, after: time)
+    }
+
+    private func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {
+        hasProgressed(routes, after: time) || hasRejected(routes, after: time)
+    }
+
+    private func hasRejected(_ routes: EndpointSet, after time: Instant) -> Bool {
+        routes.contains { cells[$0].presence.rejectedAt.load(ordering: .relaxed) > time.nanoseconds }
     }
 
     func hasProgressed(_ routes: EndpointSet, after time: Instant) -> Bool {
-        routes.contains { cells[$0].presence.progressedAt.load(ordering: .relaxed) > time.nanoseconds }
+        isSaturated(routes)
+            || routes.contains { cells[$0].presence.progressedAt.load(ordering: .relaxed) > time.nanoseconds }
+    }
+
+    private func isSaturated(_ routes: EndpointSet) -> Bool {
+        routes.contains { cells[$0].presence.isSaturated.load(ordering: .relaxed) }
+    }
+
+    /// Whether a compared request is late only because its HSM is saturated. Ejecting the route, or sending a copy
+    /// through another node, would multiply the load on an HSM that the call cannot do without.
+    func isQueued(_ attempt: Attempt, of call: RoutedCall) -> Bool {
+        call.insistsOnConfirmation && isSaturated(EndpointSet(attempt.endpoint))
     }
 
     /// Whether the attempt has waited long enough for the lack of a response to count as a timeout.

@@ -49,7 +49,9 @@ extension EndpointBoard {
             let attempt = call.attempt(at: index)
             let score = score(of: attempt.endpoint)
             let waited = now.nanoseconds - attempt.sentAt.nanoseconds
-            guard score.isReady, waited / Int64(settings.slownessFactor) < score.response else { continue }
+            guard score.isReady,
+                waited / Int64(settings.slownessFactor) < score.response || isQueued(attempt, of: call)
+            else { continue }
             routes = routes.union(endpoints[attempt.endpoint].sameDevice)
         }
         return routes

@@ -31,7 +31,7 @@ extension EndpointBoard {
             case .capacity:
                 // Without a return value, a queue on the way is full, which it also is if the HSM hangs.
                 if classification.returnValue != nil {
-                    cells[position].presence.respondedAt.store(now.nanoseconds, ordering: .relaxed)
+                    cells[position].presence.rejectedAt.store(now.nanoseconds, ordering: .relaxed)
                 }
                 change(position) { $0.wasBusy(position: attempt.position, at: now) }
             case .badRequest:
@@ -85,7 +85,7 @@ extension EndpointBoard {
         for index in 0..<call.inFlightCount {
             let attempt = call.attempt(at: index)
             if hasTimedOut(attempt, at: now) { call.timedOut.insert(attempt.endpoint) }
-            guard !attempt.isOverdue,
+            guard !attempt.isOverdue, !isQueued(attempt, of: call),
                 now.nanoseconds - attempt.sentAt.nanoseconds >= settings.hedgeNanoseconds
             else { continue }
             call.markOverdue(at: index)
@@ -146,7 +146,8 @@ extension EndpointBoard {
         guard (0..<count).contains(position), isEjected(position) else { return }
         let isTimeout = change(position) { $0.noteProbe(isAnswered: response != nil, at: now, settings) }
         if let response {
-            noteProbeAnswer(position)
+            // This does not count as a response of the HSM, because a module may answer a probe by itself.
+            endUnresponsiveness(of: position)
             return cure(position, response: response, at: now)
         }
         if isTimeout { noteProbeTimeout(position, at: now) }

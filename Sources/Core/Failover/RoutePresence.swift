@@ -13,10 +13,12 @@ final class RoutePresence: Sendable {
         var updatedAt: Int64
     }
 
-    /// When the HSM last responded, even if only to say that it is busy.
-    let respondedAt = Atomic<Int64>(.min)
     /// When the HSM was last known to complete calls, for this process or for others.
     let progressedAt = Atomic<Int64>(.min)
+    /// When its module last rejected a call for lack of capacity.
+    let rejectedAt = Atomic<Int64>(.min)
+    /// As its token host has last reported.
+    let isSaturated = Atomic<Bool>(false)
     /// When a call or a later probe last got no response in all its time.
     let unresponsiveAt = Atomic<Int64>(.min)
     /// An entry ends with the next result for its mechanism, or when the token host reports an overload.
@@ -25,7 +27,6 @@ final class RoutePresence: Sendable {
     private let hasBacklog = Atomic<Bool>(false)
 
     func noteProgress(at now: Instant) {
-        respondedAt.store(now.nanoseconds, ordering: .relaxed)
         progressedAt.store(now.nanoseconds, ordering: .relaxed)
     }
 

@@ -29,14 +29,18 @@ package struct RouteCondition: Hashable, Sendable {
     /// Its operations are computed by this machine's processors.
     package var isComputing: Bool
     package var distance: Distance
+    /// Its HSM has recently completed work for any client, but slowly. Nil keeps what is known.
+    package var isSaturated: Bool?
 
     package init(
-        isReady: Bool, outstanding: Int = 0, isComputing: Bool = false, distance: Distance = .sharedMemory
+        isReady: Bool, outstanding: Int = 0, isComputing: Bool = false, distance: Distance = .sharedMemory,
+        isSaturated: Bool? = false
     ) {
         self.isReady = isReady
         self.outstanding = outstanding
         self.isComputing = isComputing
         self.distance = distance
+        self.isSaturated = isSaturated
     }
 }
 
@@ -146,6 +150,10 @@ package struct RouteTable: Sendable {
                     isReady: condition.isReady, outstanding: condition.outstanding,
                     isComputing: condition.isComputing,
                     distance: distance * RouterLimits.endpoints + ready[distance], at: position)
+                if let isSaturated = condition.isSaturated {
+                    // The last report of a node that has fallen silent no longer holds.
+                    router.setSaturated(isSaturated && condition.isReady, at: position)
+                }
                 if condition.isReady { ready[distance] += 1 }
             }
         }

@@ -76,6 +76,20 @@ package final class Router: Sendable {
         }
     }
 
+    /// Says whether its token host reports that the HSM works, but slowly.
+    package func setSaturated(_ isSaturated: Bool, at position: Int) {
+        guard board.cells.indices.contains(position) else { return }
+        let presence = board.cells[position].presence
+        guard presence.isSaturated.load(ordering: .relaxed) != isSaturated else { return }
+        presence.isSaturated.store(isSaturated, ordering: .relaxed)
+        if isSaturated { board.endUnresponsiveness(of: position) }
+    }
+
+    /// Whether calls with this mechanism have used up their wait for one of these routes, at any time.
+    package func hasGivenUp(_ mechanism: UInt64, on routes: EndpointSet) -> Bool {
+        routes.contains { board.hasGivenUp(mechanism, on: $0, after: .min) }
+    }
+
     /// The positions by condition and distance, best first, for requests that are not routed as calls.
     package func ranked(_ positions: EndpointSet) -> [Int] {
         positions.map { (cost(of: $0), $0) }.sorted { $0 < $1 }.map { $0.1 }
@@ -148,7 +162,7 @@ package final class Router: Sendable {
         board.clearWaits(on: position, for: mechanism)
     }
 
-    /// Whether one of these routes has completed a call since `time`, or has reported an overload.
+    /// Whether one of these routes has completed a call since `time`, or is saturated.
     package func hasProgressed(_ routes: EndpointSet, after time: Instant) -> Bool {
         board.hasProgressed(routes, after: time)
     }

@@ -62,6 +62,8 @@ final class NodeLink: Sendable {
         /// The present calls began after a long silence.
         var wasIdle = false
         var hosts: [(route: RouteName, status: ApplicationHostStatus)] = []
+        /// Those of `hosts` whose HSM is saturated.
+        var saturated: [RouteName] = []
         var incoming: [UInt8] = []
         var incomingTotal = 0
         var directory: [UInt8]?
@@ -134,7 +136,8 @@ final class NodeLink: Sendable {
             return LinkPath(
                 link: self, isRelayed: isRelayed,
                 isReady: status?.isReady == true && state.silentSince == nil,
-                outstanding: Int(status?.outstanding ?? 0), isHealthy: isRelayed || isHealthy)
+                outstanding: Int(status?.outstanding ?? 0), isHealthy: isRelayed || isHealthy,
+                isSaturated: state.saturated.contains { $0.node == node && $0.endpoint == route.endpoint })
         }
     }
 
@@ -259,6 +262,9 @@ final class NodeLink: Sendable {
         case .failed(let number, let failure): end(number, .failed(failure), &state)
         case .status(let hosts):
             state.hosts = hosts.map { (RouteName(parsing: $0.endpoint), $0) }
+            state.saturated = hosts.compactMap { SaturationEntry.route(in: $0.endpoint) }.map {
+                RouteName(parsing: $0)
+            }
             take(NodeCondition(hosts))
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):

@@ -30,6 +30,7 @@ package struct LinkPath: Sendable {
     package let outstanding: Int
     /// False if the token host's node has reported a problem.
     package internal(set) var isHealthy: Bool
+    package let isSaturated: Bool
 
     /// Lower is better.
     fileprivate var cost: Int { (isReady ? 0 : 2) + (isRelayed ? 1 : 0) }

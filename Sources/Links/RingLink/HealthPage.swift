@@ -31,6 +31,8 @@ package struct RingHealth: Hashable, Sendable {
     package var isComputing: Bool
     /// Its key policy includes all withdrawals of access up to this log index. Nil if the host does not say.
     package var policyIndex: UInt64?
+    /// Its HSM has recently completed work, but slowly or behind a queue.
+    package var isSaturated: Bool
 }
 
 /// Where things lie in the page.
@@ -48,6 +50,8 @@ enum HealthLayout {
     static let computing = 168
     /// One more than the index; 0 for none.
     static let policyIndex = 176
+    /// A time of CLOCK_MONOTONIC, so that it also expires if the host freezes; 0 for never.
+    static let saturatedUntil = 184
     /// From here to the end: what was carried out (RingTally).
     static let tally = 1_024
 }
@@ -88,6 +92,7 @@ final class HealthPage: Sendable {
 
     var health: RingHealth {
         let policy = memory.load64(HealthLayout.policyIndex)
+        let saturatedUntil = Int64(clamping: memory.load64(HealthLayout.saturatedUntil))
         return RingHealth(
             state: RingHealth.State(rawValue: memory.load32(HealthLayout.state)) ?? .notServing,
             incarnation: memory.load64(HealthLayout.incarnation),
@@ -95,7 +100,8 @@ final class HealthPage: Sendable {
             serviceNanoseconds: memory.load64(HealthLayout.service),
             lastError: memory.load64(HealthLayout.lastError),
             failovers: memory.load64(HealthLayout.failovers),
-            isComputing: isComputing, policyIndex: policy == 0 ? nil : policy - 1)
+            isComputing: isComputing, policyIndex: policy == 0 ? nil : policy - 1,
+            isSaturated: saturatedUntil != 0 && RingClock.now() < RingClock.own(saturatedUntil))
     }
 
     var isComputing: Bool { memory.load32(HealthLayout.computing) == 1 }

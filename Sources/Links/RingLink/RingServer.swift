@@ -136,6 +136,11 @@ package final class RingServer: Sendable {
         scheduler.page.memory.store64(HealthLayout.policyIndex, policyIndex &+ 1)
     }
 
+    /// Tells the clients that the HSM is saturated, until this time of `RingClock`.
+    package func announce(saturatedUntil time: Int64) {
+        scheduler.page.memory.store64(HealthLayout.saturatedUntil, UInt64(clamping: RingClock.shared(time)))
+    }
+
     /// Tells the clients of a failure in the module (a CKR_ value).
     package func announce(error: UInt64) { scheduler.page.memory.store64(HealthLayout.lastError, error) }
 

@@ -150,6 +150,13 @@ package final class ApplicationGateway: Sendable {
         mailbox.routes.withLock { $0.first { $0.endpoint == route.description } }
     }
 
+    /// Whether another node reports that the HSM at the end of this route is saturated.
+    package func isSaturated(_ route: RouteName) -> Bool {
+        mailbox.routes.withLock {
+            $0.contains { SaturationEntry.route(in: $0.endpoint) == route.description }
+        }
+    }
+
     /// Sends a request of this node itself to another node's token host.
     package func call(_ route: RouteName, _ request: [UInt8], deadline: Int64) -> any PolledCall {
         let result = RelayedCall()

@@ -1,3 +1,4 @@
+import ApplicationLink
 import ClusterModel
 import OperationWire
 import RingLink
@@ -11,7 +12,7 @@ final class GatewayState {
     let clients: HostClients
     var directory: PublishedDirectory
     var peers: [UInt64: PeerRelay] = [:]
-    /// This node's token hosts, by endpoint name.
+    /// This node's token hosts, by endpoint name, and a `SaturationEntry` for each that is saturated.
     private(set) var ownHosts: [ApplicationHostStatus] = []
     /// Those and the peers' token hosts.
     private(set) var routes: [ApplicationHostStatus] = []
@@ -75,6 +76,10 @@ final class GatewayState {
         checkedAt = now
         clients.expire(at: now)
         var latest = ownHosts + peers.sorted { $0.key < $1.key }.flatMap(\.value.routes)
+        // A frame has room for only so many entries, and those of the routes come first.
+        latest =
+            latest.filter { SaturationEntry.route(in: $0.endpoint) == nil }
+            + latest.filter { SaturationEntry.route(in: $0.endpoint) != nil }
         for index in latest.indices where isDraining { latest[index].isReady = false }
         if Self.differ(routes, latest) { statusGeneration += 1 }
         routes = latest
@@ -82,14 +87,17 @@ final class GatewayState {
 
     private func checkHosts() {
         monitors = monitors.filter { directory.sockets[$0.key] != nil }
-        ownHosts = directory.endpoints.map { endpoint in
+        ownHosts = directory.endpoints.flatMap { endpoint -> [ApplicationHostStatus] in
             let path = directory.sockets[endpoint] ?? ""
             let client = monitors[endpoint, default: StandingRing(path: path)].step()
             if let client, client.isUnnoted { client.note(origin: "node \(settings.node), health check") }
             let health = client?.health
-            return ApplicationHostStatus(
+            let status = ApplicationHostStatus(
                 endpoint: endpoint, isReady: health?.state == .serving && !isDraining,
                 outstanding: health?.outstanding ?? 0)
+            guard health?.isSaturated == true else { return [status] }
+            let name = SaturationEntry.name(for: endpoint)
+            return [status, ApplicationHostStatus(endpoint: name, isReady: true, outstanding: 0)]
         }
     }
 

@@ -14,6 +14,10 @@ package enum ModuleCalls {
     /// How long the search for large primes may take before the hang limit starts to count.
     static let primeSearchMilliseconds: Int64 = 120_000
 
+    /// Longer than the round trip to a distant HSM.
+    private static let slowMilliseconds: Int64 = 150
+    private static let slowCallObserver = Mutex<(@Sendable () -> Void)?>(nil)
+
     private static let slots = Mutex<[Slot]>([])
     /// When the latest call with an allowance returned.
     private static let allowanceEnd = Atomic<Int64>(0)
@@ -34,15 +38,24 @@ package enum ModuleCalls {
         return max(0, now - max(oldest, allowanceEnd.load(ordering: .relaxed)))
     }
 
+    /// Has the calling thread of each slow call that succeeds run `observer`. Such a call shows that the HSM works,
+    /// even if the request that it belongs to never ends in time.
+    package static func observeSlowCalls(_ observer: @escaping @Sendable () -> Void) {
+        slowCallObserver.withLock { $0 = observer }
+    }
+
+    /// - Parameter call: Returns a CK_RV.
     @inline(__always)
-    static func track<Result>(allowance: Int64 = 0, _ call: () -> Result) -> Result {
-        let slot = ownSlot()
-        slot.start.store(now() + allowance, ordering: .relaxed)
+    static func track(allowance: Int64 = 0, _ call: () -> UInt) -> UInt {
+        let (slot, start) = (ownSlot(), now())
+        slot.start.store(start + allowance, ordering: .relaxed)
         defer {
             if allowance > 0 { allowanceEnd.store(now(), ordering: .relaxed) }
             slot.start.store(.max, ordering: .releasing)
         }
-        return call()
+        let result = call()
+        if result == 0, now() - start >= slowMilliseconds { slowCallObserver.withLock { $0?() } }
+        return result
     }
 
     private static func ownSlot() -> Slot {

@@ -2,6 +2,7 @@ import ClusterModel
 import DirectChannel
 import Glibc
 import OperationWire
+import PKCS11
 import RingLink
 import Synchronization
 import TokenHostLink
@@ -55,6 +56,8 @@ final class DataPath: Sendable {
             let server = try RingServer(
                 settings: RingServerSettings(
                     path: path, workers: threads, incarnation: incarnation), service: service)
+            service.saturation.publish(on: server)
+            ModuleCalls.observeSlowCalls { [saturation = service.saturation] in saturation.announce() }
             try server.start()
             shared.change { $0 = server }
         } catch {
@@ -139,6 +142,7 @@ final class DataService: RingService {
     let activity = ActivityLog()
     let usage = UsageLog()
     let recentCalls = RecentCalls()
+    let saturation = Saturation()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName

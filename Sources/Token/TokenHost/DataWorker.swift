@@ -85,6 +85,7 @@ final class DataWorker: RingWorker {
             return
         }
         defer { decoded.wipe() }
+        if hasServed { service.saturation.noteTurn(of: decoded, deadline: deadline) }
         if hasServed, let client, LoadShedding.rejects(decoded, of: client, deadline: deadline) {
             reply = (try? OperationReply.overloadNotice(number: decoded.number).encode()) ?? []
             lastDeed = nil

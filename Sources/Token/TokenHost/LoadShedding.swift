@@ -1,9 +1,8 @@
 import OperationWire
 import RingLink
 
-// Behind a long queue, every reply comes after its caller has given up, so a saturated HSM looks like one that hangs.
-// The caller would then use another HSM's result unchecked. A request whose result is compared is therefore answered
-// with "busy" if it has spent most of its time in the queue.
+// Behind a long queue, an HSM would only compute results that come too late, and no call would get two of them. A
+// request whose result is compared is therefore answered with "busy" if it has spent most of its time in the queue.
 
 enum LoadShedding {
     /// The part of a request's time that must be left when its turn comes.

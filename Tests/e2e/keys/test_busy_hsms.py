@@ -85,6 +85,14 @@ def test_api_refuses_a_result_while_the_second_hsm_is_busy(cluster):
     assert cluster.call(*challenge)[0] == 200
 
 
+def test_hsm_that_works_but_completes_no_call_in_time_is_not_absent(cluster):
+    rules = [f"{function} delay=800" for function in ("C_EncryptInit", "C_Encrypt", "C_GetAttributeValue")]
+    with connected(cluster) as cms:
+        assert succeeds(encrypt, cms)
+        with second_hsm(cluster, *rules):
+            assert not any(succeeds(encrypt, cms) for _ in range(2))
+
+
 def test_saturated_hsm_is_not_absent(cluster):
     """Its queue is longer than the deadline, while the other HSM responds at once."""
 
@@ -114,6 +122,7 @@ def unchecked(cluster):
 def test_hsm_without_room_for_keys_does_not_stop_the_other_for_good(cluster):
     with connected(cluster) as cms, second_hsm(cluster, "C_DeriveKey busy"):
         assert any(succeeds(encrypt, cms) and succeeds(derive_and_read, cms) for _ in range(12))
+        assert succeeds(encrypt_with_hidden_key, cms) and succeeds(wrap_hidden_key_with_rsa, cms)
 
 
 @pytest.mark.parametrize("first", [encrypt, encrypt_in_parts], ids=lambda use: use.__name__)

@@ -132,6 +132,8 @@ final class EndpointCalls: Sendable {
                 if let position = await call.line.landing(of: flights, until: until) {
                     read(position, of: &call, in: view)
                 }
+                // Whether a late HSM is saturated or absent depends on what its token host says now.
+                if Clock.moment.now >= until { attend(view) }
             case .letGo: break
             case .accept(let position):
                 let route = call.way.vote.answers[position].route
@@ -303,12 +305,13 @@ final class EndpointCalls: Sendable {
             let status = gateway.status(of: route.name)
             return RouteCondition(
                 isReady: status?.isReady ?? false, outstanding: Int(status?.outstanding ?? 0),
-                distance: .init(isRelayed: false, from: site, to: route.site))
+                distance: .init(isRelayed: false, from: site, to: route.site),
+                isSaturated: gateway.isSaturated(route.name))
         }
         let health = rings.client(EndpointName(route.name.endpoint))?.health
         return RouteCondition(
             isReady: health?.state == .serving, outstanding: Int(health?.outstanding ?? 0),
-            isComputing: health?.isComputing ?? false)
+            isComputing: health?.isComputing ?? false, isSaturated: health?.isSaturated ?? false)
     }
 
     /// Tells the router how the hosts are, and sees to those that it has ejected.

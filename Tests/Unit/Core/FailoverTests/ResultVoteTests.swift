@@ -214,6 +214,18 @@ private struct World {
         }
     }
 
+    @Test(arguments: turns) func saturatedHSMIsNotAbsentAlthoughNoReplyComesInTime(turn: UInt64) {
+        var world = World([.right, .hung], firstTurn: turn)
+        #expect(world.call(.compared) == .unconfirmed(right))
+        for route in [2, 3] { world.router.setSaturated(true, at: route) }
+        for _ in 0..<10 {
+            #expect(world.call(.compared) == .failed(.confirmationOverdue))
+            #expect(world.asked.sorted() == [0, 1])
+        }
+        for route in [2, 3] { world.router.setSaturated(false, at: route) }
+        #expect(world.call(.compared) == .unconfirmed(right))
+    }
+
     @Test(arguments: turns) func shortWaitShowsNoAbsence(turn: UInt64) {
         var world = World([.right, .hung], firstTurn: turn)
         #expect(world.call(.compared, within: .milliseconds(500)) == .failed(.confirmationOverdue))

@@ -1,0 +1,29 @@
+import OperationWire
+import RingLink
+
+// If every reply comes after its caller has given up, a saturated HSM looks like one that hangs, and the caller would
+// use another HSM's result unchecked. Only the token host sees the difference, so it publishes it on its health page.
+
+/// Announces that the HSM works, but slowly or behind a queue.
+final class Saturation: Sendable {
+    /// Less than the default deadline, so that a call which begins after the HSM has stopped finds it absent.
+    private static let lifetimeNanoseconds: Int64 = 1_500_000_000
+    private static let queueMilliseconds: Int64 = 250
+
+    private struct Target { weak var server: RingServer? }
+
+    private let target = Monitor(Target())
+
+    func publish(on server: RingServer) { target.change { $0.server = server } }
+
+    func announce() {
+        target.look { $0.server?.announce(saturatedUntil: RingClock.now() + Self.lifetimeNanoseconds) }
+    }
+
+    /// Call when a worker has become free for a request.
+    /// - Parameter deadline: In nanoseconds of `RingClock`.
+    func noteTurn(of request: OperationRequest, deadline: Int64) {
+        let waited = Int64(request.deadlineMilliseconds) - (deadline - RingClock.now()) / 1_000_000
+        if waited >= Self.queueMilliseconds { announce() }
+    }
+}

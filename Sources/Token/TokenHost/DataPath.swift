@@ -143,6 +143,7 @@ final class DataService: RingService {
     let usage = UsageLog()
     let recentCalls = RecentCalls()
     let saturation = Saturation()
+    let loadShedding = LoadShedding()
     let desk: ObjectDesk
     let nodes: Monitor<[UInt64: Int32]>
     let endpoint: EndpointName

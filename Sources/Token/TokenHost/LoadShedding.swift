@@ -1,21 +1,44 @@
 import OperationWire
 import RingLink
+import Synchronization
 
 // Behind a long queue, an HSM would only compute results that come too late, and no call would get two of them. A
 // request whose result is compared is therefore answered with "busy" if it has spent most of its time in the queue.
+// For a while after that, requests that create a key or a stream need more time left. They begin new work, and
+// rejecting them keeps the queue short enough for the calls that complete it.
 
-enum LoadShedding {
+final class LoadShedding: Sendable {
+    private static let overloadNanoseconds: Int64 = 2_000_000_000
+    /// The time that new work must have left during an overload, unless the deadlines in use are shorter.
+    private static let newWorkMilliseconds: Int64 = 1_250
+
+    private let overload = Mutex<(until: Int64, reserve: Int64)>((.min, 0))
+
     /// The part of a request's time that must be left when its turn comes.
     static func reserve(ofMilliseconds total: Int64) -> Int64 { total / 4 }
 
     /// - Parameter deadline: In nanoseconds of `RingClock`.
-    static func rejects(_ request: OperationRequest, of client: DataClient, deadline: Int64) -> Bool {
-        let left = (deadline - RingClock.now()) / 1_000_000
-        guard left < reserve(ofMilliseconds: Int64(request.deadlineMilliseconds)) else { return false }
+    func rejects(_ request: OperationRequest, of client: DataClient, deadline: Int64) -> Bool {
+        let (now, total) = (RingClock.now(), Int64(request.deadlineMilliseconds))
+        let left = (deadline - now) / 1_000_000
+        guard left < Self.reserve(ofMilliseconds: total) else {
+            return left < Self.newWorkMilliseconds && request.check != nil && request.operation.allocates
+                && overload.withLock { now < $0.until && left < $0.reserve }
+        }
+        guard isCompared(request, of: client) else { return false }
+        overload.withLock { overload in
+            // A repeated request has only the rest of its call's time, which must not lower the reserve.
+            let reserve = max(total * 5 / 8, now < overload.until ? overload.reserve : 0)
+            overload = (now + Self.overloadNanoseconds, reserve)
+        }
+        return true
+    }
+
+    private func isCompared(_ request: OperationRequest, of client: DataClient) -> Bool {
         switch request.operation {
         case .streamUpdate(let number, _), .streamEnd(let number, _):
-            return client.stream(number)?.look { $0.transcript != nil } == true
-        default: return request.check != nil
+            client.stream(number)?.look { $0.transcript != nil } == true
+        default: request.check != nil
         }
     }
 }

@@ -19,7 +19,7 @@ final class LoadShedding: Sendable {
 
     /// - Parameter deadline: In nanoseconds of `RingClock`.
     func rejects(_ request: OperationRequest, of client: DataClient, deadline: Int64) -> Bool {
-        let (now, total) = (RingClock.now(), Int64(request.deadlineMilliseconds))
+        let (now, total) = (RingClock.now(), request.grantedMilliseconds)
         let left = (deadline - now) / 1_000_000
         guard left < Self.reserve(ofMilliseconds: total) else {
             return left < Self.newWorkMilliseconds && request.check != nil && request.operation.allocates
@@ -40,5 +40,12 @@ final class LoadShedding: Sendable {
             client.stream(number)?.look { $0.transcript != nil } == true
         default: request.check != nil
         }
+    }
+}
+
+extension OperationRequest {
+    /// The time that it had on arrival. Gateways and channels shorten a longer deadline.
+    var grantedMilliseconds: Int64 {
+        Int64(min(deadlineMilliseconds, ApplicationLinkLimits.longestCallMilliseconds))
     }
 }

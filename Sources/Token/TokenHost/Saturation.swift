@@ -23,7 +23,7 @@ final class Saturation: Sendable {
     /// Call when a worker has become free for a request.
     /// - Parameter deadline: In nanoseconds of `RingClock`.
     func noteTurn(of request: OperationRequest, deadline: Int64) {
-        let waited = Int64(request.deadlineMilliseconds) - (deadline - RingClock.now()) / 1_000_000
+        let waited = request.grantedMilliseconds - (deadline - RingClock.now()) / 1_000_000
         if waited >= Self.queueMilliseconds { announce() }
     }
 }

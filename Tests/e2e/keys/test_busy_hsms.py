@@ -75,6 +75,17 @@ def test_result_is_refused_while_the_second_hsm_is_busy(cluster, use, function):
         assert succeeds(use, cms)
 
 
+@pytest.mark.limit(60)
+def test_longest_deadline_is_not_taken_for_time_in_the_queue(cluster):
+    environment = cluster.client("patient")
+    with open(environment["HSMCLUSTER_PROVIDER_CONF"], "a") as file:
+        file.write("deadline-milliseconds = 600000\n")
+    with cluster.module(environment) as module:
+        session = Session(module, cluster.prepared, PARTITION)
+        key = session.key(FIRST_KEY)
+        assert {session.encrypt(key) for _ in range(50)} == {software_encrypt(MASTER_VALUE)}
+
+
 def test_api_refuses_a_result_while_the_second_hsm_is_busy(cluster):
     cluster.cli("credentials", "types", "define", "staff", "--family", "minidriver")
     cluster.cli("credentials", "register", "staff", "0A1B2C3D", "--card-key", "active")

@@ -23,7 +23,6 @@ def test_responses_to_boundary_values_match_the_document(cluster):
 
 
 @pytest.mark.short
-@pytest.mark.stream(3)
 def test_a_generated_client_performs_the_tasks_of_a_front_end(cluster):
     packages = installed("openapi-python-client==0.29.1")
     # The generator and the client need newer libraries than the system's, so they run in their own processes.
@@ -35,7 +34,6 @@ def test_a_generated_client_performs_the_tasks_of_a_front_end(cluster):
 
 
 @pytest.mark.short
-@pytest.mark.stream(3)
 def test_the_client_in_the_manual_fails_over(cluster):
     program = re.search("```python\n(.*?)```", (REPOSITORY / "docs/API.md").read_text(), re.DOTALL)[1]
     program = localized(cluster, program).replace('"ca.pem"', '"ca/ca.pem"').replace('"client.', '"client/admin.')

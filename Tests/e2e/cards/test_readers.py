@@ -13,7 +13,6 @@ from e2e.support.session import FIRST_KEY
 pytestmark = [
     pytest.mark.short,
     pytest.mark.root,
-    pytest.mark.stream(3),
     pytest.mark.usefixtures("readers"),
     pytest.mark.cluster(shared=True),
 ]

@@ -10,7 +10,6 @@ from e2e.support.commands import execute
 pytestmark = [
     pytest.mark.short,
     pytest.mark.root,
-    pytest.mark.stream(3),
     pytest.mark.usefixtures("readers"),
     pytest.mark.cluster(shared=True),
 ]

@@ -10,7 +10,7 @@ import yaml
 from e2e.support.commands import REPOSITORY, eventually, run, wait_for
 from e2e.support.cryptoki import HEADER, SOFTHSM
 
-pytestmark = [pytest.mark.stream(3), pytest.mark.cluster(shared=True, nodes=1)]
+pytestmark = pytest.mark.cluster(shared=True, nodes=1)
 
 SOURCES = REPOSITORY / "cluster/provider"
 

@@ -38,7 +38,6 @@ def prepare(cluster):
 
 
 pytestmark = [
-    pytest.mark.stream(3),
     pytest.mark.short,
     pytest.mark.cluster(shared=True, nodes=1, endpoints=["hsm-a", SECOND], faults=True, prepare=prepare),
 ]

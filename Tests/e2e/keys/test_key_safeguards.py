@@ -14,7 +14,7 @@ from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words, words
 from e2e.support.session import AES, BLOCK, P256, check_value, outcome
 
-pytestmark = [pytest.mark.stream(2), pytest.mark.cluster(nodes=1, prepare=Cluster.settle)]
+pytestmark = pytest.mark.cluster(nodes=1, prepare=Cluster.settle)
 
 
 def events(cluster, key, kind):

@@ -46,7 +46,6 @@ def prepare(cluster):
 
 MODULE_VARIABLES = {"FAULTY_MODULE_GMAC": "1"}
 pytestmark = [
-    pytest.mark.stream(3),
     pytest.mark.short,
     pytest.mark.cluster(shared=True, faults=True, module_variables=MODULE_VARIABLES, prepare=prepare),
 ]

@@ -49,7 +49,6 @@ def prepare(cluster):
 
 
 pytestmark = [
-    pytest.mark.stream(3),
     pytest.mark.short,
     pytest.mark.cluster(shared=True, faults=True, change=check_every_call, prepare=prepare),
 ]

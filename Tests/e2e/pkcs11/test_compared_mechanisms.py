@@ -37,7 +37,6 @@ def computation(token, name, function):
 
 
 @pytest.mark.short
-@pytest.mark.stream(2)
 @pytest.mark.parametrize("hsm", MODULES)
 def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
     cluster = new_cluster(hsm=hsm, nodes=2, endpoints=["hsm-a", "hsm-b"], key=False, faults=True, change=strictest)

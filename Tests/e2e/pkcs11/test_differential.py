@@ -75,7 +75,6 @@ def inject(cluster, names, seed, stop):
 
 
 @pytest.mark.short
-@pytest.mark.stream(3)
 @pytest.mark.cluster(shared=True, faults=True, change=enable_single_des)
 @pytest.mark.parametrize("path", PATHS)
 def test_provider_agrees_with_softhsm(cluster, seed, path):

@@ -19,7 +19,7 @@ def prepare(cluster):
     cluster.cli("policy", "require", *RULES)
 
 
-pytestmark = [pytest.mark.short, pytest.mark.stream(3), pytest.mark.cluster(shared=True, prepare=prepare)]
+pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, prepare=prepare)]
 
 
 def execute_once(cluster, *arguments):

@@ -20,7 +20,7 @@ def prepare(cluster):
     cluster.cli("policy", "require", *RULES)
 
 
-pytestmark = [pytest.mark.short, pytest.mark.stream(3), pytest.mark.cluster(shared=True, prepare=prepare)]
+pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, prepare=prepare)]
 
 
 def test_one_administrator_cannot_send_keys_elsewhere(cluster):

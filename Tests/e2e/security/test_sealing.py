@@ -22,7 +22,6 @@ from e2e.support.session import AES, FIRST_KEY, Session, check_value, software_e
 
 PARTITION_KEY = "CMS MK 5000"
 
-pytestmark = pytest.mark.stream(2)
 
 
 def trust(cluster, name, *options, officer_pin=None, ok=True):

@@ -99,7 +99,6 @@ def test_full_member_takes_over_when_only_the_witness_is_up_to_date(new_cluster,
 
 # In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_upgrade_takes_leadership_from_an_older_witness(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, topology="two-sites", faults=True)

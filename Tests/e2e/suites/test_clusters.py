@@ -29,7 +29,6 @@ SILENCE = 540
 
 @pytest.mark.short
 @pytest.mark.basic
-@pytest.mark.stream(3)
 @pytest.mark.limit(1800)
 def test_basic_scenarios(swift_tests, programs, pytestconfig):
     passed = swift_tests(BASIC_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)
@@ -38,7 +37,6 @@ def test_basic_scenarios(swift_tests, programs, pytestconfig):
 
 
 @pytest.mark.short
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_other_scenarios(swift_tests, programs):
     swift_tests(rf"(?!{BASIC_PATTERN}|{LONG_PATTERN})ClusterTests\.", SILENCE, HSMCLUSTER_BIN=programs)

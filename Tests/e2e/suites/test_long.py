@@ -15,7 +15,6 @@ def seed():
     return int(time.time() / 60)
 
 
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_upgrade(swift_tests, programs, previous_sources, previous_programs):
     previous = {"HSMCLUSTER_RELEASE": previous_sources, "HSMCLUSTER_RELEASE_BIN": previous_programs}
@@ -27,7 +26,6 @@ def test_ratios(script, programs):
     script("benchmarks/check", "--bin", programs, "--provider", programs / "libhsmcluster-pkcs11.so", silence=1200)
 
 
-@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_provider(script):
     script("cluster/provider/build")
@@ -48,7 +46,6 @@ def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
     script("env", f"HSMCLUSTER_BIN={programs}", "Tests/chaos", *options)
 
 
-@pytest.mark.stream(3)
 @pytest.mark.standalone
 def test_seeds(script, pytestconfig, seed):
     # Within 400 seeds, every fault must have occurred while each other one was active.
@@ -59,7 +56,6 @@ def test_seeds(script, pytestconfig, seed):
 
 
 # In the stream of test_seeds, which builds the same simulator.
-@pytest.mark.stream(3)
 @pytest.mark.standalone
 def test_bugs(script, pytestconfig):
     script("Tests/planted-bugs", "--check")
@@ -68,13 +64,11 @@ def test_bugs(script, pytestconfig):
         script("Tests/planted-bugs", silence=1200)
 
 
-@pytest.mark.stream(2)
 def test_links(script, swift_program, pytestconfig):
     links = 100_000 if pytestconfig.option.full else 20_000
     script("Tests/soak", "--links", links, "--test-program", swift_program, silence=links // 40)
 
 
-@pytest.mark.stream(2)
 @pytest.mark.standalone
 def test_decoders(script, pytestconfig):
     script("Tests/Fuzzing/run", "--seconds", 300 if pytestconfig.option.full else 20)

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.long, pytest.mark.stream(2), pytest.mark.root]
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 
 @pytest.mark.limit(5400)

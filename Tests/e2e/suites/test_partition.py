@@ -34,7 +34,6 @@ def test_unit_tests_in_a_partition(swift_tests):
 
 
 @pytest.mark.long
-@pytest.mark.stream(3)
 @pytest.mark.limit(3600)
 def test_scenarios_in_a_partition(swift_tests, programs):
     """Includes all of Tests/clients."""

@@ -21,14 +21,12 @@ WAITING = [
 
 
 @pytest.mark.unit
-@pytest.mark.stream(4)
 @pytest.mark.limit(2400)
 def test_computing(swift_tests):
     others = "|".join(["ClusterTests", "SimulationTests", *WAITING])
     swift_tests(rf"(?!(?:{others})\.)", silence=1200, when_idle=True)
 
 
-@pytest.mark.stream(4)
 @pytest.mark.limit(3600)
 def test_simulation(swift_tests):
     """Not marked unit, so that it runs in the time that the cluster tests leave idle."""

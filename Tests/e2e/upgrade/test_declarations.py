@@ -20,7 +20,6 @@ def declared(cluster, node):
 
 # In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_declarations_wait_for_the_last_node_and_survive_a_restore(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, topology="attached")

@@ -8,7 +8,6 @@ from e2e.support.session import Session
 
 # In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, faults=True)
@@ -50,7 +49,6 @@ def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, pro
 
 
 @pytest.mark.long
-@pytest.mark.stream(2)
 @pytest.mark.limit(3600)
 def test_public_objects_appear_with_the_first_upgraded_node(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, faults=True)

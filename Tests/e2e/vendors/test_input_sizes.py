@@ -23,7 +23,7 @@ def prepare(cluster):
     return cluster.add_partition(PARTITION)
 
 
-pytestmark = [pytest.mark.stream(3), pytest.mark.cluster(shared=True, nodes=1, faults=True, prepare=prepare)]
+pytestmark = pytest.mark.cluster(shared=True, nodes=1, faults=True, prepare=prepare)
 
 
 @pytest.fixture

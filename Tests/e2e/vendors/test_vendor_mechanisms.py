@@ -66,7 +66,6 @@ def prepare(cluster):
 
 
 pytestmark = [
-    pytest.mark.stream(3),
     pytest.mark.short,
     pytest.mark.cluster(shared=True, faults=True, endpoints=list(HSMS), change=configure, prepare=prepare),
 ]

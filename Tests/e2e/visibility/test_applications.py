@@ -22,7 +22,6 @@ def prepare(cluster):
 VENDORS = {"hsm-a": "luna", "hsm-b": "luna", "hsm-c": "aws"}
 pytestmark = [
     pytest.mark.short,
-    pytest.mark.stream(2),
     pytest.mark.cluster(shared=True, vendors=VENDORS, prepare=prepare),
 ]
 

@@ -11,7 +11,6 @@ from e2e.visibility.prometheus import scrape
 
 pytestmark = [
     pytest.mark.short,
-    pytest.mark.stream(3),
     pytest.mark.cluster(shared=True, topology="attached", faults=True, awkward=False),
 ]
 

@@ -9,7 +9,7 @@ import PackageDescription
 //     Core       pure: no clock, socket, file or randomness of its own
 //     C          module maps of C libraries
 //
-// The build enforces the lists below with --explicit-target-dependency-import-check error. TidyTests checks the layers.
+// CI enforces the lists below with --explicit-target-dependency-import-check error. TidyTests checks the layers.
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
@@ -81,447 +81,388 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-service-context.git", exact: "1.5.1"),
         .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
     ],
-    targets: [
-        .target(name: "ClusterModel", dependencies: ["CSHA256"], path: "Sources/Core/ClusterModel"),
-        .target(name: "WireFormat", dependencies: ["ClusterModel"], path: "Sources/Core/WireFormat"),
-        .target(
-            name: "LogModel", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/LogModel"),
-        .target(
-            name: "Raft", dependencies: ["ClusterModel", "LogModel", "WireFormat"], path: "Sources/Core/Raft"),
-        .target(name: "Gossip", dependencies: ["ClusterModel", "WireFormat"], path: "Sources/Core/Gossip"),
-        .target(
-            name: "Failover", dependencies: ["ClusterModel", "OperationWire"], path: "Sources/Core/Failover"),
-        .target(
-            name: "KeyCatalog", dependencies: ["ClusterModel", "LogModel", "WireFormat"],
-            path: "Sources/Core/KeyCatalog"),
-        .target(
-            name: "NodeCore",
-            dependencies: [
-                "ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover",
-            ],
-            path: "Sources/Core/NodeCore"),
-        .target(
-            name: "EtcdLog",
-            dependencies: ["ClusterModel", "WireFormat", "LogModel", "KeyCatalog", "NodeCore"],
-            path: "Sources/Core/EtcdLog"),
-        .target(
-            name: "ManagementModel", dependencies: ["ClusterModel"],
-            path: "Sources/Core/ManagementModel"),
-        .target(
-            name: "OperationWire", dependencies: ["ClusterModel"], path: "Sources/Core/OperationWire"),
-        .target(
-            name: "Diversification", dependencies: ["ClusterModel"], path: "Sources/Core/Diversification"),
-        .target(name: "Linearizability", path: "Tests/Support/Linearizability"),
-        .systemLibrary(
-            name: "CP11Kit", path: "Sources/C/CP11Kit", pkgConfig: "p11-kit-1",
-            providers: [.apt(["libp11-kit-dev"])]),
-        .systemLibrary(name: "CCryptoki", path: "Sources/C/CCryptoki", providers: [.apt(["libp11-kit-dev"])]),
-        .systemLibrary(
-            name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
-            providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(
-            name: "CSystemd", path: "Sources/C/CSystemd", pkgConfig: "libsystemd",
-            providers: [.apt(["libsystemd-dev"])]),
-        .systemLibrary(name: "CCrypt", path: "Sources/C/CCrypt", providers: [.apt(["libcrypt-dev"])]),
-        .systemLibrary(name: "CGFShare", path: "Sources/C/CGFShare", providers: [.apt(["libgfshare-dev"])]),
-        .systemLibrary(name: "CSHA256", path: "Sources/C/CSHA256", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CProcess", path: "Sources/C/CProcess"),
-        .systemLibrary(name: "CSharedMemory", path: "Sources/C/CSharedMemory"),
-        .systemLibrary(name: "CPCSC", path: "Sources/C/CPCSC"),
-        .systemLibrary(
-            name: "CSpreadsheet", path: "Sources/C/CSpreadsheet",
-            providers: [.apt(["libzip-dev", "libexpat1-dev"])]),
-        .target(
-            name: "CardLists", dependencies: ["CSpreadsheet", "ClusterModel", "ManagementModel"],
-            path: "Sources/Node/CardLists"),
-        .target(name: "RingLink", dependencies: ["CSharedMemory"], path: "Sources/Links/RingLink"),
-        .target(
-            name: "PKCS11", dependencies: ["CP11Kit", "ClusterModel", "RingLink"],
-            path: "Sources/Token/PKCS11"),
-        .target(
-            name: "PasswordHash", dependencies: ["CCrypt", "PKCS11"], path: "Sources/Token/PasswordHash"),
-        .target(
-            name: "SoftwareVault", dependencies: ["ClusterModel", "Diversification", "COpenSSL", "PKCS11"],
-            path: "Sources/Token/SoftwareVault"),
-        .target(
-            name: "RecoveryKit",
-            dependencies: ["CGFShare", "COpenSSL", "ClusterModel", "PKCS11", "SoftwareVault"],
-            path: "Sources/Token/RecoveryKit"),
-        .target(
-            name: "Storage",
-            dependencies: [
-                "ClusterModel", "WireFormat", "LogModel", "KeyCatalog",
-                .product(name: "GRDB", package: "GRDB.swift"),
-            ], path: "Sources/Node/Storage"),
-        .target(
-            name: "TransportSecurity", dependencies: ["ClusterModel", "COpenSSL"],
-            path: "Sources/Links/TransportSecurity"),
-        .target(
-            name: "HTTPSSecurity",
-            dependencies: [
-                "TransportSecurity", nioCore, nioPosix, nioSSL,
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOTLS", package: "swift-nio"),
-            ],
-            path: "Sources/Links/HTTPSSecurity"),
-        .target(
-            name: "ClusterTransport", dependencies: ["ClusterModel", "TransportSecurity"],
-            path: "Sources/Links/ClusterTransport"),
-        .target(
-            name: "ApplicationLink",
-            dependencies: ["ClusterModel", "OperationWire", "RingLink", "TransportSecurity"],
-            path: "Sources/Links/ApplicationLink"),
-        .target(
-            name: "DirectChannel",
-            dependencies: ["ApplicationLink", "OperationWire", "RingLink", "TransportSecurity"],
-            path: "Sources/Links/DirectChannel"),
-        .target(
-            name: "TokenHostLink",
-            dependencies: ["ClusterModel", "WireFormat", "CProcess"],
-            path: "Sources/Links/TokenHostLink"),
-        .target(
-            name: "ClusterConfiguration",
-            dependencies: [
-                "ClusterModel", "Failover", .product(name: "Yams", package: "Yams"),
-            ], path: "Sources/Node/ClusterConfiguration"),
-        // Separate, so that the token host and the configuration do not depend on ManagementModel.
-        .target(
-            name: "ModuleDiscovery",
-            dependencies: ["ClusterConfiguration", "ManagementModel", "TokenHostLink"],
-            path: "Sources/Node/ModuleDiscovery"),
-        .target(
-            name: "SystemdNotify", dependencies: ["CSystemd", logging], path: "Sources/Node/SystemdNotify"),
-        .target(
-            name: "TokenOperations",
-            dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"],
-            path: "Sources/Token/TokenOperations"),
-        .target(
-            name: "TokenHost",
-            dependencies: [
-                "ClusterModel", "WireFormat", "Failover", "TokenHostLink", "PKCS11", "TokenOperations",
-                "CProcess", "OperationWire", "PasswordHash", "RingLink", "SoftwareVault", "DirectChannel",
-                "TransportSecurity",
-            ], path: "Sources/Token/TokenHost"),
-        .target(
-            name: "ApplicationGateway",
-            dependencies: [
-                "ApplicationLink", "ClusterModel", "OperationWire", "RingLink", "TransportSecurity", logging,
-            ], path: "Sources/Node/ApplicationGateway"),
-        .target(
-            name: "EtcdClient",
-            dependencies: [
-                "ClusterModel", "ClusterConfiguration", "EtcdLog", "HTTPSSecurity", "TransportSecurity",
-                asyncHTTPClient, nioCore, nioPosix, nioHTTP1, nioSSL,
-            ], path: "Sources/Node/EtcdClient"),
-        .target(
-            name: "Coordinator",
-            dependencies: [
-                "EtcdLog", "ModuleDiscovery",
-                "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog", "ManagementModel", "Storage",
-                "ClusterTransport", "TokenHostLink", "OperationWire", "ClusterConfiguration",
-                "Diversification", "Failover", "RingLink", "TransportSecurity", "ApplicationGateway",
-                "WireFormat", "ApplicationLink",
-                logging,
-            ], path: "Sources/Node/Coordinator"),
-        .target(
-            name: "ManagementAPI",
-            dependencies: [
-                "CardLists", "HTTPSSecurity",
-                "ClusterModel", "ManagementModel", "TransportSecurity",
-                .product(name: "Hummingbird", package: "hummingbird"),
-                .product(name: "HummingbirdCore", package: "hummingbird"),
-                .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
-                logging, lifecycle, httpTypes, nioCore, nioPosix, nioSSL,
-            ], path: "Sources/Node/ManagementAPI", plugins: ["EmbedFiles"]),
-        // The console's files, as string literals.
-        .plugin(name: "EmbedFiles", capability: .buildTool(), path: "Sources/Node/EmbedFiles"),
-        .target(
-            name: "ManagementClient",
-            dependencies: [
-                "ClusterModel", "HTTPSSecurity", "ManagementModel", "TransportSecurity", asyncHTTPClient,
-                nioCore, nioPosix, nioHTTP1, nioSSL,
-            ], path: "Sources/Clients/ManagementClient"),
-        // Smart cards in this machine's readers.
-        .target(
-            name: "CardReaders",
-            dependencies: ["CPCSC", "ClusterModel", "ManagementClient", "ManagementModel"],
-            path: "Sources/Clients/CardReaders"),
-        .target(
-            name: "CertificateAuthority", dependencies: ["COpenSSL", "ClusterModel"],
-            path: "Sources/Clients/CertificateAuthority"),
-        .target(
-            name: "PKCS11Provider",
-            dependencies: [
-                "ApplicationLink", "CCryptoki", "ClusterModel", "Failover", "OperationWire", "RingLink",
-                "TransportSecurity",
-            ], path: "Sources/Clients/PKCS11Provider",
-            // A name lookup may still be running when the application unloads the library.
-            linkerSettings: [.unsafeFlags(["-Xlinker", "-znodelete"])]),
-        .executableTarget(
-            name: "hsmclusterd",
-            dependencies: [
-                "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "HTTPSSecurity",
-                "ManagementAPI",
-                "ManagementModel", "PasswordHash", "PKCS11", "SystemdNotify", "TransportSecurity", "CProcess",
-                arguments, logging, lifecycle, nioCore,
-            ], path: "Sources/Programs/hsmclusterd"),
-        .executableTarget(
-            name: "hsmtokend", dependencies: ["TokenHost", "TokenHostLink"],
-            path: "Sources/Programs/hsmtokend"),
-        .executableTarget(
-            name: "hsmcluster",
-            dependencies: [
-                "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
-                "CProcess", "Failover",
-                "ManagementModel", "ModuleDiscovery",
-                "ManagementClient", "OperationWire", "PKCS11", "PasswordHash", "RecoveryKit", "RingLink",
-                "TokenHostLink", "TokenOperations",
-                "TransportSecurity",
-                arguments,
-            ], path: "Sources/Programs/hsmcluster"),
-
-        // Test support: whole clusters in virtual time, with faulty networks, disks, processes and HSMs.
-        .target(
-            name: "ClusterSimulator",
-            dependencies: [
-                "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore", "Linearizability",
-                "Failover", "OperationWire",
-            ], path: "Tests/Support/ClusterSimulator"),
-        .executableTarget(
-            name: "hsmcluster-simulator", dependencies: ["ClusterSimulator", arguments],
-            path: "Tests/Support/hsmcluster-simulator"),
-        .executableTarget(
-            name: "hsmcluster-bench",
-            dependencies: [
-                "ChildProcess", "ClusterModel", "ManagementModel", "ManagementClient", "OperationWire",
-                "PKCS11",
-                "TokenHostLink", "TransportSecurity", arguments, asyncHTTPClient, nioCore, nioPosix, nioSSL,
-                .product(name: "Histogram", package: "hdrhistogram-swift"),
-            ], path: "benchmarks/Sources/hsmcluster-bench"),
-        // Hot paths alone, for benchmarks/instructions.
-        .executableTarget(
-            name: "hsmcluster-paths",
-            dependencies: ["ClusterModel", "Failover", "NodeCore", "OperationWire", "Raft", arguments],
-            path: "benchmarks/Sources/hsmcluster-paths"),
-        .executableTarget(
-            name: "hsmcluster-card-search", dependencies: ["ClusterModel", "KeyCatalog"],
-            path: "benchmarks/Sources/hsmcluster-card-search"),
-        // What StorageTests kills at every write.
-        .executableTarget(
-            name: "storage-crash-driver", dependencies: ["ClusterModel", "KeyCatalog", "Raft", "Storage"],
-            path: "Tests/Support/StorageCrashDriver"),
-        .target(
-            name: "CertificateFixture", dependencies: ["ChildProcess", "TransportSecurity"],
-            path: "Tests/Support/CertificateFixture"),
-        .target(name: "ChildProcess", dependencies: ["CProcess"], path: "Tests/Support/ChildProcess"),
-        .target(name: "Repository", path: "Tests/Support/Repository"),
-        .target(name: "SoftHSMFixture", dependencies: ["PKCS11"], path: "Tests/Support/SoftHSMFixture"),
-        .target(name: "FaultyModule", dependencies: ["CP11Kit"], path: "Tests/Support/FaultyModule"),
-        .target(
-            name: "ManagementFixture",
-            dependencies: [
-                "ChildProcess", "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI",
-                "TransportSecurity",
-                logging, lifecycle,
-            ],
-            path: "Tests/Support/ManagementFixture"),
-
-        // Unit tests: one target per module, in the same layer under Tests/Unit.
-        .testTarget(
-            name: "ClusterModelTests", dependencies: ["ClusterModel", "Repository"],
-            path: "Tests/Unit/Core/ClusterModelTests"),
-        .testTarget(
-            name: "WireFormatTests", dependencies: ["ClusterModel", "WireFormat"],
-            path: "Tests/Unit/Core/WireFormatTests"),
-        .testTarget(
-            name: "RaftTests", dependencies: ["ClusterModel", "Raft", "WireFormat"],
-            path: "Tests/Unit/Core/RaftTests", exclude: ["Scenarios"]),
-        .testTarget(
-            name: "GossipTests", dependencies: ["ClusterModel", "WireFormat", "Gossip"],
-            path: "Tests/Unit/Core/GossipTests"),
-        .testTarget(
-            name: "FailoverTests", dependencies: ["ClusterModel", "Failover", "OperationWire"],
-            path: "Tests/Unit/Core/FailoverTests"),
-        .testTarget(
-            name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"],
-            path: "Tests/Unit/Core/KeyCatalogTests"),
-        .testTarget(
-            name: "NodeCoreTests",
-            dependencies: [
-                "EtcdLog", "LogModel", "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog",
-                "NodeCore",
-            ], path: "Tests/Unit/Core/NodeCoreTests"),
-        .testTarget(
-            name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"],
-            path: "Tests/Unit/Core/ManagementModelTests"),
-        .testTarget(
-            name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"],
-            path: "Tests/Unit/Core/OperationWireTests"),
-        .testTarget(
-            name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"],
-            path: "Tests/Unit/Core/DiversificationTests"),
-        .testTarget(
-            name: "SoftwareVaultTests",
-            dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"],
-            path: "Tests/Unit/Token/SoftwareVaultTests"),
-        .testTarget(
-            name: "LinearizabilityTests", dependencies: ["ClusterModel", "Linearizability"],
-            path: "Tests/Unit/Support/LinearizabilityTests"),
-        .testTarget(
-            name: "PKCS11Tests", dependencies: ["PKCS11", "SoftHSMFixture"],
-            path: "Tests/Unit/Token/PKCS11Tests"),
-        .testTarget(
-            name: "StorageTests",
-            dependencies: [
-                "ChildProcess", "ClusterModel", "WireFormat", "Raft", "KeyCatalog", "Storage",
-                "storage-crash-driver",
-                .product(name: "GRDB", package: "GRDB.swift"), "Repository",
-            ], path: "Tests/Unit/Node/StorageTests"),
-        .testTarget(
-            name: "ClusterTransportTests",
-            dependencies: ["CertificateFixture", "ClusterModel", "ClusterTransport", "TransportSecurity"],
-            path: "Tests/Unit/Links/ClusterTransportTests"),
-        .testTarget(
-            name: "HTTPSSecurityTests",
-            dependencies: [
-                "CertificateFixture", "HTTPSSecurity", "TransportSecurity", nioCore, nioSSL,
-            ], path: "Tests/Unit/Links/HTTPSSecurityTests"),
-        .testTarget(
-            name: "CertificateAuthorityTests",
-            dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"],
-            path: "Tests/Unit/Clients/CertificateAuthorityTests"),
-        .testTarget(
-            name: "CardListsTests", dependencies: ["CardLists"], path: "Tests/Unit/Node/CardListsTests"),
-        .testTarget(
-            name: "CoordinatorTests",
-            dependencies: ["ClusterModel", "Coordinator", "ManagementModel", "TransportSecurity", logging],
-            path: "Tests/Unit/Node/CoordinatorTests"),
-        .testTarget(
-            name: "ApplicationGatewayTests",
-            dependencies: [
-                "ApplicationGateway", "ApplicationLink", "CertificateFixture", "ClusterModel",
-                "COpenSSL", "DirectChannel",
-                "OperationWire", "RingLink", "TransportSecurity", logging,
-            ], path: "Tests/Unit/Node/ApplicationGatewayTests"),
-        .testTarget(
-            name: "TokenHostLinkTests", dependencies: ["ClusterModel", "WireFormat", "TokenHostLink"],
-            path: "Tests/Unit/Links/TokenHostLinkTests"),
-        .testTarget(
-            name: "ClusterConfigurationTests", dependencies: ["ClusterModel", "ClusterConfiguration"],
-            path: "Tests/Unit/Node/ClusterConfigurationTests"),
-        .testTarget(
-            name: "SystemdNotifyTests", dependencies: ["SystemdNotify", logging],
-            path: "Tests/Unit/Node/SystemdNotifyTests"),
-        .testTarget(
-            name: "TokenOperationsTests",
-            dependencies: [
-                "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "TokenOperations",
-                "SoftHSMFixture",
-            ], path: "Tests/Unit/Token/TokenOperationsTests"),
-        .testTarget(
-            name: "TokenHostTests",
-            dependencies: [
-                "ChildProcess", "ClusterModel", "WireFormat", "Failover", "PKCS11", "TokenHostLink",
-                "TokenHost",
-                "OperationWire", "PasswordHash",
-                "RingLink", "hsmtokend",
-            ], path: "Tests/Unit/Token/TokenHostTests"),
-        .testTarget(
-            name: "ManagementAPITests",
-            dependencies: [
-                "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI", "ManagementClient",
-                "ManagementFixture", "TransportSecurity", logging, lifecycle, "Repository",
-            ], path: "Tests/Unit/Node/ManagementAPITests"),
-        .testTarget(
-            name: "PKCS11ProviderTests",
-            dependencies: [
-                "CCryptoki", "ClusterModel", "Failover", "OperationWire", "PKCS11Provider", "RingLink",
-            ], path: "Tests/Unit/Clients/PKCS11ProviderTests"),
-        .testTarget(
-            name: "CommandLineTests",
-            dependencies: [
-                "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementFixture", "PKCS11",
-                "PasswordHash", "TransportSecurity", "hsmcluster", "hsmtokend", "Repository",
-            ], path: "Tests/Unit/Programs/CommandLineTests"),
-        .testTarget(
-            name: "RingLinkTests", dependencies: ["RingLink", "CSharedMemory"],
-            path: "Tests/Unit/Links/RingLinkTests"),
-        .testTarget(
-            name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore"],
-            path: "Tests/Unit/Core/SimulationTests"),
-        // What a release has stored and promised goes on.
-        .testTarget(
-            name: "ReleasedTests",
-            dependencies: [
-                "ClusterConfiguration", "ClusterModel", "EtcdLog", "KeyCatalog", "ManagementAPI",
-                "ManagementFixture", "ManagementModel", "OperationWire", "PKCS11", "PKCS11Provider", "Raft",
-                "RecoveryKit", "RingLink", "SoftwareVault", "Storage", "TokenHost", "TokenHostLink",
-                "WireFormat", "hsmcluster", "hsmtokend",
-            ],
-            exclude: ["0fe2e40", "2e65126", "6117ce2", "record", "README.md", "api.jq", "command-line.jq"]),
-        .testTarget(
-            name: "ReferenceTests",
-            dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider", "Repository"],
-            path: "Tests/Unit/Repository/ReferenceTests"),
-        // Tests/Fuzzing/run compiles the same files for libFuzzer.
-        .testTarget(
-            name: "FuzzingTests",
-            dependencies: [
-                "EtcdLog", "LogModel", "CardLists",
-                "ClusterConfiguration", "ClusterModel", "ClusterTransport", "Gossip", "KeyCatalog",
-                "ManagementModel", "NodeCore", "OperationWire", "Raft", "TokenHostLink", "TransportSecurity",
-                "WireFormat",
-            ],
-            path: "Tests/Fuzzing",
-            exclude: ["run", "corpus", "dictionaries", "Support/EntryPoint.swift"]),
-        .testTarget(
-            name: "ChildProcessTests", dependencies: ["ChildProcess"],
-            path: "Tests/Unit/Support/ChildProcessTests"),
-        .testTarget(
-            name: "ScriptTests", dependencies: ["ChildProcess", "Repository"],
-            path: "Tests/Unit/Repository/ScriptTests"),
-        .testTarget(
-            name: "TidyTests", dependencies: ["Repository"] + pinnedOnly,
-            path: "Tests/Unit/Repository/TidyTests"),
-        .testTarget(
-            name: "ClusterTests",
-            dependencies: [
-                "ChildProcess", "COpenSSL", "ClusterModel", "ManagementModel", "ManagementClient",
-                "OperationWire",
-                "Linearizability", "Repository", "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench",
-            ]),
-    ],
     swiftLanguageModes: [.v6]
 )
 
-// These targets run clusters for hours of virtual time. Tests/run sets the variable, so that its debug build optimizes
-// them and Core. Other debug builds do not pay for that.
-let optimizesCore = Context.environment["HSMCLUSTER_OPTIMIZE_CORE"] != nil
-let inVirtualTime = ["ClusterSimulator", "Linearizability", "FailoverTests", "GossipTests", "NodeCoreTests"]
-// The Windows provider compiles these as Embedded Swift, where each file must import what it uses. Only Tests/release
-// builds it, so every other build applies the same rule.
-let builtForWindows = [
+/// Adds targets whose sources are in subfolders of `folder` that have their names.
+@MainActor func add(to folder: String, _ targets: Target...) {
+    for target in targets where target.path == nil { target.path = "\(folder)/\(target.name)" }
+    package.targets += targets
+}
+
+add(
+    to: "Sources/C",
+    .systemLibrary(name: "CP11Kit", pkgConfig: "p11-kit-1", providers: [.apt(["libp11-kit-dev"])]),
+    .systemLibrary(name: "CCryptoki", providers: [.apt(["libp11-kit-dev"])]),
+    .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+    .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
+    .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
+    .systemLibrary(name: "CGFShare", providers: [.apt(["libgfshare-dev"])]),
+    .systemLibrary(name: "CSHA256", providers: [.apt(["libssl-dev"])]),
+    .systemLibrary(name: "CProcess"),
+    .systemLibrary(name: "CSharedMemory"),
+    .systemLibrary(name: "CPCSC"),
+    .systemLibrary(name: "CSpreadsheet", providers: [.apt(["libzip-dev", "libexpat1-dev"])]))
+
+add(
+    to: "Sources/Core",
+    .target(name: "ClusterModel", dependencies: ["CSHA256"]),
+    .target(name: "WireFormat", dependencies: ["ClusterModel"]),
+    .target(name: "LogModel", dependencies: ["ClusterModel", "WireFormat"]),
+    .target(name: "Raft", dependencies: ["ClusterModel", "LogModel", "WireFormat"]),
+    .target(name: "Gossip", dependencies: ["ClusterModel", "WireFormat"]),
+    .target(name: "Failover", dependencies: ["ClusterModel", "OperationWire"]),
+    .target(name: "KeyCatalog", dependencies: ["ClusterModel", "LogModel", "WireFormat"]),
+    .target(
+        name: "NodeCore",
+        dependencies: ["ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover"]),
+    .target(
+        name: "EtcdLog", dependencies: ["ClusterModel", "WireFormat", "LogModel", "KeyCatalog", "NodeCore"]),
+    .target(name: "ManagementModel", dependencies: ["ClusterModel"]),
+    .target(name: "OperationWire", dependencies: ["ClusterModel"]),
+    .target(name: "Diversification", dependencies: ["ClusterModel"]))
+
+add(
+    to: "Sources/Links",
+    .target(name: "RingLink", dependencies: ["CSharedMemory"]),
+    .target(name: "TransportSecurity", dependencies: ["ClusterModel", "COpenSSL"]),
+    .target(
+        name: "HTTPSSecurity",
+        dependencies: [
+            "TransportSecurity", nioCore, nioPosix, nioSSL,
+            .product(name: "NIOEmbedded", package: "swift-nio"),
+            .product(name: "NIOTLS", package: "swift-nio"),
+        ]),
+    .target(name: "ClusterTransport", dependencies: ["ClusterModel", "TransportSecurity"]),
+    .target(
+        name: "ApplicationLink",
+        dependencies: ["ClusterModel", "OperationWire", "RingLink", "TransportSecurity"]),
+    .target(
+        name: "DirectChannel",
+        dependencies: ["ApplicationLink", "OperationWire", "RingLink", "TransportSecurity"]),
+    .target(name: "TokenHostLink", dependencies: ["ClusterModel", "WireFormat", "CProcess"]))
+
+add(
+    to: "Sources/Token",
+    .target(name: "PKCS11", dependencies: ["CP11Kit", "ClusterModel", "RingLink"]),
+    .target(name: "PasswordHash", dependencies: ["CCrypt", "PKCS11"]),
+    .target(name: "SoftwareVault", dependencies: ["ClusterModel", "Diversification", "COpenSSL", "PKCS11"]),
+    .target(
+        name: "RecoveryKit",
+        dependencies: ["CGFShare", "COpenSSL", "ClusterModel", "PKCS11", "SoftwareVault"]),
+    .target(
+        name: "TokenOperations", dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"]),
+    .target(
+        name: "TokenHost",
+        dependencies: [
+            "ClusterModel", "WireFormat", "Failover", "TokenHostLink", "PKCS11", "TokenOperations",
+            "CProcess", "OperationWire", "PasswordHash", "RingLink", "SoftwareVault", "DirectChannel",
+            "TransportSecurity",
+        ]))
+
+add(
+    to: "Sources/Node",
+    .target(name: "CardLists", dependencies: ["CSpreadsheet", "ClusterModel", "ManagementModel"]),
+    .target(
+        name: "Storage",
+        dependencies: [
+            "ClusterModel", "WireFormat", "LogModel", "KeyCatalog",
+            .product(name: "GRDB", package: "GRDB.swift"),
+        ]),
+    .target(
+        name: "ClusterConfiguration",
+        dependencies: ["ClusterModel", "Failover", .product(name: "Yams", package: "Yams")]),
+    // Separate, so that the token host and the configuration do not depend on ManagementModel.
+    .target(
+        name: "ModuleDiscovery", dependencies: ["ClusterConfiguration", "ManagementModel", "TokenHostLink"]),
+    .target(name: "SystemdNotify", dependencies: ["CSystemd", logging]),
+    .target(
+        name: "ApplicationGateway",
+        dependencies: [
+            "ApplicationLink", "ClusterModel", "OperationWire", "RingLink", "TransportSecurity", logging,
+        ]),
+    .target(
+        name: "EtcdClient",
+        dependencies: [
+            "ClusterModel", "ClusterConfiguration", "EtcdLog", "HTTPSSecurity", "TransportSecurity",
+            asyncHTTPClient, nioCore, nioPosix, nioHTTP1, nioSSL,
+        ]),
+    .target(
+        name: "Coordinator",
+        dependencies: [
+            "EtcdLog", "ModuleDiscovery", "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog",
+            "ManagementModel", "Storage", "ClusterTransport", "TokenHostLink", "OperationWire",
+            "ClusterConfiguration", "Diversification", "Failover", "RingLink", "TransportSecurity",
+            "ApplicationGateway", "WireFormat", "ApplicationLink", logging,
+        ]),
+    .target(
+        name: "ManagementAPI",
+        dependencies: [
+            "CardLists", "HTTPSSecurity", "ClusterModel", "ManagementModel", "TransportSecurity",
+            .product(name: "Hummingbird", package: "hummingbird"),
+            .product(name: "HummingbirdCore", package: "hummingbird"),
+            .product(name: "NIOHTTPTypes", package: "swift-nio-extras"), logging, lifecycle, httpTypes,
+            nioCore, nioPosix, nioSSL,
+        ], plugins: ["EmbedFiles"]),
+    // The console's files, as string literals.
+    .plugin(name: "EmbedFiles", capability: .buildTool()))
+
+add(
+    to: "Sources/Clients",
+    .target(
+        name: "ManagementClient",
+        dependencies: [
+            "ClusterModel", "HTTPSSecurity", "ManagementModel", "TransportSecurity", asyncHTTPClient, nioCore,
+            nioPosix, nioHTTP1, nioSSL,
+        ]),
+    // Smart cards in this machine's readers.
+    .target(
+        name: "CardReaders", dependencies: ["CPCSC", "ClusterModel", "ManagementClient", "ManagementModel"]),
+    .target(name: "CertificateAuthority", dependencies: ["COpenSSL", "ClusterModel"]),
+    .target(
+        name: "PKCS11Provider",
+        dependencies: [
+            "ApplicationLink", "CCryptoki", "ClusterModel", "Failover", "OperationWire", "RingLink",
+            "TransportSecurity",
+        ],
+        // A name lookup may still be running when the application unloads the library.
+        linkerSettings: [.unsafeFlags(["-Xlinker", "-znodelete"])]))
+
+add(
+    to: "Sources/Programs",
+    .executableTarget(
+        name: "hsmclusterd",
+        dependencies: [
+            "ClusterModel", "ClusterConfiguration", "Coordinator", "EtcdClient", "HTTPSSecurity",
+            "ManagementAPI", "ManagementModel", "PasswordHash", "PKCS11", "SystemdNotify",
+            "TransportSecurity", "CProcess", arguments, logging, lifecycle, nioCore,
+        ]),
+    .executableTarget(name: "hsmtokend", dependencies: ["TokenHost", "TokenHostLink"]),
+    .executableTarget(
+        name: "hsmcluster",
+        dependencies: [
+            "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
+            "CProcess", "Failover", "ManagementModel", "ModuleDiscovery", "ManagementClient", "OperationWire",
+            "PKCS11", "PasswordHash", "RecoveryKit", "RingLink", "TokenHostLink", "TokenOperations",
+            "TransportSecurity", arguments,
+        ]))
+
+add(
+    to: "benchmarks/Sources",
+    .executableTarget(
+        name: "hsmcluster-bench",
+        dependencies: [
+            "ChildProcess", "ClusterModel", "ManagementModel", "ManagementClient", "OperationWire", "PKCS11",
+            "TokenHostLink", "TransportSecurity", arguments, asyncHTTPClient, nioCore, nioPosix, nioSSL,
+            .product(name: "Histogram", package: "hdrhistogram-swift"),
+        ]),
+    // Hot paths alone, for benchmarks/instructions.
+    .executableTarget(
+        name: "hsmcluster-paths",
+        dependencies: ["ClusterModel", "Failover", "NodeCore", "OperationWire", "Raft", arguments]),
+    .executableTarget(name: "hsmcluster-card-search", dependencies: ["ClusterModel", "KeyCatalog"]))
+
+add(
+    to: "Tests/Support",
+    .target(name: "Linearizability"),
+    // Whole clusters in virtual time, with faulty networks, disks, processes and HSMs.
+    .target(
+        name: "ClusterSimulator",
+        dependencies: [
+            "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore", "Linearizability",
+            "Failover", "OperationWire",
+        ]),
+    .executableTarget(name: "hsmcluster-simulator", dependencies: ["ClusterSimulator", arguments]),
+    // What StorageTests kills at every write.
+    .executableTarget(
+        name: "storage-crash-driver", dependencies: ["ClusterModel", "KeyCatalog", "Raft", "Storage"],
+        path: "Tests/Support/StorageCrashDriver"),
+    .target(name: "CertificateFixture", dependencies: ["ChildProcess", "TransportSecurity"]),
+    .target(name: "ChildProcess", dependencies: ["CProcess"]),
+    .target(name: "Repository"),
+    .target(name: "SoftHSMFixture", dependencies: ["PKCS11"]),
+    .target(name: "FaultyModule", dependencies: ["CP11Kit"]),
+    .target(
+        name: "ManagementFixture",
+        dependencies: [
+            "ChildProcess", "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI",
+            "TransportSecurity", logging, lifecycle,
+        ]),
+    .target(name: "SerialTests"),
+    .target(name: "TestSelection", dependencies: ["SerialTests"]))
+
+add(
+    to: "Tests/Unit/Clients",
+    .testTarget(
+        name: "CertificateAuthorityTests",
+        dependencies: ["CertificateAuthority", "ClusterModel", "TransportSecurity"]),
+    .testTarget(
+        name: "PKCS11ProviderTests",
+        dependencies: [
+            "CCryptoki", "ClusterModel", "Failover", "OperationWire", "PKCS11Provider", "RingLink",
+        ]))
+
+add(
+    to: "Tests/Unit/Core",
+    .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel", "Repository"]),
+    .testTarget(name: "WireFormatTests", dependencies: ["ClusterModel", "WireFormat"]),
+    .testTarget(
+        name: "RaftTests", dependencies: ["ClusterModel", "Raft", "WireFormat"], exclude: ["Scenarios"]),
+    .testTarget(name: "GossipTests", dependencies: ["ClusterModel", "WireFormat", "Gossip"]),
+    .testTarget(name: "FailoverTests", dependencies: ["ClusterModel", "Failover", "OperationWire"]),
+    .testTarget(name: "KeyCatalogTests", dependencies: ["ClusterModel", "WireFormat", "KeyCatalog"]),
+    .testTarget(
+        name: "NodeCoreTests",
+        dependencies: [
+            "EtcdLog", "LogModel", "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore",
+        ]),
+    .testTarget(name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"]),
+    .testTarget(name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"]),
+    .testTarget(name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"]),
+    .testTarget(name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore"]))
+
+add(
+    to: "Tests/Unit/Links",
+    .testTarget(
+        name: "ClusterTransportTests",
+        dependencies: ["CertificateFixture", "ClusterModel", "ClusterTransport", "TransportSecurity"]),
+    .testTarget(
+        name: "HTTPSSecurityTests",
+        dependencies: ["CertificateFixture", "HTTPSSecurity", "TransportSecurity", nioCore, nioSSL]),
+    .testTarget(name: "TokenHostLinkTests", dependencies: ["ClusterModel", "WireFormat", "TokenHostLink"]),
+    .testTarget(name: "RingLinkTests", dependencies: ["RingLink", "CSharedMemory"]))
+
+add(
+    to: "Tests/Unit/Node",
+    .testTarget(
+        name: "StorageTests",
+        dependencies: [
+            "ChildProcess", "ClusterModel", "WireFormat", "Raft", "KeyCatalog", "Storage",
+            "storage-crash-driver", .product(name: "GRDB", package: "GRDB.swift"), "Repository",
+        ]),
+    .testTarget(name: "CardListsTests", dependencies: ["CardLists"]),
+    .testTarget(
+        name: "CoordinatorTests",
+        dependencies: ["ClusterModel", "Coordinator", "ManagementModel", "TransportSecurity", logging]),
+    .testTarget(
+        name: "ApplicationGatewayTests",
+        dependencies: [
+            "ApplicationGateway", "ApplicationLink", "CertificateFixture", "ClusterModel", "COpenSSL",
+            "DirectChannel", "OperationWire", "RingLink", "TransportSecurity", logging,
+        ]),
+    .testTarget(name: "ClusterConfigurationTests", dependencies: ["ClusterModel", "ClusterConfiguration"]),
+    .testTarget(name: "SystemdNotifyTests", dependencies: ["SystemdNotify", logging]),
+    .testTarget(
+        name: "ManagementAPITests",
+        dependencies: [
+            "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementAPI", "ManagementClient",
+            "ManagementFixture", "TransportSecurity", logging, lifecycle, "Repository",
+        ]))
+
+add(
+    to: "Tests/Unit/Programs",
+    .testTarget(
+        name: "CommandLineTests",
+        dependencies: [
+            "CertificateFixture", "ClusterModel", "ManagementModel", "ManagementFixture", "PKCS11",
+            "PasswordHash", "TransportSecurity", "hsmcluster", "hsmtokend", "Repository",
+        ]))
+
+add(
+    to: "Tests/Unit/Repository",
+    .testTarget(
+        name: "ReferenceTests",
+        dependencies: ["ClusterConfiguration", "ManagementModel", "PKCS11Provider", "Repository"]),
+    // Names the programs that no other test needs, so that a build of the tests compiles all code.
+    .testTarget(
+        name: "ScriptTests",
+        dependencies: [
+            "ChildProcess", "Repository", "hsmcluster-card-search", "hsmcluster-paths",
+            "hsmcluster-simulator",
+        ]),
+    .testTarget(name: "TidyTests", dependencies: ["Repository"] + pinnedOnly))
+
+add(
+    to: "Tests/Unit/Support",
+    .testTarget(name: "LinearizabilityTests", dependencies: ["ClusterModel", "Linearizability"]),
+    .testTarget(name: "ChildProcessTests", dependencies: ["ChildProcess"]))
+
+add(
+    to: "Tests/Unit/Token",
+    .testTarget(
+        name: "SoftwareVaultTests",
+        dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"]),
+    .testTarget(name: "PKCS11Tests", dependencies: ["PKCS11", "SoftHSMFixture"]),
+    .testTarget(
+        name: "TokenOperationsTests",
+        dependencies: [
+            "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "TokenOperations", "SoftHSMFixture",
+        ]),
+    .testTarget(
+        name: "TokenHostTests",
+        dependencies: [
+            "ChildProcess", "ClusterModel", "WireFormat", "Failover", "PKCS11", "TokenHostLink", "TokenHost",
+            "OperationWire", "PasswordHash", "RingLink", "hsmtokend",
+        ]))
+
+add(
+    to: "Tests",
+    // What a release has stored and promised goes on.
+    .testTarget(
+        name: "ReleasedTests",
+        dependencies: [
+            "ClusterConfiguration", "ClusterModel", "EtcdLog", "KeyCatalog", "ManagementAPI",
+            "ManagementFixture", "ManagementModel", "OperationWire", "PKCS11", "PKCS11Provider", "Raft",
+            "RecoveryKit", "RingLink", "SoftwareVault", "Storage", "TokenHost", "TokenHostLink", "WireFormat",
+            "hsmcluster", "hsmtokend",
+        ],
+        exclude: [
+            "0fe2e40", "2e65126", "6117ce2", "e372065a", "record", "README.md", "api.jq", "command-line.jq",
+        ]),
+    // Tests/Fuzzing/run compiles the same files for libFuzzer.
+    .testTarget(
+        name: "FuzzingTests",
+        dependencies: [
+            "EtcdLog", "LogModel", "CardLists", "ClusterConfiguration", "ClusterModel", "ClusterTransport",
+            "Gossip", "KeyCatalog", "ManagementModel", "NodeCore", "OperationWire", "Raft", "TokenHostLink",
+            "TransportSecurity", "WireFormat",
+        ], path: "Tests/Fuzzing", exclude: ["run", "corpus", "dictionaries", "Support/EntryPoint.swift"]),
+    .testTarget(
+        name: "ClusterTests",
+        dependencies: [
+            "ChildProcess", "COpenSSL", "ClusterModel", "ManagementModel", "ManagementClient",
+            "OperationWire", "Linearizability", "Repository", "hsmclusterd", "hsmtokend", "hsmcluster",
+            "hsmcluster-bench",
+        ]))
+
+// The Windows provider compiles these as Embedded Swift, where each file must import what it uses. Every other build
+// applies the same rule, so that a missing import is reported early.
+let builtForWindows: [String] = [
     "ClusterModel", "OperationWire", "Failover", "TransportSecurity", "ApplicationLink", "PKCS11Provider",
 ]
+// Large modules outside the path of PKCS#11 calls. Less inlining shortens their compilation.
+let optimizedForSize: [String] = ["ClusterConfiguration", "ManagementModel", "hsmcluster"]
+// These run clusters for hours of virtual time. Optimizing other test code takes longer than running it.
+let optimizedTests: [String] = [
+    "ClusterSimulator", "Linearizability", "hsmcluster-simulator", "FailoverTests", "GossipTests",
+]
 for target in package.targets where [.regular, .executable, .test].contains(target.type) {
-    var debug: [String] = []
+    let path: String = target.path ?? ""
     var release: [String] = []
-    if inVirtualTime.contains(target.name) || target.path?.hasPrefix("Sources/Core/") == true {
-        if optimizesCore { debug = ["-O", "-assert-config", "Debug"] }
-    } else if target.isTest {
-        release = ["-Onone"]
+    if optimizedForSize.contains(target.name) { release = ["-Osize"] }
+    // The packaged benchmark contains ChildProcess.
+    if path.hasPrefix("Tests/") && !(optimizedTests + ["ChildProcess"]).contains(target.name) {
+        release = ["-Onone", "-no-emit-module-separately-wmo"]
     }
     // One release build serves the unit tests and the package: `swift test -c release` would compile everything again.
-    if target.path?.hasPrefix("Sources/") == true || target.path?.hasPrefix("Tests/Support/") == true {
-        release.append("-enable-testing")
-    }
-    target.swiftSettings = [
-        .unsafeFlags(debug, .when(configuration: .debug)),
-        .unsafeFlags(release, .when(configuration: .release)),
-    ]
+    if path.hasPrefix("Sources/") || path.hasPrefix("Tests/Support/") { release.append("-enable-testing") }
+    target.swiftSettings = [.unsafeFlags(release, .when(configuration: .release))]
     if builtForWindows.contains(target.name) {
         target.swiftSettings?.append(.enableUpcomingFeature("MemberImportVisibility"))
     }
+    if target.isTest { target.dependencies.append("TestSelection") }
+    // Every edit is followed by linking, which takes the default linker several times as long.
+    target.linkerSettings = (target.linkerSettings ?? []) + [.unsafeFlags(["-use-ld=lld"])]
 }
 
 // `swift build --product` takes one name, and consecutive builds leave processors idle at the end of each. So

@@ -1,3 +1,4 @@
+import TestSelection
 import Testing
 
 // The scenarios run one after the other: each has a dozen processes, and elections on a crowded machine would
@@ -5,5 +6,7 @@ import Testing
 
 /// All cluster tests. The time limit is four times the longest test, for slow machines. A test cannot extend it,
 /// because the shortest limit applies.
-@Suite(.serialized, .timeLimit(.minutes(8)), SharedThings())
+@Suite(
+    .enabled(if: TestSelection.clusters, "run it with: Tests/run clusters"), .serialized,
+    .timeLimit(.minutes(8)), SharedThings())
 struct ClusterScenarios {}

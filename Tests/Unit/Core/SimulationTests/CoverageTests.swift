@@ -1,12 +1,13 @@
 import ClusterSimulator
+import TestSelection
 import Testing
 
 // A generator with a blind spot finds nothing there: what the seeds are meant to do has to happen.
 
-@Suite struct CoverageTests {
+@Suite(.enabled(if: TestSelection.longSimulations)) struct CoverageTests {
     /// Runs seeds with every fault until nothing is missing, or so many that something must be wrong. That each fault
-    /// also happens while each other one is active, and what succeeds rarely, takes more seeds, which Tests/run leaves
-    /// to the optimized simulator.
+    /// also happens while each other one is active, and what succeeds rarely, takes more seeds, which Tests/release
+    /// runs.
     @Test func everyFaultHappensAndEveryChangeSucceeds() {
         let wanted = WantedOutcomes.usual
         var faults = FaultCoverage()

@@ -1,4 +1,5 @@
 import NodeCore
+import TestSelection
 import Testing
 
 @testable import ClusterSimulator
@@ -16,7 +17,7 @@ import Testing
         return Simulation(options)
     }
 
-    @Test func everyHistoryIsDecidedAndLegal() {
+    @Test(.enabled(if: TestSelection.longSimulations)) func everyHistoryIsDecidedAndLegal() {
         for seed in UInt64(31)...50 {
             let report = simulation(seed).run()
             #expect(report.violation == nil, "seed \(seed)")
@@ -26,7 +27,7 @@ import Testing
     }
 
     /// A read goes to the leader, which confirms that it leads; here it is answered by whoever lags most.
-    @Test func readsAnsweredByAStaleFollowerAreFound() {
+    @Test(.enabled(if: TestSelection.longSimulations)) func readsAnsweredByAStaleFollowerAreFound() {
         let found = (UInt64(1)...6).filter {
             simulation($0, stale: true).run().violation?.hasPrefix("history: no order explains") == true
         }

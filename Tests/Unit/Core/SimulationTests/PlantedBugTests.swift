@@ -1,4 +1,5 @@
 import ClusterSimulator
+import TestSelection
 import Testing
 
 // That the checkers find what is planted. Here the bugs that any build can plant, the ones that are found within a few
@@ -6,6 +7,7 @@ import Testing
 
 @Suite struct PlantedBugTests {
     @Test(
+        .enabled(if: TestSelection.longSimulations),
         arguments: [
             .droppedWrite, .lostHardState, .earlySend, .ignoredTruncation, .rowsWithoutIndex, .lyingSync,
             .unfinishedInstallation, .uncheckedPIN, .skippedProof,

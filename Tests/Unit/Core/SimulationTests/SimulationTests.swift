@@ -1,4 +1,5 @@
 import ClusterSimulator
+import TestSelection
 import Testing
 
 // A bounded number of seeds in every test run; the program hsmcluster-simulator runs as many as one likes.
@@ -10,7 +11,7 @@ import Testing
         return Simulation(options).run()
     }
 
-    @Test(arguments: 1...300 as ClosedRange<UInt64>)
+    @Test(arguments: 1...UInt64(TestSelection.longSimulations ? 300 : 4))
     func noSeedBreaksAPromise(seed: UInt64) {
         let report = Self.run(seed)
         #expect(report.violation == nil, "hsmcluster-simulator --seed \(seed) --trace")
@@ -18,6 +19,7 @@ import Testing
 
     /// Seeds that found a bug which took its time; most of those are scenarios of their own as well.
     @Test(
+        .enabled(if: TestSelection.longSimulations),
         arguments: [
             371, 1_657, 3_732, 3_764, 5_016, 5_556, 5_915, 20_001_935, 20_926, 32_723, 35_623, 61_727, 81_442,
             108_491, 30_003_186,
@@ -27,7 +29,7 @@ import Testing
         #expect(report.violation == nil, "hsmcluster-simulator --seed \(seed) --trace")
     }
 
-    @Test(arguments: [3, 8] as [UInt64])
+    @Test(arguments: (TestSelection.longSimulations ? [3, 8] : [3]) as [UInt64])
     func theSameSeedGivesTheSameRun(seed: UInt64) {
         let (first, second) = (Self.run(seed), Self.run(seed))
         #expect(first.traceHash == second.traceHash && first.happenings == second.happenings)

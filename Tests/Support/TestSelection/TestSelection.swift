@@ -1,0 +1,13 @@
+// Selects the tests that are too slow for a plain `swift test`.
+
+import Glibc
+
+package enum TestSelection {
+    /// Whether tests may start clusters of real processes.
+    package static let clusters: Bool = isSet("HSMCLUSTER_CLUSTER_TESTS")
+
+    /// Whether simulations run all their seeds. This needs an optimized build to finish in minutes.
+    package static let longSimulations: Bool = isSet("HSMCLUSTER_LONG_SIMULATIONS")
+
+    private static func isSet(_ name: String) -> Bool { getenv(name).map { String(cString: $0) } == "1" }
+}

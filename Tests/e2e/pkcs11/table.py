@@ -7,7 +7,7 @@ from e2e.support.commands import REPOSITORY
 from e2e.support.cryptoki import CONSTANTS, Buffer, Words
 
 SOURCE = REPOSITORY / "Sources/Core/ClusterModel/Mechanisms/MechanismTable.swift"
-ROWS = {int(number, 0): name for number, name in re.findall(r'\bRow\(\s*(0x[\dA-F_]+),\s*"(\w+)"', SOURCE.read_text())}
+ROWS = {int(number, 0): name for number, name in re.findall(r'\badd\(\s*(0x[\dA-F_]+),\s*"(\w+)"', SOURCE.read_text())}
 for number, name in ROWS.items():
     assert CONSTANTS.setdefault(f"CKM_{name}", number) == number, f"the table and the header disagree about {name}"
 

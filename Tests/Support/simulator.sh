@@ -10,12 +10,12 @@ set -euo pipefail
 build_simulator() {
     check_swift
     local -a options=(
-        --traits PlantedBugs -c release --static-swift-stdlib --product hsmcluster-simulator "${BUILD_OPTIONS[@]}"
+        --traits PlantedBugs --static-swift-stdlib --product hsmcluster-simulator
         -Xswiftc -cross-module-optimization -Xswiftc -enforce-exclusivity=unchecked
         # These options would invalidate the release build in .build.
         --scratch-path .build/simulator
     )
     step "Building the simulator"
-    swift build "${options[@]}"
-    simulator=$(swift build "${options[@]}" --show-bin-path)/hsmcluster-simulator
+    swift_build release "${options[@]}"
+    simulator=$(swift_build release "${options[@]}" --show-bin-path)/hsmcluster-simulator
 }

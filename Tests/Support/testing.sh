@@ -3,64 +3,42 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # shared with the scripts that source this file
 set -euo pipefail
 
-# Debian's Python has the modules that TEST_PACKAGES installs.
+# shellcheck source=Tests/Support/packages.sh
+source "$REPOSITORY/Tests/Support/packages.sh"
+
+# Debian's Python has the modules that RUNNER_PACKAGES installs.
 readonly PYTEST=(/usr/bin/python3 -m pytest "$REPOSITORY/Tests/e2e")
-readonly REPORT_OPTIONS=(--verbosity=1 --durations=20)
 # pytest's exit code if the selection is empty.
 readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4
-# Equal to STREAMS in runner.py.
-readonly STREAMS=4
-# Below the ports of Tests/ClusterTests.
-readonly DEFAULT_BASE_PORT=9100
-# The process IDs of the streams in the background, by stream number.
-running=()
+# Tests wait for much of their time, so this many keep two cores busy.
+readonly WORKERS=5
+# Each worker has 500 ports. They lie between those of the README's cluster and those of Tests/ClusterTests.
+readonly DEFAULT_BASE_PORT=7600
 
 # swift_tests CONFIGURATION: prints the path of the test program.
 swift_tests() { printf '%s' "$REPOSITORY/.build/$1/HSMClusterPackageTests.xctest"; }
 
-# build_tests CONFIGURATION. The variable affects only debug builds; see Package.swift.
+# build_tests CONFIGURATION. --build-tests would also compile the dependencies' examples and tools.
 build_tests() {
+    local product
+    local -a options=()
     check_swift
-    if [[ $1 == debug ]]; then export HSMCLUSTER_OPTIMIZE_CORE=1; fi
-    "${SWIFT_BUILD[@]}" -c "$1" --build-tests "${BUILD_OPTIONS[@]}"
+    # The check of the imports is too slow to follow every edit.
+    if [[ $1 == release ]]; then options=(--explicit-target-dependency-import-check error); fi
+    for product in HSMClusterPackageTests hsmcluster-pkcs11 FaultyModule; do
+        swift_build "$1" --product "$product" "${options[@]}" || return
+        options=()
+    done
 }
 
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.
-run_tests() { "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "$@" || (($? == NO_TESTS)); }
+run_tests() { "${PYTEST[@]}" --base-port="$DEFAULT_BASE_PORT" --durations=20 "$@" || (($? == NO_TESTS)); }
 
-# run_in_streams BASE_PORT OPTION...: runs all streams at once, so that no core idles while a test waits. The
-# first stream prints as it runs, the others after it. Needs $scratch, and clean_up as the exit trap.
-run_in_streams() {
-    local stream status
-    for ((stream = 2; stream <= STREAMS; stream++)); do
-        "${PYTEST[@]}" "${REPORT_OPTIONS[@]}" "${@:2}" --stream="$stream" --base-port=$(($1 + 10 * (stream - 1))) \
-            </dev/null &>"$scratch/stream-$stream.log" &
-        running[stream]=$!
-    done
-    tally "stream 1" run_tests "${@:2}" --stream=1 --base-port="$1"
-    for stream in "${!running[@]}"; do
-        tail --pid "${running[stream]}" --follow --lines +1 -- "$scratch/stream-$stream.log"
-        status=0
-        wait "${running[stream]}" || status=$?
-        unset 'running[stream]'
-        tally "stream $stream" repeat_result "$scratch/stream-$stream.log" "$status"
-    done
-}
+# run_in_parallel OPTION...: a replacement for a crashed worker would repeat the test that crashed it.
+run_in_parallel() { run_tests --numprocesses="$WORKERS" --dist=loadgroup --max-worker-restart=0 "$@"; }
 
-# repeat_result LOG STATUS: the summary and exit code of a stream that has ended.
-repeat_result() {
-    tail -n 60 -- "$1"
-    (($2 == 0 || $2 == NO_TESTS))
-}
-
-clean_up() {
-    if ((${#running[@]} > 0)); then
-        kill "${running[@]}" 2>/dev/null || true
-        wait "${running[@]}" || true
-    fi
-    rm -rf -- "$scratch"
-}
+clean_up() { rm -rf -- "$scratch"; }
 
 # list_tests OPTION...: one test per line. Ends the script if an option is invalid or a test file does not load.
 list_tests() {

@@ -2,7 +2,7 @@
 
 Every test is marked `short` or `long`. The `cluster` fixture takes its settings from the `cluster` markers of the
 module, the function and the parameter; the closest wins. With `shared=True`, consecutive tests of a module that have
-equal settings use one cluster, until one of them fails. Only one cluster runs at a time.
+equal settings use one cluster, until one of them fails. Each worker runs one cluster at a time.
 """
 
 import faulthandler
@@ -11,6 +11,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 from pathlib import Path
 
@@ -24,20 +25,22 @@ from e2e.support.cluster import Cluster  # noqa: E402
 from e2e.support.commands import REPOSITORY  # noqa: E402
 from e2e.support.cryptoki import PARTITION  # noqa: E402
 from e2e.support.faults import FAULTS  # noqa: E402
+from e2e.support.scheduling import limit_of  # noqa: E402
 
-pytest_plugins = ["e2e.support.runner", "e2e.support.releases"]
+pytest_plugins = ["e2e.support.runner", "e2e.support.progress", "e2e.support.scheduling", "e2e.support.releases"]
 
-DEFAULT_LIMIT_SECONDS = 300
 # How long a test that has exceeded its limit may take to react to each attempt to end it.
 GRACE_SECONDS = 45
+PORTS_PER_WORKER = 500
 
 
 def pytest_addoption(parser):
+    # Paths stay strings, because pytest-xdist can send only plain values to its workers.
     add = parser.getgroup("hsmcluster").addoption
-    add("--bin", type=Path, metavar="DIR", default=REPOSITORY / ".build/debug", help="the programs and the provider")
-    add("--base-port", type=int, metavar="N", default=17100, help="concurrent runs must differ by 10 to 40")
-    add("--package", type=Path, metavar="FILE.deb", help="the package for the installation tests")
-    add("--upgrade-from", type=Path, metavar="DIR", help="the previous release's programs; default: build them")
+    add("--bin", metavar="DIR", default=f"{REPOSITORY}/.build/debug", help="the programs and the provider")
+    add("--base-port", type=int, metavar="N", default=17100, help=f"each worker uses {PORTS_PER_WORKER} ports")
+    add("--package", metavar="FILE.deb", help="the package for the installation tests")
+    add("--upgrade-from", metavar="DIR", help="the previous release's programs; default: build them")
     add("--seed", type=int, metavar="N", default=1, help="the first seed of call sequences and of fault locations")
     add("--seeds", type=int, metavar="N", default=4, help="the least number of call sequences")
     faults = [*FAULTS, *KEY_ACTIONS]
@@ -57,7 +60,7 @@ class Clusters:
     def start(self, programs=None, **settings):
         self.close()
         options = self.options
-        self.current = Cluster(programs or options.bin, options.base_port, options.keep, **settings)
+        self.current = Cluster(programs or Path(options.bin), options.base_port, options.keep, **settings)
         self.current.create()
         if PARTITION:
             self.current.run(REPOSITORY / "Tests/Support/use-partition", self.current.folder, PARTITION)
@@ -73,6 +76,13 @@ CLUSTERS = pytest.StashKey[Clusters]()
 
 
 def pytest_configure(config):
+    if worker := getattr(config, "workerinput", None):
+        config.option.base_port += PORTS_PER_WORKER * int(worker["workerid"].removeprefix("gw"))
+    # Workers and the Swift tests inherit the folder. It lasts for one run, so nothing else invalidates it.
+    if "HSMCLUSTER_TEST_CACHE" not in os.environ:
+        cache = tempfile.TemporaryDirectory(prefix="hsmcluster-cache-", dir="/tmp")
+        config.add_cleanup(cache.cleanup)
+        os.environ["HSMCLUSTER_TEST_CACHE"] = cache.name
     config.stash[CLUSTERS] = clusters = Clusters(config.option)
     config.add_cleanup(clusters.close)
     # A terminated run stops its cluster, as an interrupted one does.
@@ -110,8 +120,7 @@ def pytest_runtest_makereport(item):
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item):
     """Enforces the time limit. A signal cannot end a call that blocks in a C library, so stronger means follow."""
-    marker, clusters = item.get_closest_marker("limit"), item.config.stash[CLUSTERS]
-    seconds, finished = marker.args[0] if marker else DEFAULT_LIMIT_SECONDS, threading.Event()
+    clusters, seconds, finished = item.config.stash[CLUSTERS], limit_of(item), threading.Event()
     message = f"{item.nodeid} exceeded its limit of {seconds} s"
 
     def watch():
@@ -149,7 +158,7 @@ def restored_environment():
 
 @pytest.fixture(scope="session")
 def programs(pytestconfig):
-    return pytestconfig.option.bin.resolve()
+    return Path(pytestconfig.option.bin).resolve()
 
 
 @pytest.fixture(scope="session")
@@ -161,7 +170,7 @@ def base_port(pytestconfig):
 def package(pytestconfig):
     if not pytestconfig.option.package:
         pytest.skip("needs --package")
-    return pytestconfig.option.package.resolve()
+    return Path(pytestconfig.option.package).resolve()
 
 
 @pytest.fixture(scope="module")

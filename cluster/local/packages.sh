@@ -47,54 +47,6 @@ zip|zip|packs the library with its installer'
 readonly WINDOWS_PACKAGES=$WINDOWS_BUILD_PACKAGES'
 wine|wine|runs Windows programs
 wine64|=|runs 64-bit Windows programs'
-readonly TEST_PACKAGES='
-etcd-server|etcd|the external control plane
-etcd-client|etcdctl|compacts and restores etcd
-python3-pytest|=|runs the tests
-python3-pip|pip3|fetches the published test vectors of key derivation
-python3-cryptography|=|checks derived keys independently
-python3-openpyxl|=|writes and reads workbooks independently
-python3-yaml|=|edits the configuration of test clusters
-gcc|cc|compiles the PKCS#11 module that injects faults
-opencryptoki|pkcsslotd|tokens that encrypt instead of deriving
-libnss3|=|NSS tokens, which support more mechanisms than they list
-libnss3-dev|=|the constants of PKCS#11 v3.0
-swtpm|swtpm|a TPM, whose keys never leave it
-libtpm2-pkcs11-1|=|the PKCS#11 module for the TPM
-libtss2-tcti-swtpm0|=|connects the PKCS#11 module to the software TPM
-shellcheck|shellcheck|checks the shell scripts
-patchelf|patchelf|runs the programs with an older C library
-strace|strace|counts the system calls of an operation
-curl|curl|calls the API as any client would
-pcscd|pcscd|the PC/SC service for card readers
-vsmartcard-vpcd|=|provides virtual card readers
-yubico-piv-tool|yubico-piv-tool|verifies the keys of virtual PIV cards
-haproxy|haproxy|balances front ends over the nodes
-wrk|wrk|generates HTTP load
-prometheus|promtool|checks metrics and alert rules
-chromium|chromium|uses the web console as an operator would
-libnss3-tools|certutil|adds the cluster CA to the browser; imports key files into the cluster
-gnutls-bin|p11tool|an application with keys in the cluster
-p11-kit|p11-kit|finds the provider by its .module file
-libengine-pkcs11-openssl|=|OpenSSL with keys in the cluster
-default-jdk-headless|jarsigner|Java with keys in the cluster
-knot|/usr/sbin/keymgr|a name server with keys in the cluster
-knot-dnssecutils|kzonesign|signs a DNS zone with cluster keys
-bind9-utils|dnssec-verify|verifies signed DNS zones
-dpkg-dev|dpkg-source|unpacks the BIND source package
-libuv1-dev|=|needed to build BIND
-libhsm-bin|ods-hsmutil|generates and tests DNSSEC keys
-nginx-light|nginx|a web server with its key in the cluster
-stunnel4|stunnel4|a TLS proxy with its key in the cluster
-openvpn|openvpn|opens a VPN connection with a cluster key
-strongswan-pki|pki|certificates with keys of the cluster
-libstrongswan-extra-plugins|=|the PKCS#11 plugin for strongSwan
-libstrongswan-standard-plugins|=|the OpenSSL plugin for strongSwan
-gpgsm|gpgsm|signs with a key of the cluster
-gnupg-pkcs11-scd|gnupg-pkcs11-scd|PKCS#11 support for GnuPG
-openssh-client|ssh|logs in with a key of the cluster
-openssh-server|/usr/sbin/sshd|the server for the SSH login test'
-
 readonly BENCHMARK_PACKAGES='
 etcd-server|etcd|the baseline for the catalog benchmarks
 haproxy|haproxy|the baseline for load balancing over two p11-kit servers
@@ -116,7 +68,8 @@ install_missing() {
     shift
     for list in "$@"; do
         while IFS='|' read -r package witness why; do
-            if [[ -z $package ]] || is_installed "$package" "$witness"; then continue; fi
+            if [[ -z $package || " ${missing[*]} " == *" $package "* ]]; then continue; fi
+            if is_installed "$package" "$witness"; then continue; fi
             if ((${#missing[@]} == 0)); then step "Missing Debian packages:"; fi
             say "    $package: $why"
             missing+=("$package")
@@ -189,18 +142,18 @@ check_swift() {
     fi
 }
 
-# The options of every build, the same everywhere so that one build serves `up` and the tests.
-# Debug information takes time to generate, and the package is stripped in any case. --disable-index-store would
-# save more, but SwiftPM cannot build tests with it.
-readonly BUILD_OPTIONS=(--explicit-target-dependency-import-check error -debug-info-format none)
-# With huge pages and larger allocator caches, the compiler needs about a sixth less time. Its output is the same.
-readonly SWIFT_BUILD=(env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=2000 swift build)
+# swift_build CONFIGURATION [OPTION...]. A debug build has the options of plain `swift build` and `swift test`, because
+# any difference would recompile everything. The package is stripped, so a release build needs no debug information.
+swift_build() {
+    local -a options=(--package-path "$REPOSITORY" -c "$@")
+    if [[ $1 == release ]]; then options+=(-debug-info-format none); fi
+    # With huge pages and larger allocator caches, the compiler needs about a sixth less time. Its output is the same.
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=2000 swift build "${options[@]}"
+}
 
 # build_products CONFIGURATION 'PRODUCT...' [OPTION...]: builds the products in one invocation, so that their modules
 # compile in parallel, and prints the folder that contains them. Progress goes to standard error.
 build_products() {
-    local -a command=(env "HSMCLUSTER_PRODUCTS=$2" "${SWIFT_BUILD[@]}" --package-path "$REPOSITORY" -c "$1"
-        "${BUILD_OPTIONS[@]}" "${@:3}")
-    "${command[@]}" >&2 || fail "the build failed; the compiler's messages are above"
-    "${command[@]}" --show-bin-path
+    HSMCLUSTER_PRODUCTS=$2 swift_build "$1" "${@:3}" >&2 || fail "the build failed; the compiler's messages are above"
+    swift_build "$1" "${@:3}" --show-bin-path
 }

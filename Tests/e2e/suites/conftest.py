@@ -19,8 +19,9 @@ from e2e.support.commands import REPOSITORY
 
 # The Swift test program's exit code if no test matches.
 NO_SWIFT_TESTS = 69
-# Runs a program only on idle processors. Linux may share time by session first, so its own session is lowered too.
-WHEN_IDLE = ["sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec chrt --idle 0 "$@"', "sh"]
+CONCURRENT_TESTS = 4
+# Linux may share processor time by session first, so the program's own session is lowered too.
+LOW_PRIORITY = ["sh", "-c", 'echo 5 2>/dev/null >/proc/self/autogroup; exec nice -n 5 "$@"', "sh"]
 
 
 def stop(process):
@@ -71,9 +72,10 @@ def stream(command, silence, environment):
 
 
 @pytest.fixture
-def execute(capfd):
+def execute(capfd, pytestconfig):
     def execute(command, silence, environment):
-        with capfd.disabled():
+        # A worker has no terminal, so its output is kept for the report of a failure.
+        with contextlib.nullcontext() if hasattr(pytestconfig, "workerinput") else capfd.disabled():
             return stream([str(word) for word in command], silence, environment)
 
     return execute
@@ -95,7 +97,14 @@ def script(execute, record_property):
 
 @pytest.fixture(scope="session")
 def swift_program(pytestconfig):
-    return (pytestconfig.option.swift_tests or REPOSITORY / ".build/debug/HSMClusterPackageTests.xctest").resolve()
+    return Path(pytestconfig.option.swift_tests or REPOSITORY / ".build/debug/HSMClusterPackageTests.xctest").resolve()
+
+
+@pytest.fixture(scope="session")
+def functions(swift_program):
+    """The names of all Swift test functions."""
+    command = [swift_program, "--testing-library", "swift-testing", "--list-tests"]
+    return sorted(subprocess.check_output(command, text=True).splitlines())
 
 
 @pytest.fixture
@@ -140,19 +149,30 @@ def read_events(file):
 
 
 @pytest.fixture
-def swift_tests(execute, record_property, swift_program, scratch, pytestconfig):
+def swift_tests(execute, record_property, swift_program, functions, scratch, pytestconfig):
     """Runs the Swift test functions whose names start with a match of `pattern`, in one process."""
 
-    def swift_tests(pattern, silence, when_idle=False, **environment):
+    def swift_tests(pattern, silence, low_priority=False, **environment):
         events, only = scratch / "events.jsonl", pytestconfig.option.swift_filter
+        if only and not any(re.match(pattern, name) and re.search(only, name) for name in functions):
+            record_property("counts", {"passed": 0})
+            return []
         events.touch()
         # Not swift test, which locks the build database: two of these can run at once. Several --filter options would
         # select the union. The parenthesis restricts the match to functions; a matching suite includes all its tests.
         command = [swift_program, "--testing-library", "swift-testing", "--event-stream-output-path", events]
         command += ["--filter", rf"^(?={pattern})(?=.*(?:{only or '.'})).*\("]
-        if when_idle:
-            command = WHEN_IDLE + command
-        tail, status = execute(command, silence, {"HSMCLUSTER_TEST_DIR": scratch, **environment})
+        if low_priority:
+            command = LOW_PRIORITY + command
+        settings = {
+            "HSMCLUSTER_TEST_DIR": scratch,
+            "HSMCLUSTER_CLUSTER_TESTS": 1,
+            # Overrides Tests/Support/SerialTests, because the patterns select tests that can run together.
+            "SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH": CONCURRENT_TESTS,
+        }
+        if pytestconfig.option.long_simulations:
+            settings["HSMCLUSTER_LONG_SIMULATIONS"] = 1
+        tail, status = execute(command, silence, settings | environment)
         outcomes, issues = read_events(events)
         counts = collections.Counter(outcomes.values())
         failures = [f"{outcome}: {name}" for name, outcome in outcomes.items() if outcome not in ("passed", "skipped")]

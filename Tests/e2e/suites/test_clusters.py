@@ -1,5 +1,8 @@
 """Tests/ClusterTests: the Swift tests on real processes. They choose free ports above 10200."""
 
+import itertools
+import re
+
 import pytest
 
 # Suites and functions.
@@ -25,21 +28,39 @@ BASIC_PATTERN = rf"ClusterTests\.(?:.*/)?(?:{'|'.join(BASIC)})[/(]"
 LONG_PATTERN = r"ClusterTests\..*/furtherClientsWorkWithKeysInTheCluster\("
 # Above the time limit in ClusterScenarios.swift, which fails only the test that hangs.
 SILENCE = 540
+# More shards balance the workers better, but each one starts its own shared cluster.
+BASIC_SHARDS, OTHER_SHARDS = 3, 8
+
+
+def select_shard(functions, pattern, shard, shards):
+    """Divides the matching functions into nearly equal shards of whole suites, and returns one of them."""
+    matching, selected = [name for name in functions if re.match(pattern, name)], []
+    for _, suite in itertools.groupby(matching, key=lambda name: name.rpartition("/")[0]):
+        names = list(suite)
+        if matching.index(names[0]) * shards // len(matching) == shard:
+            selected += names
+    assert selected, "the shard is empty; use fewer shards"
+    return selected
 
 
 @pytest.mark.short
 @pytest.mark.basic
 @pytest.mark.limit(1800)
-def test_basic_scenarios(swift_tests, programs, pytestconfig):
-    passed = swift_tests(BASIC_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)
+@pytest.mark.parametrize("shard", range(BASIC_SHARDS))
+def test_basic_scenarios(swift_tests, programs, functions, pytestconfig, shard):
+    assert [name for name in BASIC if not any(name in test for test in functions)] == [], "renamed"
+    selected = select_shard(functions, BASIC_PATTERN, shard, BASIC_SHARDS)
+    passed = swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
     if not pytestconfig.option.swift_filter:
-        assert [name for name in BASIC if not any(name in test for test in passed)] == [], "renamed or skipped"
+        assert [name for name in selected if not any(name in test for test in passed)] == [], "skipped"
 
 
 @pytest.mark.short
-@pytest.mark.limit(3600)
-def test_other_scenarios(swift_tests, programs):
-    swift_tests(rf"(?!{BASIC_PATTERN}|{LONG_PATTERN})ClusterTests\.", SILENCE, HSMCLUSTER_BIN=programs)
+@pytest.mark.limit(2400)
+@pytest.mark.parametrize("shard", range(OTHER_SHARDS))
+def test_other_scenarios(swift_tests, programs, functions, shard):
+    selected = select_shard(functions, rf"(?!{BASIC_PATTERN}|{LONG_PATTERN})ClusterTests\.", shard, OTHER_SHARDS)
+    swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
 
 
 @pytest.mark.long

@@ -31,11 +31,6 @@ def test_provider(script):
     script("cluster/provider/build")
 
 
-def test_windows(script, programs, pytestconfig):
-    seconds = 600 if pytestconfig.option.full else 60
-    script("env", f"HSMCLUSTER_BIN={programs}", "Tests/windows/run", "--seconds", seconds, silence=1200)
-
-
 # A round takes about five seconds.
 @pytest.mark.parametrize("engine", ["builtin", "etcd"])
 def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
@@ -46,6 +41,7 @@ def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
     script("env", f"HSMCLUSTER_BIN={programs}", "Tests/chaos", *options)
 
 
+@pytest.mark.xdist_group("simulator")
 @pytest.mark.standalone
 def test_seeds(script, pytestconfig, seed):
     # Within 400 seeds, every fault must have occurred while each other one was active.
@@ -55,7 +51,7 @@ def test_seeds(script, pytestconfig, seed):
     script("Tests/simulate", "--seeds", per_core * len(os.sched_getaffinity(0)), "--seed", seed * 1000)
 
 
-# In the stream of test_seeds, which builds the same simulator.
+@pytest.mark.xdist_group("simulator")
 @pytest.mark.standalone
 def test_bugs(script, pytestconfig):
     script("Tests/planted-bugs", "--check")

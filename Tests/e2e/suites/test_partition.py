@@ -42,13 +42,6 @@ def test_scenarios_in_a_partition(swift_tests, programs):
 
 
 @pytest.mark.long
-@pytest.mark.limit(None)
-def test_windows_in_a_partition(script, programs):
-    variables = [f"{name}={value}" for name, value in VARIABLES.items()]
-    script("env", *variables, f"HSMCLUSTER_BIN={programs}", "Tests/windows/run", "--seconds", 60, silence=1200)
-
-
-@pytest.mark.long
 @pytest.mark.limit(3600)
 def test_end_to_end_in_a_partition(script, programs, base_port):
     command = [

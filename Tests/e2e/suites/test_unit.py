@@ -4,8 +4,8 @@ import pytest
 
 pytestmark = [pytest.mark.short, pytest.mark.basic]
 
-# Targets that wait for threads, processes or sockets. Each group has its own process: the tests that only compute all
-# start at once, and would delay these until their timeouts expire.
+# Targets that wait for threads, processes or sockets. Each group has its own process: the tests that only compute would
+# occupy its threads until the timeouts of these expire.
 WAITING = [
     "PKCS11Tests|TokenOperationsTests|SoftwareVaultTests",
     "ChildProcessTests|StorageTests|SystemdNotifyTests",
@@ -24,13 +24,12 @@ WAITING = [
 @pytest.mark.limit(2400)
 def test_computing(swift_tests):
     others = "|".join(["ClusterTests", "SimulationTests", *WAITING])
-    swift_tests(rf"(?!(?:{others})\.)", silence=1200, when_idle=True)
+    swift_tests(rf"(?!(?:{others})\.)", silence=1200, low_priority=True)
 
 
 @pytest.mark.limit(3600)
 def test_simulation(swift_tests):
-    """Not marked unit, so that it runs in the time that the cluster tests leave idle."""
-    swift_tests(r"SimulationTests\.", silence=2400, when_idle=True)
+    swift_tests(r"SimulationTests\.", silence=2400, low_priority=True)
 
 
 @pytest.mark.unit

@@ -6,21 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from e2e.support.commands import locked
-
-# Equal to those that Tests/Support/testing.sh starts.
-STREAMS = (1, 2, 3, 4)
+from e2e.support.scheduling import without_group
 
 
 def pytest_addoption(parser):
     add = parser.getgroup("runner").addoption
     add("--part", action="append", default=[], metavar="NAME", help="only this folder, file or function, without test_")
-    add("--stream", type=int, choices=STREAMS, help="only the tests of this stream")
     add("--list", action="store_true", help="list the selected tests instead of running them")
-    add("--results", type=Path, metavar="FILE", help="record passed tests in this file, and do not repeat those in it")
+    add("--results", metavar="FILE", help="record passed tests in this file, and do not repeat those in it")
     add("--full", action="store_true", help="give the long tests their full durations")
+    add("--long-simulations", action="store_true", help="run all seeds; for an optimized Swift test program")
     add("--hours", type=int, metavar="N", help="the approximate total duration of chaos and seeds")
-    add("--swift-tests", type=Path, metavar="FILE", help="the Swift test program; default: that of the debug build")
+    add("--swift-tests", metavar="FILE", help="the Swift test program; default: that of the debug build")
     add("--swift-filter", metavar="EXPRESSION", help="only the Swift tests whose names match")
 
 
@@ -34,24 +31,16 @@ def parts_of(item):
     return {name.removeprefix("test_").replace("_", "-") for name in names}
 
 
-def stream_of(item):
-    marker = item.get_closest_marker("stream")
-    if marker and marker.args[0] not in STREAMS:
-        raise pytest.UsageError(f"{item.nodeid} would never run: its stream is not one of {STREAMS}")
-    return marker.args[0] if marker else 1
-
-
 class Runner:
     def __init__(self, config):
         self.config = config
-        self.file = config.option.results
-        self.recorded = self.read_record()
+        self.is_worker = hasattr(config, "workerinput")
+        self.file = config.option.results and Path(config.option.results)
+        self.recorded = json.loads(self.file.read_text()) if self.file and self.file.exists() else {}
+        # The selected tests that are not repeated.
         self.earlier = []
         self.reports = collections.defaultdict(list)
         self.total = collections.Counter()
-
-    def read_record(self):
-        return json.loads(self.file.read_text()) if self.file and self.file.exists() else {}
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, items):
@@ -59,28 +48,27 @@ class Runner:
         if unknown := wanted.difference(*map(parts_of, items)):
             raise pytest.UsageError(f"unknown part '{min(unknown)}'; --list shows the folders, files and functions")
         yield
-        selected = [item for item in items if not wanted or wanted & parts_of(item)]
-        selected = [item for item in selected if self.config.option.stream in (None, stream_of(item))]
-        self.earlier = [item.nodeid for item in selected if item.nodeid in self.recorded]
-        remaining = [item for item in selected if item.nodeid not in self.recorded]
+        selected = {without_group(item.nodeid): item for item in items if not wanted or wanted & parts_of(item)}
+        self.earlier = [name for name in selected if name in self.recorded]
+        remaining = [item for name, item in selected.items() if name not in self.recorded]
         self.config.hook.pytest_deselected(items=[item for item in items if item not in remaining])
         items[:] = remaining
+        if self.is_worker:
+            self.config.workeroutput["earlier"] = self.earlier
+
+    def pytest_testnodedown(self, node):
+        """Only the workers collect tests."""
+        self.earlier = getattr(node, "workeroutput", {}).get("earlier", self.earlier)
 
     def pytest_collectreport(self, report):
         self.total["failed"] += report.failed
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
-        if session.testsfailed:
-            return None
-        write = self.config.get_terminal_writer().line
-        for name in self.earlier:
-            write(f"{name}: passed earlier, in {self.recorded[name]['seconds']} s")
-            self.total["passed"] += self.recorded[name]["passed"]
-        if not self.config.option.list:
+        if session.testsfailed or not self.config.option.list:
             return None
         for item in session.items:
-            write(item.nodeid)
+            self.config.get_terminal_writer().line(item.nodeid)
         return True
 
     def pytest_runtest_logreport(self, report):
@@ -96,28 +84,30 @@ class Runner:
             counts["skipped"] += 1
         else:
             counts.setdefault("passed", 1)
-            self.record(report.nodeid, counts["passed"], sum(each.duration for each in reports))
+            self.record(without_group(report.nodeid), counts["passed"], sum(each.duration for each in reports))
         self.total.update(counts)
 
     def record(self, name, passed, seconds):
-        if not self.file:
+        if not self.file or self.is_worker:
             return
-        lock, new = self.file.with_suffix(".lock"), self.file.with_suffix(".new")
-        lock.touch()
-        # All streams share the file.
-        with locked(lock):
-            recorded = self.read_record() | {name: {"passed": passed, "seconds": round(seconds)}}
-            new.write_text(json.dumps(recorded, indent=2) + "\n")
-            new.replace(self.file)
+        self.recorded[name] = {"passed": passed, "seconds": round(seconds)}
+        new = self.file.with_suffix(".new")
+        new.write_text(json.dumps(self.recorded, indent=2) + "\n")
+        new.replace(self.file)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, exitstatus):
         yield
+        if self.is_worker:
+            return
+        write = self.config.get_terminal_writer().line
+        for name in self.earlier:
+            write(f"{name}: passed earlier, in {self.recorded[name]['seconds']} s")
+            self.total["passed"] += self.recorded[name]["passed"]
         if self.config.option.list or self.config.option.collectonly:
             return
         if exitstatus not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
             self.total["failed"] = max(self.total["failed"], 1)
-        write = self.config.get_terminal_writer().line
         if self.total["skipped"]:
             write(f"{self.total['skipped']} skipped")
         write(f"{self.total['passed']} passed, {self.total['failed']} failed")

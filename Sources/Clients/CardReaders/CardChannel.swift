@@ -91,10 +91,6 @@ package final class CardChannel: Sendable {
 
 /// Data in tags and lengths (ISO/IEC 7816-4, BER-TLV with tags of one or two bytes).
 enum TLV {
-    static func encode(_ tag: UInt8, _ value: [UInt8]) -> [UInt8] {
-        [tag] + (value.count < 0x80 ? [UInt8(value.count)] : [0x81, UInt8(value.count)]) + value
-    }
-
     /// The value of the first object with this tag.
     static func value(_ tag: UInt16, in data: [UInt8]) -> [UInt8]? {
         var rest = data[...]

@@ -47,7 +47,7 @@ package struct GIDSCard: UpdatableCard {
 
     package func challenge() async throws -> [UInt8] {
         let environment = try channel.send(
-            Instruction.securityEnvironment, 0xC1, 0xA4, TLV.encode(0x83, [Self.administrator]),
+            Instruction.securityEnvironment, 0xC1, 0xA4, DER.element(0x83, [Self.administrator]),
             answers: false)
         guard environment.isSuccess else {
             throw ReaderError(.other, "the card has no administration key (\(environment.statusText))")
@@ -57,7 +57,7 @@ package struct GIDSCard: UpdatableCard {
             (0..<count).map { _ in .random(in: 0...255, using: &generator) }
         }
         let own = random(Self.randomBytes)
-        let theirs = try channel.authentication(0, 0, TLV.encode(0x81, own), asking: 0x81)
+        let theirs = try channel.authentication(0, 0, DER.element(0x81, own), asking: 0x81)
         guard theirs.count == Self.randomBytes else {
             throw ReaderError(.other, "the card's challenge has \(theirs.count) bytes")
         }
@@ -67,7 +67,7 @@ package struct GIDSCard: UpdatableCard {
     package func authenticate(
         response: [UInt8], challenge: [UInt8]?
     ) async throws -> (isAccepted: Bool, proof: [UInt8]?) {
-        try channel.judgement(0, 0, TLV.encode(0x82, response))
+        try channel.judgement(0, 0, DER.element(0x82, response))
     }
 
     package func demandPresence() async throws { _ = try Self.identifier(channel) }
@@ -76,11 +76,12 @@ package struct GIDSCard: UpdatableCard {
         guard key.form == "key", let checkValue = key.checkValue else {
             throw CardUpdateError.unexpectedAnswer
         }
-        var value = TLV.encode(0x87, key.value)
+        var value = DER.element(0x87, key.value)
         defer { value.zero() }
         let data =
-            TLV.encode(0x84, [Self.administrator]) + TLV.encode(0xA5, value + TLV.encode(0x88, checkValue))
-        let answer = try channel.send(Instruction.putData, 0x3F, 0xFF, TLV.encode(0x70, data), answers: false)
+            DER.element(0x84, [Self.administrator]) + DER.element(0xA5, value + DER.element(0x88, checkValue))
+        let answer = try channel.send(
+            Instruction.putData, 0x3F, 0xFF, DER.element(0x70, data), answers: false)
         guard answer.isSuccess else {
             throw ReaderError(.other, "the card rejected the new key (\(answer.statusText))")
         }

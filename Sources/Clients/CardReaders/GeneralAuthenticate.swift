@@ -2,6 +2,7 @@
 // have the same key. What is asked and answered stands in a template (7C): a witness (80), a challenge (81), a response
 // (82).
 
+import ClusterModel
 import Foundation
 
 extension CardChannel {
@@ -12,7 +13,7 @@ extension CardChannel {
     func authentication(
         _ algorithm: UInt8, _ key: UInt8, _ data: [UInt8], asking tag: UInt16
     ) throws(ReaderError) -> [UInt8] {
-        let answer = try send(Self.instruction, algorithm, key, TLV.encode(Self.template, data))
+        let answer = try send(Self.instruction, algorithm, key, DER.element(Self.template, data))
         guard answer.isSuccess, let value = answer.authentication(tag) else {
             throw ReaderError(.other, "the card did not return a challenge (\(answer.statusText))")
         }
@@ -23,7 +24,7 @@ extension CardChannel {
     func judgement(
         _ algorithm: UInt8, _ key: UInt8, _ data: [UInt8]
     ) throws(ReaderError) -> (isAccepted: Bool, proof: [UInt8]?) {
-        let answer = try send(Self.instruction, algorithm, key, TLV.encode(Self.template, data))
+        let answer = try send(Self.instruction, algorithm, key, DER.element(Self.template, data))
         guard !answer.isSuccess else { return (true, answer.authentication(0x82)) }
         // Only these say that it was wrong; after anything else nobody knows.
         guard [0x6982, 0x6983, 0x6300].contains(answer.status) || answer.status >> 4 == 0x63C else {

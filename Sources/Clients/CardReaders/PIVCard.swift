@@ -76,7 +76,7 @@ package struct PIVCard: UpdatableCard {
 
     /// The content of a data object; empty if the card has none.
     private static func object(_ tag: [UInt8], _ channel: CardChannel) throws(ReaderError) -> [UInt8] {
-        let response = try channel.send(Instruction.getData, 0x3F, 0xFF, TLV.encode(0x5C, tag))
+        let response = try channel.send(Instruction.getData, 0x3F, 0xFF, DER.element(0x5C, tag))
         return response.isSuccess ? TLV.value(0x53, in: response.data) ?? [] : []
     }
 
@@ -105,7 +105,7 @@ package struct PIVCard: UpdatableCard {
     package func authenticate(
         response: [UInt8], challenge: [UInt8]?
     ) async throws -> (isAccepted: Bool, proof: [UInt8]?) {
-        let data = TLV.encode(0x80, response) + TLV.encode(0x81, challenge ?? [])
+        let data = DER.element(0x80, response) + DER.element(0x81, challenge ?? [])
         let start = ContinuousClock.now
         let result = try channel.judgement(algorithm, Self.managementKey, data)
         if !result.isAccepted { try checkTouch(since: start) }

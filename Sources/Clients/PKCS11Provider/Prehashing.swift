@@ -96,11 +96,7 @@ struct DigestSigning: Sendable {
         switch mechanism.type {
         case CKM.RSA_PKCS:
             // DigestInfo (RFC 8017 §9.2).
-            func encode(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
-                [tag, UInt8(content.count)] + content
-            }
-            let algorithm: [UInt8] = encode(0x30, encode(6, oid) + encode(5, []))
-            return encode(0x30, algorithm + encode(4, digest))
+            return DER.sequence(DER.sequence(DER.objectIdentifier(oid), DER.null), DER.octetString(digest))
         case CKM.ECDSA:
             // ECDSA ignores the bits beyond the length of the curve's order, but some HSMs reject them.
             let orderBytes = Self.curves.first { $0.oid == curve }?.orderBytes

@@ -2,6 +2,7 @@
 // Source: OpenSSL 3.0 manual, EVP_DigestVerifyInit(3), PEM_read_bio_PUBKEY(3); RFC 3279 §2.2.3 (Ecdsa-Sig-Value).
 
 import COpenSSL
+import ClusterModel
 
 /// A public key on P-256.
 package final class SignatureKey: Sendable {
@@ -25,16 +26,9 @@ package final class SignatureKey: Sendable {
     package func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
         guard signature.count == 64, let context = EVP_MD_CTX_new() else { return false }
         defer { EVP_MD_CTX_free(context) }
-        let numbers = Self.integer(signature.prefix(32)) + Self.integer(signature.suffix(32))
-        let encoded = [0x30, UInt8(numbers.count)] + numbers
+        let (r, s) = (Array(signature.prefix(32)), Array(signature.suffix(32)))
+        let encoded = DER.sequence(DER.integer(r), DER.integer(s))
         guard EVP_DigestVerifyInit(context, nil, EVP_sha256(), nil, key) == 1 else { return false }
         return EVP_DigestVerify(context, encoded, encoded.count, message, message.count) == 1
-    }
-
-    /// A number in DER: without leading zeros but one where the first bit is set.
-    private static func integer(_ bytes: ArraySlice<UInt8>) -> [UInt8] {
-        var number = Array(bytes.drop { $0 == 0 })
-        if number.first.map({ $0 >= 0x80 }) ?? true { number.insert(0, at: 0) }
-        return [0x02, UInt8(number.count)] + number
     }
 }

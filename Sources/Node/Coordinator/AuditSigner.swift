@@ -61,13 +61,9 @@ final class AuditSigner: Sendable {
     static func pem(_ point: [UInt8]) -> String? {
         // DER OCTET STRING around the uncompressed point, or the bare point, as some tokens have it.
         let bare = point.count == 67 ? Array(point.dropFirst(2)) : point
-        guard bare.count == 65, bare[0] == 0x04,
-            let head = Hex.decode("3059301306072a8648ce3d020106082a8648ce3d030107034200")
-        else { return nil }
-        let text = Data(head + bare).base64EncodedString(options: [
-            .lineLength64Characters, .endLineWithLineFeed,
-        ])
-        return "-----BEGIN PUBLIC KEY-----\n\(text)\n-----END PUBLIC KEY-----\n"
+        guard bare.count == 65, bare[0] == 0x04 else { return nil }
+        let attribute = ObjectAttribute(CKA.EC_POINT, DER.octetString(bare))
+        return PublicKeyInfo([KeyTypeDescriptor.p256, attribute])?.pem
     }
 
     /// A pair on P-256 that signs and does nothing else.

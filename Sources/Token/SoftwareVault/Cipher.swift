@@ -176,7 +176,7 @@ enum Cipher {
     static func encrypt(
         _ plaintext: [UInt8], for destination: TransportPublicKey, hash: OAEPHash = .sha1
     ) throws(EndpointFailure) -> [UInt8] {
-        let encoded = DER.publicKey(destination)
+        let encoded = DER.rsaPublicKey(modulus: destination.modulus, exponent: destination.publicExponent)
         let key = encoded.withUnsafeBufferPointer { buffer in
             var position = buffer.baseAddress
             return d2i_PublicKey(EVP_PKEY_RSA, nil, &position, buffer.count)
@@ -208,27 +208,4 @@ enum Cipher {
 private enum TransportKeyRule {
     static let bits = 2_048...8_192
     static let exponentBytes = 3
-}
-
-/// RSAPublicKey (RFC 8017, appendix A.1.1) in DER.
-enum DER {
-    static func publicKey(_ key: TransportPublicKey) -> [UInt8] {
-        element(0x30, integer(key.modulus) + integer(key.publicExponent))
-    }
-
-    static func integer(_ bytes: [UInt8]) -> [UInt8] {
-        let digits = Array(bytes.drop { $0 == 0 })
-        return element(0x02, (digits.first ?? 0x80) & 0x80 == 0 ? digits : [0] + digits)
-    }
-
-    static func element(_ tag: UInt8, _ content: [UInt8]) -> [UInt8] {
-        let count = content.count
-        let length: [UInt8]
-        switch count {
-        case ..<0x80: length = [UInt8(count)]
-        case ..<0x100: length = [0x81, UInt8(count)]
-        default: length = [0x82, UInt8(count >> 8 & 0xFF), UInt8(count & 0xFF)]
-        }
-        return [tag] + length + content
-    }
 }

@@ -35,29 +35,29 @@ extension SoftwareVault {
             // CKA_PUBLIC_EXPONENT to CKA_COEFFICIENT are in the order of RFC 8017 §A.1.2.
             let parts = ([CKA.MODULUS] + (CKA.PUBLIC_EXPONENT...CKA.COEFFICIENT)).compactMap(template.value)
             guard parts.count == 8 else { return nil }
-            algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1]) + DER.element(5, [])
-            key = DER.element(0x30, DER.integer([0]) + parts.flatMap(DER.integer))
+            algorithm = DER.rsaAlgorithm
+            key = DER.sequence(DER.integer([0]), parts.flatMap(DER.integer))
         case .ec:
             guard let curve = template.value(CKA.EC_PARAMS),
                 let value = template.value(CKA.VALUE)
             else { return nil }
-            algorithm = DER.element(6, [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1]) + curve
-            key = DER.element(0x30, DER.integer([1]) + DER.element(4, value))
+            algorithm = DER.ecAlgorithm(curve)
+            key = DER.sequence(DER.integer([1]), DER.octetString(value))
         case .mlDSA:
             let variant = ApplicationKey.Kind.mlDSA.descriptor.variants.first { $0.matches(template) }
             guard let identifier = variant?.rawPublicKey?.algorithm else { return nil }
-            algorithm = identifier
+            algorithm = DER.sequence(identifier)
             // The three forms of RFC 9881 §6.
             switch (template.value(CKA.SEED), template.value(CKA.VALUE)) {
             case (let seed?, let expanded?):
-                key = DER.element(0x30, DER.element(4, seed) + DER.element(4, expanded))
+                key = DER.sequence(DER.octetString(seed), DER.octetString(expanded))
             case (let seed?, nil): key = DER.element(0x80, seed)
-            case (nil, let expanded?): key = DER.element(4, expanded)
+            case (nil, let expanded?): key = DER.octetString(expanded)
             case (nil, nil): return nil
             }
         default: return nil
         }
         defer { key.zero() }
-        return DER.element(0x30, DER.integer([0]) + DER.element(0x30, algorithm) + DER.element(4, key))
+        return DER.sequence(DER.integer([0]), algorithm, DER.octetString(key))
     }
 }

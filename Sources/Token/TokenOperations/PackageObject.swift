@@ -147,15 +147,10 @@ extension TokenOperator {
         }
         return [
             ObjectAttribute(CKA.EC_PARAMS, parameters),
-            ObjectAttribute(CKA.EC_POINT, Self.octetString(point)),
+            ObjectAttribute(CKA.EC_POINT, DER.octetString(point)),
         ]
     }
 
     /// One signature leaves up to four public keys, a second one all but surely one of them.
     private static var signaturesForPoint: Int { 2 }
-
-    /// CKA_EC_POINT is a DER OCTET STRING.
-    private static func octetString(_ content: [UInt8]) -> [UInt8] {
-        (content.count < 0x80 ? [0x04] : [0x04, 0x81]) + [UInt8(content.count)] + content
-    }
 }

@@ -33,6 +33,7 @@ struct NamedTarget: Sendable, CustomTestStringConvertible {
         .init(name: "OperationMessages", target: OperationMessagesTarget.self),
         .init(name: "PeerMessages", target: PeerMessagesTarget.self),
         .init(name: "StoredValues", target: StoredValuesTarget.self),
+        .init(name: "SubjectPublicKeys", target: SubjectPublicKeysTarget.self),
         .init(name: "TLSRecords", target: TLSRecordsTarget.self),
         .init(name: "TokenHostMessages", target: TokenHostMessagesTarget.self),
     ]

@@ -116,7 +116,7 @@ extension ClusterScenarios {
         }
 
         @Test func theAuthorityIsChangedWhileApplicationsWork() async throws {
-            try await withCluster { cluster in
+            try await withCluster(prepare: { try $0.addLatency() }) { cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
                 let desk = try Desk(cluster)
                 let end = cluster.directory.appending(path: "load.end")

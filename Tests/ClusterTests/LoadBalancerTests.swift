@@ -6,7 +6,8 @@ import Testing
 extension ClusterScenarios {
     @Suite struct LoadBalancerTests {
         @Test func noRequestThatMayBeRepeatedFailsWhileNodesDie() async throws {
-            try await withCluster(nodes: 3, endpoints: ["hsm-a", "hsm-b"]) { cluster in
+            try await withCluster(endpoints: ["hsm-a", "hsm-b"], prepare: { try $0.addLatency() }) {
+                cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
                 let outcome = try await Command.run(
                     Place.repository.appending(path: "benchmarks/front-ends").path,

@@ -33,6 +33,7 @@ struct LocalCluster: Sendable {
     let endpoints: [String]
     /// Whose scripts and programs are used.
     var version = Version.today
+    var topology: String?
 
     struct Version: Sendable {
         var scripts: URL
@@ -51,12 +52,13 @@ struct LocalCluster: Sendable {
 
     /// What `up` writes first, and takes for the sign that the folder is a cluster's.
     func writeSettings() throws {
-        let lines = [
+        var lines = [
             "base_port=\(basePort)", "nodes=\(nodes)", "endpoints=\(endpoints.joined(separator: ","))",
-            "bin=\(version.programs.path)", "",
+            "bin=\(version.programs.path)",
         ]
+        if let topology { lines.append("topology=\(topology)") }
         let file = directory.appending(path: "settings")
-        try Data(lines.joined(separator: "\n").utf8).write(to: file)
+        try Data((lines.joined(separator: "\n") + "\n").utf8).write(to: file)
     }
 
     // MARK: The scripts of cluster/local

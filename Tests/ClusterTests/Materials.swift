@@ -1,35 +1,51 @@
 import Foundation
+import Glibc
 import Testing
 
 // What takes longest when a cluster starts for the first time is making the tokens' transport keys (RSA with 3,072
-// bits) and the certificates. The clusters of one test process get copies of the same ones.
+// bits) and the certificates. The clusters of one test run get copies of the same ones.
 
-/// Tokens with their transport keys, certificates and passwords for the clusters of this process.
-actor Materials {
+/// Tokens with their transport keys, certificates and passwords for the clusters of this run.
+struct Materials {
     static let shared = Materials()
     private static let nodes = 4
+    /// A folder that the processes of one run share. The runner removes it.
+    private static let cache = ProcessInfo.processInfo.environment["HSMCLUSTER_TEST_CACHE"]
 
-    private var making: Task<LocalCluster, any Error>?
+    private let folder =
+        Self.cache.map { URL(filePath: $0) } ?? Place.clusters.appending(path: "hc-cache-\(UUID())")
 
     /// Puts copies where a new cluster expects its own; a cluster that needs others makes them itself.
     func place(in cluster: LocalCluster) async throws {
         guard cluster.nodes <= Self.nodes, Set(cluster.endpoints).isSubset(of: LocalCluster.usualEndpoints)
         else { return }
-        let making = self.making ?? Task { try await Self.make() }
-        self.making = making
-        do {
-            try copy(from: try await making.value, to: cluster)
-        } catch {
-            self.making = nil
-            throw error
-        }
+        try copy(from: try await originals(), to: cluster)
     }
 
     /// To be called when no cluster needs any more copies.
-    func remove() async {
-        guard let making else { return }
-        self.making = nil
-        _ = try? await (try? making.value)?.script("down", ["--wipe"])
+    func remove() {
+        if Self.cache == nil { try? FileManager.default.removeItem(at: folder) }
+    }
+
+    /// The first process creates the files, while the others wait.
+    private func originals() async throws -> LocalCluster {
+        let files = FileManager.default
+        try files.createDirectory(at: folder, withIntermediateDirectories: true)
+        let lock = open(folder.appending(path: "materials.lock").path, O_CREAT | O_RDWR | O_CLOEXEC, 0o600)
+        guard lock >= 0 else { throw CommandError(description: "cannot create a lock in \(folder.path)") }
+        defer { close(lock) }
+        while flock(lock, LOCK_EX | LOCK_NB) != 0 { try await Task.sleep(for: .milliseconds(100)) }
+        let stored = LocalCluster(
+            directory: folder.appending(path: "materials"), basePort: 0, nodes: Self.nodes,
+            endpoints: LocalCluster.usualEndpoints)
+        // The settings are written last.
+        if !files.fileExists(atPath: stored.directory.appending(path: "settings").path) {
+            try? files.removeItem(at: stored.directory)
+            let made = try await Self.make()
+            defer { try? files.removeItem(at: made.directory) }
+            try copy(from: made, to: stored)
+        }
+        return stored
     }
 
     private static func make() async throws -> LocalCluster {
@@ -91,6 +107,6 @@ struct SharedThings: SuiteTrait, TestScoping {
 
     private func end() async {
         await SharedCluster.current.end()
-        await Materials.shared.remove()
+        Materials.shared.remove()
     }
 }

@@ -58,7 +58,7 @@ extension ClusterScenarios {
         }
 
         @Test func nodesAreKilledUnderLoadAndNoOperationFails() async throws {
-            try await withCluster { cluster in
+            try await withCluster(prepare: { try $0.addLatency() }) { cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
                 let end = cluster.directory.appending(path: "load.end")
                 let report = cluster.directory.appending(path: "load.report")

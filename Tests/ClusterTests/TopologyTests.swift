@@ -86,8 +86,10 @@ extension ClusterScenarios {
             _ name: String, endpoints: [String] = LocalCluster.usualEndpoints,
             _ body: (LocalCluster) async throws -> Void
         ) async throws {
-            let cluster = try LocalCluster.new(endpoints: endpoints)
+            var cluster = try LocalCluster.new(endpoints: endpoints)
+            cluster.topology = name
             do {
+                try await Materials.shared.place(in: cluster)
                 try await cluster.up("--topology", name)
                 try await body(cluster)
             } catch {

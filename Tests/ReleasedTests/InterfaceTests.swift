@@ -3,35 +3,38 @@ import ManagementFixture
 import Testing
 
 @testable import ManagementAPI
+@testable import hsmcluster
 
 // What people and programs rely on: additions pass, and what would break somebody is named.
 
 @Suite struct InterfaceTests {
     /// What a filter of this folder makes of a description.
-    private func promises(_ filter: String, of description: String) async throws -> Promises {
+    private static func promises(_ filter: String, of description: String) async throws -> Promises {
         let file = Release.root.appending(path: "\(filter).jq").path
         let answer = try await Command.run("/usr/bin/jq", ["-r", "-f", file], input: description)
         try #require(answer.status == 0, "\(answer.standardError)")
         return Promises(answer.standardOutput)
     }
 
-    /// Help does not show former spellings, so the program is asked which command each of them selects.
-    private func respelled(_ text: String) async throws -> String {
+    // The current interfaces are described once for all releases. `_dumpHelp` takes seconds in a debug build, and
+    // `--experimental-dump-help` would compute the same text three times.
+    private static let commandLine = Task { try await promises("command-line", of: HSMCluster._dumpHelp()) }
+    private static let api = Task { try await promises("api", of: OpenAPIDocument.current.get().text) }
+
+    /// Help does not show former spellings, so the program's own function translates them. Starting the program for
+    /// each of several hundred commands would take minutes.
+    private func respelled(_ text: String) throws -> String {
         var lines: [String] = []
         for line in text.split(separator: "\n") {
             let subject = line.prefix { $0 != " " }
             let words = subject.split(separator: "_").dropFirst().map(String.init)
             // `backup FILE` is selected by its argument.
-            let typed = words + (words == ["backup"] ? ["FILE"] : []) + ["--help"]
-            let help = try await Command.run(Command.built("hsmcluster"), typed).standardOutput
-            let usage = try #require(
-                help.split(separator: "\n").first { $0.hasPrefix("USAGE: ") }, "\(subject)")
+            let typed = words + (words == ["backup"] ? ["FILE"] : [])
+            let selected = try CommandSpelling.current(typed).filter { $0 != "FILE" }
             // Tests/e2e/visibility/test_command_line.py runs these two options.
             let options = line.dropFirst(subject.count).replacing(" --algorithm=", with: " --type=")
                 .replacing(" --master=", with: " --master-key=")
-            let name = usage.split(separator: " ").dropFirst().prefix { $0.first?.isLetter == true }
-                .joined(separator: "_")
-            lines.append((words == ["help"] ? String(subject) : name) + options)
+            lines.append((["hsmcluster"] + selected).joined(separator: "_") + options)
         }
         return lines.joined(separator: "\n")
     }
@@ -40,9 +43,8 @@ import Testing
     func theCommandLineTakesWhatItTook(release: Release) async throws {
         let text = try release.text("command-line.txt")
         #expect(Promises(text).subjects.count == release.commands)
-        let released = Promises(try await respelled(text))
-        let help = try await Command.run(Command.built("hsmcluster"), ["--experimental-dump-help"])
-        let today = try await promises("command-line", of: help.standardOutput)
+        let released = Promises(try respelled(text))
+        let today = try await Self.commandLine.value
         #expect(released.broken(by: today) == [])
     }
 
@@ -50,7 +52,7 @@ import Testing
     func theAPITakesAndAnswersWhatItDid(release: Release) async throws {
         let released = Promises(try release.text("api.txt"))
         #expect(released.subjects.count == release.routes)
-        let today = try await promises("api", of: OpenAPIDocument.current.get().text)
+        let today = try await Self.api.value
         #expect(released.broken(by: today) == [])
     }
 

@@ -17,13 +17,13 @@ use_members() {
 
 # Prints the pids of the given members.
 etcd_pids() {
-    local path member
+    local pid member
     uses_etcd || return 0
-    for path in /proc/[0-9]*; do
-        read_arguments "${path#/proc/}" || continue
+    for pid in $(candidate_pids); do
+        read_arguments "$pid" || continue
         [[ ${ARGUMENTS[0]##*/} == etcd ]] || continue
         for member in "$@"; do
-            if [[ ${ARGUMENTS[1]:-} == "--data-dir=$DIR/etcd/member-$member" ]]; then say "${path#/proc/}"; fi
+            if [[ ${ARGUMENTS[1]:-} == "--data-dir=$DIR/etcd/member-$member" ]]; then say "$pid"; fi
         done
     done
 }

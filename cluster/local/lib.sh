@@ -113,18 +113,27 @@ read_arguments() {
     [[ ${#ARGUMENTS[@]} -gt 0 ]]
 }
 
+# Prints the pids of the processes whose command line mentions the cluster's folder. The shell is too slow to read
+# every command line of a busy machine.
+candidate_pids() {
+    local path
+    while read -r path; do
+        say "${path//[^0-9]/}"
+    done < <(LC_ALL=C grep -lsaF -- "$DIR/" /proc/[0-9]*/cmdline)
+}
+
 # Prints the pids of the processes of program $1 that have an argument matching the extended regular
 # expression $2 after "$DIR/node-" (a '/./' inside the argument counts as '/').
 pids_of() {
-    local program=$1 expression=$2 path argument
-    for path in /proc/[0-9]*; do
-        read_arguments "${path#/proc/}" || continue
+    local program=$1 expression=$2 pid argument
+    for pid in $(candidate_pids); do
+        read_arguments "$pid" || continue
         [[ ${ARGUMENTS[0]##*/} == "$program" ]] || continue
         for argument in "${ARGUMENTS[@]:1}"; do
             argument=${argument#*=}
             argument=${argument//\/.\//\/}
             if [[ $argument == "$DIR/node-"* && ${argument#"$DIR/node-"} =~ ^${expression}$ ]]; then
-                printf '%s\n' "${path#/proc/}"
+                printf '%s\n' "$pid"
                 break
             fi
         done
@@ -218,8 +227,11 @@ port_owner() {
 }
 
 check_ports_free() {
-    local port owner
+    local port owner listening
+    listening=$(ss -Hltn)
     for port in "$@"; do
+        # To find an owner, ss reads the descriptors of every process.
+        [[ $listening == *":$port "* ]] || continue
         owner=$(port_owner "$port")
         if [[ -n $owner ]]; then
             fail "port $port is taken by $owner; stop it, or choose other ports with --base-port"
@@ -277,8 +289,9 @@ close_descriptors() {
 # Starts node $1 and waits until it listens. The node gets a session of its own, so that a Ctrl-C on the
 # script's terminal does not reach it, and none of the script's descriptors.
 start_node() {
-    local number=$1 pid deadline
-    check_ports_free "$(peers_port "$number")" "$(api_port "$number")" "$(applications_port "$number")"
+    local number=$1 pid deadline port
+    port=$(api_port "$number")
+    check_ports_free "$(peers_port "$number")" "$port" "$(applications_port "$number")"
     (
         cd -- "$DIR"
         close_descriptors
@@ -289,7 +302,7 @@ start_node() {
     printf '%s\n' "$pid" >"$DIR/node-$number/pid"
     disown "$pid"
     deadline=$((SECONDS + START_SECONDS))
-    until [[ -n $(ss -Hltn "sport = :$(api_port "$number")") ]]; do
+    until [[ -n $(ss -Hltn "sport = :$port") ]]; do
         # Not by its command line, which is empty for a moment while a program starts.
         if [[ $(process_state "$pid") == @(gone|dead) ]]; then
             show_log "$number"
@@ -297,7 +310,7 @@ start_node() {
         fi
         if ((SECONDS >= deadline)); then
             show_log "$number"
-            fail "node $number does not listen on port $(api_port "$number") after $START_SECONDS seconds"
+            fail "node $number does not listen on port $port after $START_SECONDS seconds"
         fi
         sleep 0.1
     done

@@ -122,13 +122,17 @@ class Cluster(ExitStack):
             options += ["--topology", settings.topology]
         if names := settings.endpoints or self.rules:
             options += ["--endpoints", ",".join(names)]
-        self.script("up", "--yes", "--no-start", *options)
+        options += ["--yes", "--no-start"]
+        if settings.start:
+            cache.place_files(self, options)
+        else:
+            self.script("up", *options)
         self.environment["PIN"] = self.pin().decode()
         self.tokens = sorted(path.parent.name for path in self.folder.glob("*/softhsm2.conf"))
         if settings.hsm == "opencryptoki":
             self._start_opencryptoki()
         # Vendor rules affect the enrolment, and a test that starts the cluster itself may need unused tokens.
-        if settings.start and settings.hsm == "softhsm" and not self.rules:
+        if settings.start and settings.hsm == "softhsm" and not any(self.rules.values()):
             cache.place_enrolled_tokens(self, self.tokens)
         if settings.faults or self.rules:
             shutil.copy(cache.fault_module(), self.fault_module)
@@ -257,9 +261,9 @@ class Cluster(ExitStack):
     def editing(self, node):
         """Yields a node's configuration, and saves it if it was changed."""
         path = f"node-{node}/node.yaml"
-        configuration = yaml.safe_load(self.read(path))
+        configuration = yaml.load(self.read(path), yaml.CSafeLoader)
         yield configuration
-        if configuration != yaml.safe_load(self.read(path)):
+        if configuration != yaml.load(self.read(path), yaml.CSafeLoader):
             self.write(path, yaml.safe_dump(configuration, sort_keys=False))
 
     def pin_file(self, name="application"):

@@ -1,13 +1,15 @@
 """Virtual cards in the two virtual readers of Debian's vsmartcard-vpcd."""
 
 import json
+import os
 import subprocess
 import sys
 from contextlib import contextmanager
 
 from e2e.support.commands import REPOSITORY, eventually, execute
 
-FIRST_PORT = 35963
+# The fixture `readers` sets this to the port of the first reader.
+PORT_VARIABLE = "HSMCLUSTER_TEST_READER_PORT"
 PIV_FACTORY_KEY = "0102030405060708" * 3
 GIDS_FACTORY_KEY = "00" * 24
 
@@ -47,7 +49,7 @@ class Card:
     @contextmanager
     def process(self, *options, reader=0):
         """Connects the card without waiting for the reader. The options are those of card.py."""
-        arguments = [self.family, "--state", self.path, "--port", FIRST_PORT + reader, *options]
+        arguments = [self.family, "--state", self.path, "--port", int(os.environ[PORT_VARIABLE]) + reader, *options]
         with subprocess.Popen([sys.executable, REPOSITORY / "Tests/cards/card.py", *map(str, arguments)]) as process:
             try:
                 yield process

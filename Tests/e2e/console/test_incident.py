@@ -22,6 +22,8 @@ BROKEN = "return document.querySelector('.topology').ariaLabel.includes(args[0])
 def test_every_screen_agrees_with_the_application(browser, cluster, token, picture):
     cluster.json("nodes", "transfer-leadership", 1)
     page = browser.open(cluster.url(1) + "/")
+    # The console leaves a node whose heartbeat is late, but only node 1 will see both ends of the broken link.
+    page.call("Network.setBlockedURLs", {"urls": [cluster.url(node) + "/*" for node in (2, 3)]})
     sign_in(page, token)
     pin = onboard(page)
     picture(page, "partitions")

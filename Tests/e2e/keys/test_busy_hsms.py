@@ -103,6 +103,31 @@ def test_hsm_that_works_but_completes_no_call_in_time_is_not_absent(cluster):
             assert not any(succeeds(encrypt, cms) for _ in range(2))
 
 
+def test_hsm_without_room_for_keys_does_not_stop_the_other_for_good(cluster):
+    with connected(cluster) as cms, second_hsm(cluster, "C_DeriveKey busy"):
+        assert any(succeeds(encrypt, cms) and succeeds(derive_and_read, cms) for _ in range(12))
+        assert succeeds(encrypt_with_hidden_key, cms) and succeeds(wrap_hidden_key_with_rsa, cms)
+
+
+@pytest.mark.parametrize("first", [encrypt, encrypt_in_parts], ids=lambda use: use.__name__)
+def test_no_call_fails_when_the_second_hsm_hangs(cluster, first):
+    cluster.settle()
+    with connected(cluster) as cms:
+        assert succeeds(encrypt, cms)
+        with routes_cut(cluster, cluster.routes_to(SECOND), silent=True):
+            for use in first, derive_and_read, encrypt_with_hidden_key, wrap_hidden_key_with_rsa:
+                assert succeeds(use, cms)
+
+
+def test_api_serves_when_the_second_hsm_hangs(cluster):
+    cluster.settle()
+    right = cluster.json(*DIVERSIFY)
+    with routes_cut(cluster, cluster.routes_to(SECOND), silent=True):
+        assert cluster.json(*DIVERSIFY) == right
+
+
+# The count includes the unchecked results of earlier tests, which may still be reported after this one has started.
+@pytest.mark.cluster(shared=False)
 def test_saturated_hsm_is_not_absent(cluster):
     """Its queue is longer than the deadline, while the other HSM responds at once."""
 
@@ -127,26 +152,3 @@ def test_saturated_hsm_is_not_absent(cluster):
 
 def unchecked(cluster):
     return cluster.endpoint("hsm-a")["uncheckedResults"]
-
-
-def test_hsm_without_room_for_keys_does_not_stop_the_other_for_good(cluster):
-    with connected(cluster) as cms, second_hsm(cluster, "C_DeriveKey busy"):
-        assert any(succeeds(encrypt, cms) and succeeds(derive_and_read, cms) for _ in range(12))
-        assert succeeds(encrypt_with_hidden_key, cms) and succeeds(wrap_hidden_key_with_rsa, cms)
-
-
-@pytest.mark.parametrize("first", [encrypt, encrypt_in_parts], ids=lambda use: use.__name__)
-def test_no_call_fails_when_the_second_hsm_hangs(cluster, first):
-    cluster.settle()
-    with connected(cluster) as cms:
-        assert succeeds(encrypt, cms)
-        with routes_cut(cluster, cluster.routes_to(SECOND), silent=True):
-            for use in first, derive_and_read, encrypt_with_hidden_key, wrap_hidden_key_with_rsa:
-                assert succeeds(use, cms)
-
-
-def test_api_serves_when_the_second_hsm_hangs(cluster):
-    cluster.settle()
-    right = cluster.json(*DIVERSIFY)
-    with routes_cut(cluster, cluster.routes_to(SECOND), silent=True):
-        assert cluster.json(*DIVERSIFY) == right

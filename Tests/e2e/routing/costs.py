@@ -1,6 +1,7 @@
 """Counts what a remote operation costs: network round trips, context switches and system calls."""
 
 import json
+import os
 import queue
 import re
 import resource
@@ -54,6 +55,27 @@ def assert_within(limits, measure):
             break
     print(lowest)
     assert {name: lowest[name] for name, limit in limits.items() if lowest[name] > limit} == {}, lowest
+
+
+@contextmanager
+def prioritized(processes):
+    """Runs these processes and this one ahead of other tests, if the system permits it.
+
+    When the calls are far apart, each one also wakes the token host's supervisor, and periodic work weighs more.
+    """
+
+    def schedule(policy):
+        for process in os.getpid(), *processes:
+            for thread in Path(f"/proc/{process}/task").glob("*"):
+                with suppress(PermissionError, ProcessLookupError):
+                    os.sched_setscheduler(int(thread.name), policy, os.sched_param(os.sched_get_priority_min(policy)))
+
+    usual = os.sched_getscheduler(0)
+    try:
+        schedule(os.SCHED_RR)
+        yield
+    finally:
+        schedule(usual)
 
 
 def system_calls(processes, work, threads=True):

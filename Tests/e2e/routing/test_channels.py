@@ -14,7 +14,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.algorithms import AES as SOFTWARE_AES
 from cryptography.hazmat.primitives.cmac import CMAC
 
-from e2e.routing.costs import assert_within, blocked, system_calls
+from e2e.routing.costs import assert_within, blocked, prioritized, system_calls
 from e2e.support.commands import eventually, execute, send, wait_for
 from e2e.support.cryptoki import Buffer, Mechanism
 from e2e.support.faults import module_rules, paused, reconfigure
@@ -97,7 +97,8 @@ def test_a_call_is_handed_to_the_token_host_and_back(cluster, client):
         return {"node": (blocked([node]) - before[0]) / CALLS, "hosts": (blocked(hosts) - before[1]) / CALLS}
 
     # The worker may block once. For a slow request, so does the one that waits in its place.
-    assert_within({"node": 0.5, "hosts": 2.5}, measure)
+    with prioritized(hosts):
+        assert_within({"node": 0.5, "hosts": 2.5}, measure)
 
 
 @pytest.mark.parametrize(("side", "limit"), [("application", 4.5), ("token hosts", 6.5)])
@@ -115,7 +116,8 @@ def test_a_call_takes_one_send_and_one_receive(cluster, client, side, limit):
         total = calls.total() - 2 * calls["sched_yield"]
         return {"sends": calls["sendto"] / CALLS, "receives": calls["recvfrom"] / CALLS, "all": total / CALLS}
 
-    assert_within({"sends": 1.2, "receives": 1.2, "all": limit}, measure)
+    with prioritized(cluster.processes(1)[1:]):
+        assert_within({"sends": 1.2, "receives": 1.2, "all": limit}, measure)
 
 
 def test_the_pieces_of_a_signature_share_their_requests(client):

@@ -182,7 +182,8 @@ class Page:
 
     def until(self, what, script, *arguments, within=PATIENCE):
         """Waits until the script returns something true, and returns that."""
-        end = time.monotonic() + within
+        start = time.monotonic()
+        end = start + within
         while True:
             try:
                 if value := self.run(script, *arguments):
@@ -193,7 +194,8 @@ class Page:
                     raise
             if time.monotonic() > end:
                 raise Failure(f"waited in vain for: {what}\nThe page says:\n{self.text()}")
-            time.sleep(0.05)
+            # The pauses grow, because polling slows down what it waits for.
+            time.sleep(min(0.05 + (time.monotonic() - start) / 10, 0.2))
 
     def text(self):
         return self.run("return document.body.innerText")

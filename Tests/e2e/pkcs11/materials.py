@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import math
 import random
 from typing import NamedTuple
 
@@ -32,6 +33,8 @@ PAIR_USES = dict.fromkeys(["DSA", "EC_EDWARDS"], (["VERIFY"], ["SIGN"])) | {
 TOKEN_KINDS = ["AES", "DES2", "DES3", "GENERIC_SECRET", "RSA", "EC", "EC_EDWARDS"]
 # From PKCS#11 3.0, which the header does not cover.
 CONSTANTS.update(CKK_CHACHA20=0x33, CKK_HKDF=0x42)
+# Excludes most candidates for a large prime at a fraction of the cost of an exponentiation.
+SMALL_FACTORS = math.lcm(*range(2, 10_000))
 
 
 class Group(NamedTuple):
@@ -54,7 +57,7 @@ def secret_value(rng, kind, length=None):
 
 
 def is_prime(number):
-    return all(pow(base, number - 1, number) == 1 for base in (2, 3, 5))
+    return math.gcd(number, SMALL_FACTORS) == 1 and all(pow(base, number - 1, number) == 1 for base in (2, 3, 5))
 
 
 @functools.cache

@@ -43,7 +43,8 @@ def firing(cluster, work=lambda: None):
                 inputs.append({"series": f'{name}{{job="hsmcluster",instance="{node}",{labels}}}', "values": values})
     query = {"expr": 'ALERTS{alertstate="firing"}', "eval_time": f"{MINUTES}m", "exp_samples": []}
     tests = [{"interval": "1m", "input_series": inputs, "promql_expr_test": [query]}]
-    file = cluster.write("alerts-test.yml", yaml.safe_dump({"rule_files": [str(RULES)], "tests": tests}))
+    text = yaml.dump({"rule_files": [str(RULES)], "tests": tests}, Dumper=yaml.CSafeDumper)
+    file = cluster.write("alerts-test.yml", text)
     result = run("promtool", "test", "rules", file, ok=None)
     names = set(re.findall(r'alertname=\\?"HSMCluster(\w+)', result.text))
     assert names or "SUCCESS" in result.text, result.text

@@ -81,6 +81,21 @@ import WireFormat
             checkValues.sorted { $0.key < $1.key }.map(\.value) == release.checkValues)
     }
 
+    @Test(arguments: Release.sinceFourth)
+    func sealedKeysUnwrapToTheirCheckValues(release: Release) async throws {
+        let recoveryKey = try recoveryKey(of: release, shares: [2, 3])
+        let manifest = try manifest(of: "sealed.backup", in: release)
+        let masters = try await release.withStores("sealed") { $0.catalog.masterKeysInOrder }
+        #expect(masters.count == 2)
+        for stored in masters {
+            let key = try #require(manifest.keys.first { $0.id == stored.operation })
+            let copy = try #require(key.copies[recoveryKey.publicKey.fingerprint]?.key)
+            let opened = try OpenedKey(copy, secretBytes: key.bytes, with: recoveryKey)
+            let (master, generated) = (try #require(stored.master), try #require(stored.generated))
+            #expect(opened.checkValue(master.algorithm) == generated.proof.keyCheckValue)
+        }
+    }
+
     /// Only the command reads share files with their checksums.
     @Test(arguments: Release.sinceThird)
     func theCommandVerifiesEveryKeyWithTheShares(release: Release) async throws {

@@ -85,6 +85,15 @@ import TokenHostLink
         #expect(etcd.user?.password == .file("/etc/hsm/node-etcd.password"))
     }
 
+    @Test(arguments: Release.sinceFourth)
+    func vendorStalenessAndResultChecksKeepTheirMeaning(release: Release) throws {
+        let read = try NodeConfiguration.parse(try release.text("node.yaml"), file: "/etc/hsm/node.yaml")
+        #expect(read.endpoints.map(\.vendor) == [nil, "luna", nil])
+        #expect(read.keyProtection.maxStaleness == .seconds(300))
+        #expect(read.resultChecks.masterKeys == .required && read.resultChecks.isSampleRequired)
+        #expect(read.resultChecks.sample == 7)
+    }
+
     @Test(arguments: Release.all)
     func aClientsConfigurationMeansWhatItDid(release: Release) throws {
         let read = try ClientConfiguration.parse(

@@ -17,7 +17,7 @@ import TokenHostLink
 
     @Test(arguments: Release.sinceThird)
     func onlyEnabledUsersLogIn(release: Release) async throws {
-        try await withTokenHost(of: release) { socket in
+        try await withTokenHost(of: release) { socket, _ in
             let expected = ["nginx": ok, "reenabled": ok, "disabled": pinIncorrect, "removed": pinIncorrect]
             for (user, returnValue) in expected {
                 let connection = try Connection(socket)
@@ -29,7 +29,7 @@ import TokenHostLink
     @Test(arguments: Release.sinceThird)
     func privateDataDecryptsInItsPartitionOnly(release: Release) async throws {
         let objects = try await release.withStores("whole-log") { $0.catalog.objectsInOrder }
-        try await withTokenHost(of: release) { socket in
+        try await withTokenHost(of: release) { socket, _ in
             let connections: [SlotNumber: Connection] = [
                 1: try Connection(socket), 2: try Connection(socket),
             ]
@@ -51,9 +51,29 @@ import TokenHostLink
         }
     }
 
-    /// Passes `body` the data socket of a token host that is logged in to a copy of hsm-a.
-    private func withTokenHost(of release: Release, _ body: (String) throws -> Void) async throws {
-        try await release.withCopy(of: "whole-log", "token") { copy in
+    @Test(arguments: Release.sinceFourth)
+    func sealedReplicasAndTrustedKeysAreRecognized(release: Release) async throws {
+        let catalog = try await release.withStores("sealed") { $0.catalog }
+        let name = EndpointName("hsm-a")
+        let recorded = try #require(catalog.endpoints[name]?.sealing)
+        let identities = catalog.masterKeysInOrder.compactMap { $0.generated?.identity.bytes }
+        #expect(identities.count == 2)
+        try await withTokenHost(of: release, archives: ["sealed"]) { _, host in
+            let survey = await host.reply(to: catalog.sealingRequest(for: name))
+            #expect(survey == .success(.hsm(.sealing(.endpoint(recorded)))))
+            for identity in identities {
+                let reply = await host.reply(to: .hsm(.sealing(.inspectReplica(identity: identity))))
+                #expect(reply == .success(.hsm(.sealing(.replica(isSealed: true)))))
+            }
+        }
+    }
+
+    /// Passes `body` the data socket and the supervisor of a token host that is logged in to a copy of hsm-a.
+    private func withTokenHost(
+        of release: Release, archives: [String] = ["whole-log", "token"],
+        _ body: (String, TokenHostSupervisor) async throws -> Void
+    ) async throws {
+        try await release.withCopy(of: archives) { copy in
             let path = { (name: String) in copy.appending(path: name).path }
             try "directories.tokendir = \(path("hsm-a/tokens"))\nlog.level = ERROR\n"
                 .write(toFile: path("softhsm2.conf"), atomically: true, encoding: .utf8)
@@ -77,17 +97,30 @@ import TokenHostLink
                 executablePath: Command.built("hsmtokend"), log: .file(path: path("host.log")),
                 timing: timing,
                 queue: DispatchQueue(label: "supervisor"), onState: { states.continuation.yield($0) })
+            // Since e372065a, the configuration makes a token host wait for its node's terms.
+            if configuration.awaitsTerms == true {
+                supervisor.impose(ServiceTerms(policyIndex: 0, isSuspended: false, validUntil: nil))
+            }
             supervisor.start()
             let state = await states.stream.first { $0 != .starting }
-            let login: Result<EndpointReply, EndpointFailure> = await withCheckedContinuation { done in
-                supervisor.call(.logIn, deadline: .seconds(60)) { done.resume(returning: $0) }
-            }
-            let outcome = Result {
+            let login = await supervisor.reply(to: .logIn)
+            var failure: (any Error)?
+            do {
                 try #require(login == .success(.done), "\(String(describing: state))")
-                try body(configuration.dataSocketPath)
+                try await body(configuration.dataSocketPath, supervisor)
+            } catch {
+                failure = error
             }
             await withCheckedContinuation { done in supervisor.stop(killHost: true) { done.resume() } }
-            try outcome.get()
+            if let failure { throw failure }
+        }
+    }
+}
+
+extension TokenHostSupervisor {
+    fileprivate func reply(to request: EndpointRequest) async -> Result<EndpointReply, EndpointFailure> {
+        await withCheckedContinuation { done in
+            call(request, deadline: .seconds(60)) { done.resume(returning: $0) }
         }
     }
 }

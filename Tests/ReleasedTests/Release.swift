@@ -32,9 +32,15 @@ struct Release: CustomStringConvertible {
         commit: "6117ce2", commands: 177, routes: 130,
         checkValues: ["8BAF47", "90A0B0", "FDE4FB", "EAC339", "916251", "EDA330", "6B0DD0"],
         auditRecords: 107, logEntries: 284, snapshotIndex: 1_366, entriesAfterSnapshot: 75)
-    static let all = [first, second, third]
+    static let fourth = Release(
+        commit: "e372065a", commands: 213, routes: 144,
+        checkValues: ["8BAF47", "99F112", "FDE4FB", "F42999", "916251", "EDA330", "482E38"],
+        auditRecords: 109, logEntries: 289, snapshotIndex: 1_377, entriesAfterSnapshot: 82)
+    static let all = [first, second, third, fourth]
     /// The releases whose recording includes partitions, key states, a recovery key and etcd.
     static let sinceThird = Array(all.dropFirst(2))
+    /// The releases whose recording includes sealed keys, declared mechanisms and bundles.
+    static let sinceFourth = Array(all.dropFirst(3))
     static let root = URL(filePath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
 
     var description: String { commit }
@@ -49,7 +55,7 @@ struct Release: CustomStringConvertible {
     }
 
     /// Unpacks the archives into one temporary directory, which `body` may change.
-    func withCopy<Result>(of archives: String..., body: (URL) async throws -> Result) async throws -> Result {
+    func withCopy<Result>(of archives: [String], body: (URL) async throws -> Result) async throws -> Result {
         let copy = FileManager.default.temporaryDirectory.appending(path: "released-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: copy, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: copy) }
@@ -63,15 +69,16 @@ struct Release: CustomStringConvertible {
 
     /// Lets `body` look at, and change, a copy of a node's folder.
     func withNode<Result>(_ archive: String, _ body: (URL) throws -> Result) async throws -> Result {
-        try await withCopy(of: archive) { try body($0.appending(path: "node-1")) }
+        try await withCopy(of: [archive]) { try body($0.appending(path: "node-1")) }
     }
 
     /// Opens a copy of a node's databases, and checks that they needed no repair.
     func withStores<Result>(_ archive: String, _ body: (NodeStores) throws -> Result) async throws -> Result {
         try await withNode(archive) { folder in
+            let voters: [UInt64] = archive == "sealed" ? [1] : [1, 2, 3]
             let stores = try NodeStores(
                 directory: folder.path, cluster: "local", node: NodeID(1),
-                initialConfiguration: VoterConfiguration(voters: [1, 2, 3].map { NodeID($0) }))
+                initialConfiguration: VoterConfiguration(voters: voters.map { NodeID($0) }))
             #expect(stores.findings == [] && !stores.completedInstallation)
             return try body(stores)
         }

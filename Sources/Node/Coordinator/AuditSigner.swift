@@ -59,10 +59,9 @@ final class AuditSigner: Sendable {
 
     /// A CKA_EC_POINT on P-256 as a public key in PEM (RFC 5480, RFC 7468); nil for anything else.
     static func pem(_ point: [UInt8]) -> String? {
-        // DER OCTET STRING around the uncompressed point, or the bare point, as some tokens have it.
-        let bare = point.count == 67 ? Array(point.dropFirst(2)) : point
+        let bare = ECPoint.bare(point)
         guard bare.count == 65, bare[0] == 0x04 else { return nil }
-        let attribute = ObjectAttribute(CKA.EC_POINT, DER.octetString(bare))
+        let attribute = ObjectAttribute(CKA.EC_POINT, bare)
         return PublicKeyInfo([KeyTypeDescriptor.p256, attribute])?.pem
     }
 

@@ -250,7 +250,7 @@ extension TokenOperator {
     }
 
     private func agreement(_ key: ObjectHandle, with point: [UInt8]) throws -> [UInt8] {
-        let raw = Self.content(ofOctetString: point)
+        let raw = ECPoint.bare(point)
         // CK_ECDH1_DERIVE_PARAMS with CKD_NULL.
         let mechanism = Mechanism(
             MechanismType(rawValue: UInt(CKM.ECDH1_DERIVE)),
@@ -263,14 +263,6 @@ extension TokenOperator {
     }
 
     private static var agreedBytes: Int { 16 }
-
-    /// CKA_EC_POINT is a DER OCTET STRING, the parameter of a derivation the point alone.
-    private static func content(ofOctetString bytes: [UInt8]) -> [UInt8] {
-        guard bytes.count > 2, bytes[0] == 0x04 else { return bytes }
-        if bytes[1] < 0x80, bytes.count == 2 + Int(bytes[1]) { return Array(bytes[2...]) }
-        if bytes[1] == 0x81, bytes.count == 3 + Int(bytes[2]) { return Array(bytes[3...]) }
-        return bytes
-    }
 
     /// A secret that protects nothing: it is compared, and destroyed.
     private static func throwaway(bytes: Int?) -> Template {

@@ -31,11 +31,7 @@ struct PublicKeyInfo {
         }
         guard let parameters = attributes.value(CKA.EC_PARAMS) else { return nil }
         type = known?.rawValue ?? "ec"
-        pem = attributes.value(CKA.EC_POINT).map { value in
-            // Most tokens wrap the point in an OCTET STRING.
-            let point = [2, 3].map { Array(value.dropFirst($0)) }.first { DER.octetString($0) == value }
-            return Self.pem(DER.ecAlgorithm(parameters), point ?? value)
-        }
+        pem = attributes.value(CKA.EC_POINT).map { Self.pem(DER.ecAlgorithm(parameters), ECPoint.bare($0)) }
     }
 
     private static func pem(_ algorithm: [UInt8], _ key: [UInt8]) -> String {

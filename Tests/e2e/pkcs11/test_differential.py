@@ -48,7 +48,7 @@ def check_seed(cluster, seed, path):
 
 
 def idle_processors():
-    """Counts those that are idle for a quarter of the next second. Other streams of tests may keep them busy."""
+    """Counts those that are idle for a quarter of the next second. Other tests may keep them busy."""
 
     def idle_ticks():
         rows = {name: ticks for name, *ticks in map(str.split, Path("/proc/stat").read_text().splitlines())}

@@ -7,8 +7,8 @@ import pytest
 
 from e2e.support.commands import REPOSITORY, run
 
-# Release 0.3.0.
-PREVIOUS_RELEASE = "6117ce2"
+# Release 0.4.0.
+PREVIOUS_RELEASE = "e372065a"
 
 
 @pytest.fixture(scope="session")
@@ -37,8 +37,8 @@ def previous_programs(pytestconfig, request):
 
 @pytest.fixture(scope="session")
 def previous_package(previous_sources, previous_programs, tmp_path_factory):
-    """Built by that release's own script. It reported the version 0.1.0."""
+    """Built by that release's own script. The tilde sorts it before every package of the current commit."""
     folder = tmp_path_factory.mktemp("previous")
-    options = "--yes", "--bin", previous_programs, "--to", folder, "--version", f"0.1.0+{PREVIOUS_RELEASE}"
+    options = "--yes", "--bin", previous_programs, "--to", folder, "--version", f"0.4.0~{PREVIOUS_RELEASE}"
     run(previous_sources / "cluster/package", *options, timeout=None, DEB_COMPRESSION="-Znone")
-    return next(folder.glob("*.deb"))
+    return next(folder.glob("hsmcluster_*.deb"))

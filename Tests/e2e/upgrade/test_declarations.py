@@ -18,19 +18,18 @@ def declared(cluster, node):
     return [(one["type"], one["layout"]) for one in report["mechanisms"] if one["declared"]]
 
 
-# In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
 @pytest.mark.limit(3600)
-def test_declarations_wait_for_the_last_node_and_survive_a_restore(new_cluster, programs, previous_programs):
+def test_declarations_survive_an_upgrade_and_a_restore(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, topology="attached")
     cluster.bin = programs
     for node in cluster.nodes:
-        if node != 1:
-            for command in DECLARE, ["policy", "require", "mechanisms"]:
-                assert cluster.error(*command, node=1) == "upgrade-pending"
         restart(cluster, node)
         cluster.settle()
-    eventually(lambda: cluster.error(*DECLARE), None)
+        if node == 1:
+            cluster.json(*DECLARE, node=1)
+        for member in cluster.nodes:
+            eventually(lambda member=member: declared(cluster, member), [("0x80000B01", "ulong")])
     assert [vendors(cluster, node) for node in cluster.nodes] == [["softhsm"] * 3] * 3
 
     cluster.json("backup", "cluster.backup")

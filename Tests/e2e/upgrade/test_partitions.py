@@ -1,4 +1,4 @@
-"""A rolling upgrade from the programs that --upgrade-from names. Releases before 0.3.0 have no partitions."""
+"""A rolling upgrade from the programs that --upgrade-from names."""
 
 import pytest
 
@@ -6,12 +6,10 @@ from e2e.support.commands import eventually
 from e2e.support.session import Session
 
 
-# In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
 @pytest.mark.limit(3600)
 def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, faults=True)
-    had_partitions = cluster.try_json("partitions", "list") is not None
     older, cluster.bin = cluster.provider, programs
 
     def results(session):
@@ -24,8 +22,7 @@ def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, pro
         before = results(session)
         for node in cluster.nodes:
             if node != 1:
-                error = cluster.error("partitions", "create", f"before-{node}", node=1)
-                assert error == (None if had_partitions else "upgrade-pending")
+                cluster.json("partitions", "create", f"before-{node}", node=1)
             cluster.script("kill", "node", node, "--process-only")
             cluster.script("start", "node", node)
             cluster.settle()
@@ -42,30 +39,27 @@ def test_an_upgraded_cluster_keeps_its_keys_users_and_providers(new_cluster, pro
         assert {"", "listed pair"}.isdisjoint(session.labels())
     cluster.json("partitions", "change", "default", "--public-directory", "false")
     with cluster.module(local=True, library=older) as module:
-        code = Session(module, 1).login("app", cluster.password)
-        assert code == ("CKR_OK" if had_partitions else "CKR_FUNCTION_NOT_SUPPORTED")
+        assert Session(module, 1).login("app", cluster.password) == "CKR_OK"
     with cluster.module(local=True) as module:
         assert results(Session(module, 1, "app", cluster.password)) == before
 
 
 @pytest.mark.long
 @pytest.mark.limit(3600)
-def test_public_objects_appear_with_the_first_upgraded_node(new_cluster, programs, previous_programs):
+def test_public_objects_and_user_bindings_work_during_an_upgrade(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, faults=True)
-    if cluster.try_json("partitions", "list") is None:
-        pytest.skip("the previous release has no partitions")
     slot = cluster.add_partition("web")
     cluster.json("users", "change", "web", "--certificate", "application")
     cluster.json("keys", "generate", "tls", "--partition", "web", "--type", "p256")
     older, cluster.bin = cluster.provider, programs
     with cluster.module() as module:
         session = Session(module, slot)
-        assert session.labels() == []
+        eventually(session.labels, ["tls"])
         cluster.script("kill", "node", 1)
         cluster.script("start", "node", 1)
         cluster.settle()
         eventually(session.labels, ["tls"])
-    assert cluster.error("users", "change", "web", "--local-account", "root", node=1) == "upgrade-pending"
     with cluster.module(library=older) as module:
         session = Session(module, slot)
-        assert (session.labels(), session.login("web"), session.labels()) == ([], "CKR_OK", ["tls", "tls"])
+        assert (session.labels(), session.login("web"), session.labels()) == (["tls"], "CKR_OK", ["tls", "tls"])
+    cluster.json("users", "change", "web", "--local-account", "root", node=1)

@@ -42,7 +42,7 @@ package struct AccessBaseline: Sendable {
         if !hasDualControl, !rules.approvals.isEmpty { return true }
         if catalog.partitions.revision != partitions.revision {
             // A partition command changes an object only to move or destroy it.
-            if changes.contains(where: { $0.table == Catalog.Table.objects }) { return true }
+            if changes.contains(where: { $0.table == Catalog.Table.objects.name }) { return true }
             if partitions.isReduced(in: catalog.partitions) { return true }
         }
         return accounts != catalog.access.accounts

@@ -10,7 +10,7 @@ package struct AccessOrder: Hashable, Sendable, Codable {
     package var origin: RequestOrigin?
     /// Seconds since 1970, by the clock of the node that took the request.
     package var at: Int64
-    /// Set once all members support it; older entries must replay with their original result.
+    /// Nil in older entries, which must replay with their original result.
     package var keepsExpiredTokens: Bool?
     package init(_ command: AccessCommand, origin: RequestOrigin?, at: Int64) {
         self.command = command
@@ -70,22 +70,150 @@ package enum AccessCommand: Hashable, Sendable, Codable {
 
 extension AccessCommand {
     /// The first command version that can apply it.
-    package var version: UInt64 {
+    package var version: UInt64 { description.version }
+
+    var description: CommandDescription {
         switch self {
-        case .setApprovalPolicy(let rules, _) where rules.contains(.mechanisms):
-            CatalogCommand.mechanismVersion
-        case .createAccount(_, _, .some), .bindAccount, .noteCredential: CatalogCommand.revocationVersion
-        case .setApprovalPolicy(let rules, _) where rules.contains(.cards): CatalogCommand.revocationVersion
-        case .createAccount(_, let roles, _), .changeAccount(_, let roles): roles.contains(.helpDesk) ? 11 : 6
-        case .setApprovalPolicy, .suspendAccount, .resumeAccount, .exchangeToken, .revokeCertificate,
-            .ceremony, .noteEvents, .noteExport:
-            Self.controlVersion
-        default: 6
+        case .close:
+            .init("access.close", version: 6, .recorded, .automatic, audit: .always) { _ in "" }
+        case .openEnrolment(_, let node, _):
+            .init("access.enrolment", version: 6, .recorded, .automatic, audit: .always) { _ in "node \(node)"
+            }
+        // Nobody else could let the first administrator in, whose token may have been lost with the response.
+        case .enrol(_, let name, _, _):
+            .init(
+                "access.enrol", version: 6, .reapplied, .exempt("no administrator exists yet"), audit: .always
+            ) { _ in name }
+        case .createAccount(let name, let roles, let keys):
+            .init(
+                "account.create", version: keys != nil ? 15 : roles.contains(.helpDesk) ? 11 : 6, .recorded,
+                .computed { _ in
+                    .approval(
+                        .accounts,
+                        "Create account \(name) with the roles \(roles.text)"
+                            + CertificateBinding.suffix(keys))
+                }, audit: .always
+            ) { _ in "\(name): \(roles.text)" + CertificateBinding.suffix(keys) }
+        case .bindAccount(let name, let keys):
+            .init(
+                "account.bind", version: 15, .recorded,
+                .computed {
+                    keys.isEmpty
+                        ? .exempt("only removes access")
+                        : .approval(
+                            .accounts, "Bind account \(name) to the \(CertificateBinding.text(keys))",
+                            context: $0.currentRoles(name))
+                }, audit: .always
+            ) { _ in "\(name): \(CertificateBinding.text(keys))" }
+        case .changeAccount(let name, let roles):
+            .init(
+                "account.change", version: roles.contains(.helpDesk) ? 11 : 6, .recorded,
+                .computed {
+                    .approval(
+                        .accounts, "Change the roles of account \(name) to \(roles.text)",
+                        context: $0.currentRoles(name))
+                }, audit: .always
+            ) { "\(name): \(roles.text)\($0.formerRoles(name))" }
+        case .removeAccount(let name):
+            .init(
+                "account.remove", version: 6, .recorded,
+                .computed {
+                    .approval(
+                        .accounts, "Remove account \(name) and its tokens", context: $0.currentRoles(name))
+                }, audit: .always
+            ) { name + $0.formerRoles(name) }
+        case .suspendAccount(let name):
+            .init("account.suspend", version: 11, .recorded, .exempt("only removes access"), audit: .always) {
+                _ in name
+            }
+        case .resumeAccount(let name):
+            .init(
+                "account.resume", version: 11, .recorded,
+                .computed {
+                    .approval(
+                        .accounts, "Resume the suspended account \(name)", context: $0.currentRoles(name))
+                }, audit: .always
+            ) { _ in name }
+        case .addToken(let name, let token):
+            .init(
+                "token.create", version: 6, .secret,
+                .computed {
+                    .approval(
+                        .accounts,
+                        "Give the requester a token that acts as account \(name): \(token.summary)",
+                        context: $0.currentRoles(name))
+                }, audit: .always
+            ) { _ in "\(name), \(token.summary)" }
+        case .exchangeToken(_, let token):
+            .init(
+                "token.exchange", version: 11, .recorded,
+                .exempt("grants no more than the token that it replaces"), audit: .always
+            ) { _ in token.summary }
+        case .revokeToken(let name, let id):
+            .init("token.revoke", version: 6, .recorded, .exempt("only removes access"), audit: .always) {
+                _ in "\(name), \(id)"
+            }
+        case .revokeCertificate(let certificate):
+            .init(
+                "certificate.revoke", version: 11, .recorded, .exempt("only removes access"), audit: .always
+            ) { _ in "\(certificate)" }
+        case .setPolicy(let rules):
+            .init(
+                "policy.change", version: 6, .recorded, .computed { $0.policyChange(rules, required: nil) },
+                audit: .always
+            ) { _ in rules.policyText(required: nil) }
+        case .setApprovalPolicy(let rules, let required):
+            .init(
+                "policy.change", version: rules.contains(.mechanisms) ? 16 : rules.contains(.cards) ? 15 : 11,
+                .recorded, .computed { $0.policyChange(rules, required: required) }, audit: .always
+            ) { _ in rules.policyText(required: required) }
+        case .approve(let id):
+            .init(
+                "approval.approve", version: 6, .recorded, .exempt("is the approval itself"), audit: .always
+            ) { $0.approvalRequest(id) }
+        case .refuse(let id):
+            .init("approval.refuse", version: 6, .recorded, .exempt("is the approval itself"), audit: .always)
+            { $0.approvalRequest(id) }
+        case .ceremony(let id, .start(let plan)):
+            .init(
+                "ceremony.start", version: 11, .recorded,
+                .computed { _ in .approval(.import, "Start a key ceremony for \(plan.summary)") },
+                audit: .always
+            ) { _ in "\(id), \(plan.summary)" }
+        case .ceremony(let id, .enter(_, let check)):
+            .init(
+                "ceremony.component", version: 11, .recorded,
+                .exempt("the ceremony was approved when it started"), audit: .always
+            ) { _ in "\(id), component KCV \(Hex.encode(check).uppercased())" }
+        case .ceremony(let id, .finish(let label, let check)):
+            .init("ceremony.complete", version: 11, .recorded, .automatic, audit: .always) { _ in
+                "\(id), \(label), KCV \(check)"
+            }
+        case .ceremony(let id, .cancel):
+            .init("ceremony.cancel", version: 11, .recorded, .exempt("only removes access"), audit: .always) {
+                _ in "\(id)"
+            }
+        case .noteRequest(let action, let subject):
+            .init(
+                action, version: 6, .external,
+                .computed { catalog in
+                    ExternalAction(rawValue: action).map {
+                        .approval($0.rule(catalog.access.rules), "\($0.title) \(subject)")
+                    } ?? .exempt("affects only availability")
+                }, audit: .always
+            ) { _ in subject }
+        case .noteAttempts, .noteSignature:
+            .init("audit.note", version: 6, .recorded, .automatic, audit: .never) { _ in "" }
+        case .noteEvents:
+            .init("audit.note", version: 11, .recorded, .automatic, audit: .never) { _ in "" }
+        case .noteExport:
+            .init(
+                "audit.note", version: 11, .recorded, .exempt("changes no key and no access"), audit: .never
+            ) { _ in "" }
+        case .noteCredential:
+            .init("audit.note", version: 15, .recorded, .automatic, audit: .never) { _ in "" }
         }
     }
-
-    /// The version that introduced `CatalogCommand.controlled` and the commands after `noteSignature`.
-    package static let controlVersion: UInt64 = 11
 }
 
 /// What goes into the audit with a command.
@@ -101,7 +229,7 @@ package struct AuditNote: Hashable, Sendable, Codable {
     package var approval: Demand?
     /// The rest of a long subject. Only in `controlled` entries.
     var continuation: [String]?
-    /// Whether `Catalog+Admission` applies. Set once all members support it, so that older entries replay unchanged.
+    /// Whether `Catalog+Admission` applies. Nil in older entries, which must replay unchanged.
     var checksAdmission: Bool?
 
     /// What may need a second person.
@@ -132,37 +260,12 @@ package struct AuditNote: Hashable, Sendable, Codable {
 }
 
 extension Catalog {
-    func description(of command: AccessCommand) -> (action: String, subject: String) {
-        func former(_ name: String) -> String {
-            access.accounts[name].map { " (was \($0.roles.text))" } ?? ""
-        }
-        func request(_ id: RequestID) -> String {
-            "\(id)" + (access.approvals[id].map { ", requested by \($0.requestedBy): \($0.subject)" } ?? "")
-        }
-        return switch command {
-        case .close: ("access.close", "")
-        case .openEnrolment(_, let node, _): ("access.enrolment", "node \(node)")
-        case .enrol(_, let name, _, _): ("access.enrol", name)
-        case .createAccount(let name, let roles, let keys):
-            ("account.create", "\(name): \(roles.text)" + CertificateBinding.suffix(keys))
-        case .bindAccount(let name, let keys): ("account.bind", "\(name): \(CertificateBinding.text(keys))")
-        case .changeAccount(let name, let roles): ("account.change", "\(name): \(roles.text)\(former(name))")
-        case .removeAccount(let name): ("account.remove", name + former(name))
-        case .suspendAccount(let name): ("account.suspend", name)
-        case .resumeAccount(let name): ("account.resume", name)
-        case .addToken(let name, let token): ("token.create", "\(name), \(token.summary)")
-        case .exchangeToken(_, let token): ("token.exchange", token.summary)
-        case .revokeToken(let name, let id): ("token.revoke", "\(name), \(id)")
-        case .revokeCertificate(let certificate): ("certificate.revoke", "\(certificate)")
-        case .setPolicy(let rules): ("policy.change", rules.policyText(required: nil))
-        case .setApprovalPolicy(let rules, let required):
-            ("policy.change", rules.policyText(required: required))
-        case .approve(let id): ("approval.approve", request(id))
-        case .refuse(let id): ("approval.refuse", request(id))
-        case .ceremony(let id, let step): step.auditEntry(id)
-        case .noteRequest(let action, let subject): (action, subject)
-        case .noteAttempts, .noteSignature, .noteEvents, .noteExport, .noteCredential: ("audit.note", "")
-        }
+    fileprivate func formerRoles(_ name: String) -> String {
+        access.accounts[name].map { " (was \($0.roles.text))" } ?? ""
+    }
+
+    fileprivate func approvalRequest(_ id: RequestID) -> String {
+        "\(id)" + (access.approvals[id].map { ", requested by \($0.requestedBy): \($0.subject)" } ?? "")
     }
 }
 

@@ -48,7 +48,7 @@ extension Catalog {
                 account.roles = []
                 try demandAdministrator(besides: account)
                 access.remove(name)
-                changes.append(RowChange(table: Table.accounts, key: name, value: nil))
+                changes.append(Table.accounts.deletion(of: name))
             case .addToken(let name, let token): try add(token, to: name, order, &changes)
             case .revokeToken(let name, let id):
                 var account = try account(name)
@@ -109,13 +109,8 @@ extension Catalog {
         } catch {
             throw .access(error)
         }
-        if access.rules != rules { changes.append(rulesRow) }
+        if access.rules != rules { changes.append(Table.access.change(in: self)) }
         return .done
-    }
-
-    /// Absent as long as nothing was decided.
-    var rulesRow: RowChange {
-        row(Table.access, Table.access, access.rules == AccessRules() ? nil : access.rules)
     }
 
     // MARK: Accounts
@@ -127,7 +122,7 @@ extension Catalog {
 
     mutating func store(_ account: Account, _ changes: inout [RowChange]) {
         access.store(account)
-        changes.append(row(Table.accounts, account.name, account))
+        changes.append(Table.accounts.row(account))
         // From the first administrator on, certificates have the rights of their accounts.
         if account.roles.contains(.administrator) { access.rules.isClosed = true }
     }
@@ -181,5 +176,4 @@ extension Catalog {
         }
         try add(token, to: name, order, &changes)
     }
-
 }

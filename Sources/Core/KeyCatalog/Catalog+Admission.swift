@@ -1,7 +1,7 @@
 import ClusterModel
 
 // The checks that decide a request before its command is applied: who may approve, whether its approval has been used,
-// and whose card key it concerns. Older nodes lack them, so the leader makes them itself while one is a member.
+// and whose card key it concerns.
 
 extension Catalog {
     /// The outcome of a request whose command must not be applied; nil if it may proceed.
@@ -23,21 +23,6 @@ extension Catalog {
             else { return nil }
             return .refused(.access(.roleNeeded(approval.action.approvers)))
         case .credentials(let order): return serialRejection(of: order).map { .refused(.credential($0)) }
-        default: return nil
-        }
-    }
-
-    /// The outcome of an entry that the leader must not propose, because the members would apply it unchecked.
-    package func outcomeBeforeProposal(of entry: CatalogCommand) -> CatalogOutcome? {
-        switch entry {
-        case .audited(let command, let note), .controlled(let command, let note):
-            guard note.checksAdmission != true else { return nil }
-            let outcome = outcomeWithoutEffect(of: command, note)
-            // An older node that forwards the request could not decode this error.
-            guard case .refused(.credential(.serialBound(let card, let other)))? = outcome else {
-                return outcome
-            }
-            return .refused(.credential(.outOfBounds("\(card) would have the key of the card \(other)")))
         default: return nil
         }
     }
@@ -75,30 +60,17 @@ extension Catalog {
 
     /// The result of an executed request, as far as the catalog still has it.
     private func earlierOutcome(of command: CatalogCommand, _ approval: Approval) -> CatalogOutcome? {
-        func made(by request: RequestID) -> CatalogOutcome? { key(ofRequest: request).map { .key($0) } }
-        // The filling of a key store may have been abandoned since.
-        func keyStore(_ name: String) -> CatalogOutcome? {
-            keyStores[name].flatMap {
+        if command.plain.isOfCards { return approval.tally.map { .credentials(.registered($0)) } }
+        switch command.description.idempotency {
+        case .byKey(let request): return key(ofRequest: request).map { .key($0) }
+        case .byKeyStore(let name):
+            // The filling of a key store may have been abandoned since.
+            return keyStores[name].flatMap {
                 $0.isActive || $0.isSoftware || $0.isWanted == true ? .keyStore($0) : nil
             }
-        }
-        switch command.plain {
-        case .beginKey(let intent), .beginImport(let intent, _), .beginAdoption(let intent, _, _),
-            .beginSealed(let intent, _, _, _):
-            return made(by: intent.requestID)
-        case .hsm(.adoptObject(_, let order, _, _)): return made(by: order.requestID)
-        case .addKeyStore(let order): return keyStore(order.name)
-        case .wantKeyStore(let name): return keyStore(name)
-        case .credentials: return approval.tally.map { .credentials(.registered($0)) }
-        // After these, the node acts outside the catalog, so success would repeat the action.
-        case .tryEndpoint, .recovery(.reinstate, _): return nil
-        case .access(let order):
-            switch order.command {
-            case .noteRequest: return nil
-            case .addToken: return .refused(.access(.secretShown(approval.id)))
-            default: return .done
-            }
-        default: return .done
+        case .external: return nil
+        case .secret: return .refused(.access(.secretShown(approval.id)))
+        case .byState, .byPartitions, .recorded, .reapplied: return .done
         }
     }
 }

@@ -264,21 +264,21 @@ extension Catalog {
         {
             findUnfinished()
         }
-        changes.append(row(Table.endpoints, record.name.rawValue, record))
+        changes.append(Table.endpoints.row(record))
     }
 
     mutating func store(_ record: KeyStore, _ changes: inout [RowChange]) {
         let before = keyStores.updateValue(record, forKey: record.name)
         // Changes which sealed keys belong on the endpoints.
         if before?.isWanted != record.isWanted || before?.isActive != record.isActive { findUnfinished() }
-        changes.append(row(Table.keyStores, record.name, record))
+        changes.append(Table.keyStores.row(record))
     }
 
     mutating func store(_ record: ManagedKey, _ changes: inout [RowChange]) {
         var record = record
         if keys.index(forKey: record.operation) == nil { record.internAttributes() }
         track(&record, &changes)
-        let change = row(Table.keys, record.operation.description, record)
+        let change = Table.keys.row(record.operation.description, record)
         keyIndex.replace(
             keys.updateValue(record, forKey: record.operation), with: record, row: change.value ?? [])
         keyRequests[record.requestID] = record.operation
@@ -294,11 +294,11 @@ extension Catalog {
         } else {
             unsettledOrphans.insert(rowKey)
         }
-        changes.append(row(Table.orphans, rowKey, record))
+        changes.append(Table.orphans.row(record))
     }
 
     mutating func storeCounters(_ changes: inout [RowChange]) {
-        changes.append(row(Table.counters, "counters", counters))
+        changes.append(Table.counters.row(counters))
     }
 
     func cut(_ text: String) -> String {

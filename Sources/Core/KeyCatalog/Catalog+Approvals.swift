@@ -156,7 +156,7 @@ extension Catalog {
 
     mutating func store(_ approval: Approval, _ changes: inout [RowChange]) {
         access.approvals[approval.id] = approval
-        changes.append(row(Table.approvals, "\(approval.id)", approval))
+        changes.append(Table.approvals.row(approval))
     }
 
     /// Drops the oldest closed request, or else the requester's own, so that a flood does not displace other people's.
@@ -170,7 +170,7 @@ extension Catalog {
         }
         guard let oldest = access.approvals.values.min(by: { rank($0) < rank($1) }) else { return }
         access.approvals[oldest.id] = nil
-        changes.append(RowChange(table: Table.approvals, key: "\(oldest.id)", value: nil))
+        changes.append(Table.approvals.deletion(of: "\(oldest.id)"))
     }
 }
 

@@ -96,9 +96,9 @@ extension Catalog {
         let entry = audit.append(
             at: at, actor: actor, action: action, subject: subject, outcome: outcome,
             limit: CatalogLimits.auditRecords)
-        changes.append(RowChange(table: Table.audit, key: "\(entry.number)", value: entry.row))
+        changes.append(Table.audit.row("\(entry.number)", bytes: entry.row))
         if let pruned = entry.pruned {
-            changes.append(RowChange(table: Table.audit, key: "\(pruned)", value: nil))
+            changes.append(Table.audit.deletion(of: "\(pruned)"))
         }
     }
 
@@ -109,43 +109,11 @@ extension Catalog {
         }
     }
 
-    // MARK: Rows
-
-    var accessRows: [RowChange] {
-        var rows = access.accounts.keys.sorted().map { row(Table.accounts, $0, access.accounts[$0]) }
-        rows += access.approvals.keys.sorted().map { row(Table.approvals, "\($0)", access.approvals[$0]) }
-        if access.rules != AccessRules() { rows.append(rulesRow) }
-        rows += audit.rows.map { RowChange(table: Table.audit, key: "\($0.number)", value: $0.row) }
-        return rows
-    }
-
-    mutating func takeAccess(_ row: RowChange, _ value: [UInt8]) throws {
-        switch row.table {
-        case Table.accounts:
-            let account = try CBORDecoder.decode(Account.self, from: value)
-            try expect(row, account.name)
-            access.store(account)
-        case Table.approvals:
-            let approval = try CBORDecoder.decode(Approval.self, from: value)
-            try expect(row, "\(approval.id)")
-            access.approvals[approval.id] = approval
-        case Table.access:
-            try expect(row, Table.access)
-            access.rules = try CBORDecoder.decode(AccessRules.self, from: value)
-        default:
-            guard let number = UInt64(row.key) else {
-                throw CatalogRowError(table: row.table, key: row.key, detail: "invalid record number")
-            }
-            try expect(row, "\(number)")
-            try audit.load(value, number)
-        }
-    }
-
     mutating func completeAudit() throws(CatalogRowError) {
         do {
             try audit.finishLoading()
         } catch {
-            throw CatalogRowError(table: Table.audit, key: "", detail: "a record is missing")
+            throw CatalogRowError(table: Table.audit.name, key: "", detail: "a record is missing")
         }
     }
 }

@@ -25,7 +25,7 @@ extension Catalog {
         guard migration.epoch > counters.controlPlane?.epoch ?? 0 else { return .done }
         counters.controlPlane = ControlPlane(
             migration.engine, epoch: migration.epoch, index: index, term: term)
-        changes.append(row(Table.counters, Table.counters, counters))
+        changes.append(Table.counters.row(counters))
         return .done
     }
 

@@ -3,42 +3,41 @@ import ClusterModel
 // What the audit says of one card. Registrations of many cards at once name none of them.
 
 extension Catalog {
-    /// The audit entry of a card command, with what it changes. Holders and notes are personal data, so the entry
-    /// records only that they changed.
-    func auditEntry(of command: CredentialCommand) -> (action: String, subject: String) {
-        let (action, written) = command.auditEntry
-        let subject = withCanonicalSerial(written)
-        switch command {
-        case .handOut(let name, _):
-            guard case .derived(let operation, _)? = nextKey(name)?.key, let key = keys[operation] else {
-                break
-            }
-            return (action, "\(subject), \(key.label)")
-        case .change(let name, let adding, let removing, let holder, let note):
-            guard let old = try? anyCredential(name).record else { break }
-            var parts: [String] = []
-            for (field, before, after) in [("holder", old.holder, holder), ("note", old.note, note)] {
-                guard let after, after != before else { continue }
-                parts.append("\(field) \(after.isEmpty ? "cleared" : before.isEmpty ? "set" : "changed")")
-            }
-            parts += adding.subtracting(old.status).words.map { "state \($0) added" }
-            parts += removing.intersection(old.status).words.map { "state \($0) removed" }
-            return (action, "\(subject): \(parts.isEmpty ? "no change" : parts.joined(separator: ", "))")
-        case .revise(let batch, .key):
-            let label: String? =
-                switch batch.key {
-                case .factory: CredentialView.factoryKey
-                case .active: activeMasterKey?.label
-                case .master(let operation): keys[operation]?.label
-                }
-            if let label { return (action, "\(subject): now \(label)") }
-        default: break
+    func suffix(nextKeyOf name: CredentialName) -> String {
+        guard case .derived(let operation, _)? = nextKey(name)?.key, let key = keys[operation] else {
+            return ""
         }
-        return (action, subject)
+        return ", \(key.label)"
+    }
+
+    /// Holders and notes are personal data, so the text says only that they changed.
+    func suffix(
+        changing name: CredentialName, _ adding: CredentialStatus, _ removing: CredentialStatus,
+        holder: String?, note: String?
+    ) -> String {
+        guard let old = try? anyCredential(name).record else { return "" }
+        var parts: [String] = []
+        for (field, before, after) in [("holder", old.holder, holder), ("note", old.note, note)] {
+            guard let after, after != before else { continue }
+            parts.append("\(field) \(after.isEmpty ? "cleared" : before.isEmpty ? "set" : "changed")")
+        }
+        parts += adding.subtracting(old.status).words.map { "state \($0) added" }
+        parts += removing.intersection(old.status).words.map { "state \($0) removed" }
+        return ": \(parts.isEmpty ? "no change" : parts.joined(separator: ", "))"
+    }
+
+    func suffix(correctedKey key: RegisteredKey) -> String {
+        let label: String? =
+            switch key {
+            case .factory: CredentialView.factoryKey
+            case .active: activeMasterKey?.label
+            case .master(let operation): keys[operation]?.label
+            }
+        return label.map { ": now \($0)" } ?? ""
     }
 
     /// A card's history is looked up by subject, so the subject must not depend on how a request spells the serial.
-    private func withCanonicalSerial(_ subject: String) -> String {
+    func withCanonicalSerial(_ subject: String) -> String {
         let card = subject.prefix { $0 != ":" && $0 != "," }
         let parts = card.split(separator: "/")
         guard parts.count == 2,

@@ -262,7 +262,7 @@ extension Catalog {
             for (old, ticket) in credentials.tickets.sorted(by: { $0.key < $1.key })
             where ticket.expiresAt < time || ticket.settledBy != nil {
                 credentials.tickets[old] = nil
-                changes.append(RowChange(table: Table.updateTickets, key: old, value: nil))
+                changes.append(Table.updateTickets.deletion(of: old))
             }
         }
         guard credentials.tickets.count < CredentialLimits.tickets || credentials.tickets[key] != nil else {
@@ -270,7 +270,7 @@ extension Catalog {
         }
         let ticket = UpdateTicket(type: record.type, serial: record.serial, hash: hash, expiresAt: end)
         credentials.tickets[key] = ticket
-        changes.append(row(Table.updateTickets, key, ticket))
+        changes.append(Table.updateTickets.row(ticket))
         return .credential(view(record, type))
     }
 
@@ -279,13 +279,13 @@ extension Catalog {
         guard var ticket = credentials.tickets[key], ticket.settledBy == nil else { return }
         ticket.settledBy = record.trial.number
         credentials.tickets[key] = ticket
-        changes.append(row(Table.updateTickets, key, ticket))
+        changes.append(Table.updateTickets.row(ticket))
     }
 
     mutating func dropTicket(_ record: CredentialRecord, _ changes: inout [RowChange]) {
         let key = CredentialRegistry.ticketKey(type: record.type, serial: record.serial)
         guard credentials.tickets.removeValue(forKey: key) != nil else { return }
-        changes.append(RowChange(table: Table.updateTickets, key: key, value: nil))
+        changes.append(Table.updateTickets.deletion(of: key))
     }
 
     // MARK: Campaigns
@@ -310,10 +310,10 @@ extension Catalog {
             startedAt: time, changedAt: time)
         credentials.campaigns.append(campaign)
         credentials.campaigns.sort(by: Campaign.isBefore)
-        changes.append(row(Table.campaigns, "\(campaign.id)", campaign))
+        changes.append(Table.campaigns.row(campaign))
         if credentials.campaigns.count > CredentialLimits.campaigns {
             let oldest = credentials.campaigns.removeFirst()
-            changes.append(RowChange(table: Table.campaigns, key: "\(oldest.id)", value: nil))
+            changes.append(Table.campaigns.deletion(of: "\(oldest.id)"))
         }
         return .campaign(campaign)
     }
@@ -411,7 +411,7 @@ extension Catalog {
         _ campaign: Campaign, at position: Int, _ changes: inout [RowChange]
     ) -> Campaign {
         credentials.campaigns[position] = campaign
-        changes.append(row(Table.campaigns, "\(campaign.id)", campaign))
+        changes.append(Table.campaigns.row(campaign))
         return campaign
     }
 }

@@ -141,13 +141,13 @@ extension Catalog {
         let binding = KeyBinding(
             number: UInt32(credentials.bindings.count), type: type, masterKey: masterKey, method: method)
         credentials.put(binding)
-        changes.append(row(Table.keyBindings, "\(binding.number)", binding))
+        changes.append(Table.keyBindings.row(binding))
         return binding
     }
 
     mutating func store(_ type: CredentialType, _ changes: inout [RowChange]) {
         credentials.put(type)
-        changes.append(row(Table.credentialTypes, "\(type.number)", type))
+        changes.append(Table.credentialTypes.row(type))
     }
 
     // MARK: Registration
@@ -325,7 +325,7 @@ extension Catalog {
 
     mutating func store(_ records: [CredentialRecord], _ changes: inout [RowChange]) {
         for leaf in credentials.directory.store(records) {
-            changes.append(RowChange(table: Table.credentials, key: "\(leaf.number)", value: leaf.bytes))
+            changes.append(Table.credentials.row("\(leaf.number)", bytes: leaf.bytes))
         }
     }
 

@@ -57,13 +57,13 @@ extension Catalog {
     mutating func forgetDuplicates(on endpoint: EndpointName, _ changes: inout [RowChange]) {
         for rowKey in duplicates.keys.sorted() where duplicates[rowKey]?.endpoint == endpoint {
             duplicates[rowKey] = nil
-            changes.append(RowChange(table: Table.duplicates, key: rowKey, value: nil))
+            changes.append(Table.duplicates.deletion(of: rowKey))
         }
     }
 
     private mutating func store(_ record: Duplicate, _ changes: inout [RowChange]) {
         let rowKey = Orphan.rowKey(record.endpoint, record.identity)
         duplicates[rowKey] = record
-        changes.append(row(Table.duplicates, rowKey, record))
+        changes.append(Table.duplicates.row(record))
     }
 }

@@ -188,7 +188,7 @@ extension Catalog {
             throw .keyStoreNeeded(name, labels: Array(labels), count: needing.count)
         }
         keyStores[name] = nil
-        changes.append(RowChange(table: Table.keyStores, key: name, value: nil))
+        changes.append(Table.keyStores.deletion(of: name))
         for var key in masterKeysInOrder where key.sealed != nil {
             if keyStore.isSoftware {
                 key.sealed = nil

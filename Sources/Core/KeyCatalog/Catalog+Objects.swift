@@ -220,7 +220,7 @@ extension Catalog {
         _ number: UInt64, at time: Int64, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if objects.removeValue(forKey: number) != nil {
-            changes.append(RowChange(table: Table.objects, key: "\(number)", value: nil))
+            changes.append(Table.objects.deletion(of: "\(number)"))
             return .done
         }
         guard let (shown, isPublicHalf) = shownKey(number) else { throw .objectUnknown(number) }
@@ -256,6 +256,6 @@ extension Catalog {
 
     mutating func store(_ record: ApplicationObject, _ changes: inout [RowChange]) {
         objects[record.number] = record
-        changes.append(row(Table.objects, "\(record.number)", record))
+        changes.append(Table.objects.row(record))
     }
 }

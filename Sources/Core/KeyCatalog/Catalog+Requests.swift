@@ -68,19 +68,10 @@ extension Catalog {
             let known = requests.note(of: id, isOfCards: command.isOfCards)
         else { return nil }
         guard known.digest == digest else { throw .requestConflict(id) }
-        switch command {
-        case .credentials(let order):
-            if case .issueTicket = order.command { throw .access(.secretShown(id)) }
-            return nil
-        case .hsm(.mechanism): return .done
-        case .access(let order):
-            switch order.command {
-            case .addToken: throw .access(.secretShown(id))
-            // Nobody else could let the first administrator in, whose token may have been lost with the answer.
-            case .enrol: return nil
-            default: return .done
-            }
-        default: return nil
+        switch command.description.idempotency {
+        case .recorded: return .done
+        case .secret: throw .access(.secretShown(id))
+        case .reapplied, .byState, .byKey, .byKeyStore, .byPartitions, .external: return nil
         }
     }
 
@@ -89,27 +80,20 @@ extension Catalog {
     ) {
         guard case .named(let command, let digest) = command, let id = note.origin?.requestID else { return }
         let note = RequestNotes.Note(requestID: id, digest: digest, index: index)
-        changes.append(row(Table.requests, requests.put(note, isOfCards: command.isOfCards), note))
+        changes.append(Table.requests.row(requests.put(note, isOfCards: command.isOfCards), note))
+    }
+}
+
+extension CommandDescription.Idempotency {
+    /// Whether the leader wraps the command in `named`, so that `RequestNotes` records it.
+    var needsName: Bool {
+        switch self {
+        case .recorded, .reapplied, .secret: true
+        case .byState, .byKey, .byKeyStore, .byPartitions, .external: false
+        }
     }
 }
 
 extension CatalogCommand {
-    /// Whether it makes or changes something that does not remember the request itself.
-    package var needsName: Bool {
-        switch self {
-        case .access(let order):
-            if case .noteRequest = order.command { return false }
-            return true
-        case .hsm(.mechanism): return true
-        case .credentials(let order):
-            // The steps of an update are known by the card's own record.
-            switch order.command {
-            case .defineType, .reviseType, .register, .revise, .issueTicket, .startCampaign: return true
-            default: return false
-            }
-        default: return false
-        }
-    }
-
-    fileprivate var isOfCards: Bool { if case .credentials = self { true } else { false } }
+    var isOfCards: Bool { if case .credentials = self { true } else { false } }
 }

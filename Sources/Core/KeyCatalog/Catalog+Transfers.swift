@@ -27,7 +27,7 @@ extension Catalog {
         guard self.term(ofTransfer: requestID) == nil else { return .done }
         transfers.notes.append(TransferNotes.Note(requestID: requestID, term: term))
         transfers.notes.removeFirst(max(0, transfers.notes.count - CatalogLimits.transfers))
-        changes.append(row(Table.transfers, Table.transfers, transfers))
+        changes.append(Table.transfers.row(transfers))
         return .done
     }
 }

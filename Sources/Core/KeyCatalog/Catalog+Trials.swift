@@ -17,7 +17,7 @@ extension Catalog {
             }
             guard endpoint.rejectedBy != nil else {
                 endpoints[name] = nil
-                changes.append(RowChange(table: Table.endpoints, key: name.rawValue, value: nil))
+                changes.append(Table.endpoints.deletion(of: name.rawValue))
                 return .done
             }
             endpoint.withdrawal = .tried
@@ -50,7 +50,7 @@ extension Catalog {
         for trial in trials(of: definition).map(\.name).sorted() where endpoints[trial]?.withdrawal == .tried
         {
             endpoints[trial] = nil
-            changes.append(RowChange(table: Table.endpoints, key: trial.rawValue, value: nil))
+            changes.append(Table.endpoints.deletion(of: trial.rawValue))
         }
     }
 

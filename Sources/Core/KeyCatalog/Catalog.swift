@@ -1,6 +1,5 @@
 import ClusterModel
 import LogModel
-import WireFormat
 
 // The replicated key-store metadata. `apply` is a pure function of the catalog and one log entry: every node
 // that has applied the same prefix of the log holds the same catalog. It also says which rows changed, so
@@ -163,61 +162,7 @@ package struct CatalogRowError: Error, Hashable, Sendable {
     package var detail: String
 }
 
-// MARK: - Rows
-
-extension Catalog {
-    enum Table {
-        static let keyStores = "keyStores"
-        static let keys = "keys"
-        static let endpoints = "endpoints"
-        static let orphans = "orphans"
-        static let duplicates = "duplicates"
-        static let counters = "counters"
-        static let nodes = "nodes"
-        static let membership = "membership"
-        static let topology = "topology"
-        static let mechanisms = "mechanisms"
-        static let transfers = "transfers"
-        static let requests = "requests"
-        static let objects = "objects"
-        static let credentialTypes = "credentialTypes"
-        static let keyBindings = "keyBindings"
-        static let credentials = "credentials"
-        static let updateTickets = "updateTickets"
-        static let campaigns = "campaigns"
-        static let accounts = "accounts"
-        static let approvals = "approvals"
-        static let access = "access"
-        static let audit = "audit"
-    }
-
-    /// Every row of the catalog, in a fixed order: two equal catalogs give equal rows.
-    package var allRows: [RowChange] {
-        var rows: [RowChange] = []
-        for name in keyStores.keys.sorted() { rows.append(row(Table.keyStores, name, keyStores[name])) }
-        for id in keys.keys.sorted() { rows.append(row(Table.keys, id.description, keys[id])) }
-        for name in endpoints.keys.sorted() {
-            rows.append(row(Table.endpoints, name.rawValue, endpoints[name]))
-        }
-        for key in orphans.keys.sorted() { rows.append(row(Table.orphans, key, orphans[key])) }
-        for key in duplicates.keys.sorted() { rows.append(row(Table.duplicates, key, duplicates[key])) }
-        for id in nodes.keys.sorted() { rows.append(row(Table.nodes, id.description, nodes[id])) }
-        for object in objectsInOrder { rows.append(row(Table.objects, "\(object.number)", object)) }
-        rows += credentialRows
-        rows += accessRows
-        rows += partitionRows
-        rows += recoveryRows
-        rows += declaredMechanisms.map(row(of:))
-        if let membership { rows.append(row(Table.membership, "membership", membership)) }
-        if !topology.isEmpty { rows.append(row(Table.topology, Table.topology, topology)) }
-        if !transfers.notes.isEmpty { rows.append(row(Table.transfers, Table.transfers, transfers)) }
-        rows += requests.all.map { row(Table.requests, $0.key, $0.note) }
-        rows.append(row(Table.counters, "counters", counters))
-        return rows
-    }
-
-    func row(_ table: String, _ key: String, _ record: (some Encodable)?) -> RowChange {
-        // Records are structs of integers, strings and bytes: encoding them cannot fail.
-        RowChange(table: table, key: key, value: record.flatMap { try? CBOREncoder.encode($0) })
-    }
+extension CatalogCommand {
+    /// The version of this program's catalog. A new command, field or table needs the next number.
+    package static let newestVersion: UInt64 = 16
 }

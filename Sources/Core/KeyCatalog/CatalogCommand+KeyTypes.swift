@@ -11,13 +11,3 @@ extension ApplicationKey.Kind {
         }
     }
 }
-
-extension RecoveryCommand {
-    /// The type of the application key whose record it carries.
-    var keyKind: ApplicationKey.Kind? {
-        switch self {
-        case .recover(let key), .reinstate(let key): key.application?.kind
-        default: nil
-        }
-    }
-}

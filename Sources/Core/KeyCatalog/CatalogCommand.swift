@@ -126,149 +126,292 @@ package enum CatalogCommand: Hashable, Sendable, Codable {
     indirect case named(CatalogCommand, digest: UInt64)
 }
 
-// MARK: - Versions
+// MARK: - Descriptions
 
 // Which version of the program is the first that can carry a command out. A node stops at a log entry that it cannot
 // carry out, so a leader holds a command back while a member is known to be older (etcd raises a cluster version for
 // the same purpose). Numbers only grow; a command keeps the one that it came with.
 
 extension CatalogCommand {
-    /// The version of the commands of this program.
-    package static let newestVersion: UInt64 = 16
     /// The version that has added confirmed revocation, restricted witnesses and sealed replication.
     package static let revocationVersion: UInt64 = 15
     /// The version that ML-DSA keys, declared mechanisms and users bound to a local account need.
     package static let mechanismVersion: UInt64 = 16
 
-    /// The first version that can carry the command out. 6 is that of the first release: no node is older.
-    package var version: UInt64 {
+    /// The first version that can apply the command.
+    package var version: UInt64 { description.version }
+
+    var description: CommandDescription {
         switch self {
-        case .audited(let command, _): command.version
-        case .controlled(let command, _): max(AccessCommand.controlVersion, command.version)
-        case .beginKey(let intent), .beginImport(let intent, _), .beginAdoption(let intent, _, _),
-            .beginSealed(let intent, _, _, _):
-            intent.isFactoryKey == true ? 9 : intent.label == nil ? 6 : 7
-        case .commentKey: 9
-        case .addKeyStore(let order): order.usage == nil ? 6 : 7
-        case .partitions(let command, _): command.requiredVersion
-        case .object(_, let order) where order.owner != nil,
-            .keepObject(_, let order, _) where order.owner != nil:
-            order.version ?? PartitionCommand.version
-        case .object(_, let order): order.version ?? 6
-        case .keepObject(_, let order, _): order.version ?? 7
-        case .enrolEndpoint(_, _, _, let transportKey): transportKey.wraps == nil ? 6 : 8
-        case .profileEndpoint: 8
-        case .topology(.placeNode(let placement)) where placement.hasVendors: Self.mechanismVersion
-        case .topology: TopologyCommand.version
-        case .migrate: 11
-        case .recovery(let command, _): max(command.version, command.keyKind?.commandVersion ?? 0)
-        case .hsm(.adoptObject(_, let order, _, _)): order.version ?? HSMCommand.version
-        case .hsm(.recordFault), .hsm(.recordChecks): HSMCommand.resultsVersion
-        case .hsm(.sealing): Self.revocationVersion
-        case .hsm(.mechanism): Self.mechanismVersion
-        case .hsm: HSMCommand.version
-        // An older node would ignore the restriction.
-        case .addEndpoint(_, let definition, _) where definition.nodes != nil || definition.site != nil,
-            .tryEndpoint(_, let definition?) where definition.nodes != nil || definition.site != nil:
-            TopologyCommand.version
-        case .tryEndpoint: 9
-        case .named(let command, _): max(9, command.version)
-        case .credentials(let order): order.command.version
-        case .access(let order): order.command.version
-        default: 6
+        case .registerEndpoint(let name):
+            .init("endpoint.register", version: 6, .byState, .automatic) { _ in "\(name)" }
+        case .enrolEndpoint(let name, let serial, _, let key):
+            .init("endpoint.enrol", version: key.wraps == nil ? 6 : 8, .byState, .automatic, audit: .always) {
+                _ in "\(name), token \(serial)"
+            }
+        case .profileEndpoint(let name, _, _, let profile):
+            .init("endpoint.profile", version: 8, .byState, .automatic) { _ in
+                "\(name) \(profile.level.rawValue)"
+            }
+        case .setService(let name, let isInService, _):
+            .init("endpoint.service", version: 6, .byState, .automatic) { _ in
+                "\(name) \(isInService ? "in" : "out")"
+            }
+        case .claimLogin(let name, let node):
+            .init("endpoint.log-in", version: 6, .byState, .automatic) { _ in "\(name) by node \(node)" }
+        case .reportLogin(let name, let node, let outcome):
+            .init(
+                "endpoint.pin", version: 6, .byState, .automatic,
+                audit: outcome == .rejected || outcome == .revoked ? .always : .onRequest
+            ) { _ in "\(name) at node \(node): \(outcome.rawValue)" }
+        case .clearRejection(let name):
+            .init("endpoint.retry-login", version: 6, .byState, .exempt("affects only availability")) { _ in
+                "\(name)"
+            }
+        case .drainEndpoint(let name):
+            .init("endpoint.drain", version: 6, .byState, .exempt("affects only availability")) { _ in
+                "\(name)"
+            }
+        case .enableEndpoint(let name):
+            .init("endpoint.enable", version: 6, .byState, .computed { $0.dualControl(ofEnabling: name) }) {
+                _ in "\(name)"
+            }
+        case .removeEndpoint(let name, let isForced):
+            .init(
+                "endpoint.remove", version: 6, .byState,
+                .computed { _ in
+                    .approval(
+                        .endpointRemoval,
+                        "Remove HSM \(name)\(isForced ? " by force, even if keys are lost" : "")")
+                }
+            ) { _ in "\(name)\(isForced ? ", by force" : "")" }
+        case .addEndpoint(let name, let definition, _):
+            .init(
+                "endpoint.add", version: definition.version ?? 6, .byState,
+                .computed { _ in
+                    .approval(
+                        .endpointAddition, "Add HSM \(name) and copy all keys to it: \(definition.summary)")
+                }
+            ) { _ in "\(name), \(definition.summary)" }
+        // A trial passes a PIN from the nodes to a module and a token that the requester chooses.
+        case .tryEndpoint(let name, let definition?):
+            .init(
+                "endpoint.try", version: definition.version ?? 9, .external,
+                .computed { _ in
+                    .approval(
+                        .endpointAddition,
+                        "Log in to an HSM to check it, copying no keys: \(definition.summary)")
+                }
+            ) { _ in "\(name), \(definition.summary)" }
+        case .tryEndpoint(let name, nil):
+            .init("endpoint.try", version: 9, .external, .automatic) { _ in "\(name), over" }
+        case .addKeyStore(let order):
+            .init(
+                "key-store.create", version: order.usage == nil ? 6 : 7, .byKeyStore(order.name),
+                .computed { _ in .approval(.keyStores, "Create and activate key store \(order.summary)") }
+            ) { _ in order.name + (order.software == nil ? "" : ", software") }
+        case .wantKeyStore(let name):
+            .init(
+                "key-store.activate", version: 6, .byKeyStore(name),
+                .computed { _ in
+                    .approval(.keyStores, "Copy all keys to key store \(name.quoted) and activate it")
+                }
+            ) { _ in name }
+        case .switchKeyStore(let name):
+            .init("key-store.activated", version: 6, .byState, .automatic, audit: .always) { _ in name }
+        case .abandonKeyStore(let name):
+            .init("key-store.given-up", version: 6, .byState, .automatic, audit: .always) { _ in name }
+        case .removeKeyStore(let name):
+            .init(
+                "key-store.remove", version: 6, .byState,
+                .computed { _ in .approval(.keyStores, "Remove key store \(name.quoted)") }
+            ) { _ in name }
+        case .reseal(.begin(let name, _, let isForced, _)):
+            .init(
+                "key-store.passphrase", version: 6, .byState,
+                .computed { _ in
+                    .approval(
+                        .keyStores,
+                        "Change the passphrase of key store \(name.quoted)"
+                            + (isForced ? ", without waiting for all nodes" : ""))
+                }
+            ) { _ in "software" }
+        case .reseal(.confirm), .reseal(.finish):
+            .init("key-store.passphrase", version: 6, .byState, .automatic) { _ in "software" }
+        case .reseal(.abandon):
+            .init("key-store.passphrase", version: 6, .byState, .exempt("changes no key and no access")) {
+                _ in "software"
+            }
+        case .decideNumbering(let numbering):
+            .init(
+                "labels.numbering", version: 6, .byState,
+                .computed { _ in
+                    .approval(.keyStores, "Read key labels as \(numbering.rawValue) numbers, permanently")
+                }
+            ) { _ in numbering.rawValue }
+        case .beginKey(let intent):
+            .init(
+                "master-key.generate", version: intent.version, .byKey(intent.requestID),
+                .computed { _ in .approval(.generate, "Generate \(intent.summary)") }
+            ) { _ in "\(intent.labelText)\(intent.algorithm)\(intent.commentText)" }
+        case .beginImport(let intent, let check):
+            .init(
+                "master-key.import", version: intent.version, .byKey(intent.requestID),
+                .computed { $0.dualControl(ofImport: intent, checkValue: check) }
+            ) {
+                "\(intent.labelText)\(intent.algorithm), KCV \(check)\(intent.commentText)"
+                    + $0.suffix(for: intent.origin)
+            }
+        case .beginSealed(let intent, _, let proof, let isImported):
+            .init(
+                isImported ? "master-key.import" : "master-key.generate", version: intent.version,
+                .byKey(intent.requestID),
+                .computed { _ in
+                    isImported
+                        ? .approval(
+                            .import,
+                            "Import \(intent.summary), KCV \(proof.keyCheckValue), into the software key store"
+                        ) : .approval(.generate, "Generate \(intent.summary), in the software key store")
+                }
+            ) { _ in
+                "\(intent.labelText)\(intent.algorithm), KCV \(proof.keyCheckValue), software\(intent.commentText)"
+            }
+        case .beginAdoption(let intent, let source, let check):
+            .init(
+                "master-key.adopt", version: intent.version, .byKey(intent.requestID),
+                .computed { _ in
+                    .approval(
+                        .import,
+                        "Adopt \(source.object.label.quoted) on \(source.endpoint) as \(intent.summary), KCV \(check)"
+                    )
+                }
+            ) { _ in
+                "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), KCV \(check)\(intent.commentText)"
+            }
+        case .activateKey(let key, _, let check):
+            .init("master-key.activated", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
+                "\($0.auditLabel(key)), KCV \(check)"
+            }
+        case .failKey(let key, let reason):
+            .init("master-key.given-up", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
+                "\($0.auditLabel(key)): \(reason)"
+            }
+        case .commentKey(let key, let comment):
+            .init("master-key.comment", version: 9, .byState, .exempt("changes no key and no access")) {
+                "\($0.auditLabel(key)), '\(comment)'"
+            }
+        case .dropReplica(let key, let endpoint, _):
+            .init("master-key.replica-lost", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
+                "\($0.auditLabel(key)) on \(endpoint)"
+            }
+        case .destroyOrphan(let endpoint, let identity):
+            .init("orphan.destroy", version: 6, .byState, .automatic, audit: .always) { _ in
+                "\(Hex.encode(identity.bytes)) on \(endpoint)"
+            }
+        case .removeDuplicates(let endpoint, let identity):
+            .init("duplicates.remove", version: 6, .byState, .automatic, audit: .always) { _ in
+                "\(Hex.encode(identity.bytes)) on \(endpoint)"
+            }
+        case .beginAttempt, .recordGenerated, .recordGeneratedObject, .discardGenerated, .recordReplica,
+            .reportOrphan, .orphanDestroyed, .reportDuplicate, .duplicatesRemoved:
+            .internalStep(version: 6)
+        case .keepObject(let key, let order, let check):
+            .init(
+                "object.import", version: order.commandVersion(withoutOwner: 7), .byState,
+                .exempt("an application manages its own objects")
+            ) { "\(key.summary), KCV \(check)" + $0.placement(key, order) }
+        case .object(.generate(let key), let order):
+            .init(
+                "object.generate", version: order.commandVersion(), .byState,
+                .exempt("an application manages its own objects")
+            ) { key.summary + $0.placement(key, order) }
+        case .object(.keep(let key, _), let order):
+            .init(
+                "object.import", version: order.commandVersion(), .byState,
+                .exempt("an application manages its own objects")
+            ) { key.summary + $0.placement(key, order) }
+        case .object(.create(let attributes), let order):
+            .init(
+                "object.create", version: order.commandVersion(), .byState,
+                .exempt("an application manages its own objects")
+            ) { $0.subject(ofCreating: attributes, order) }
+        case .object(.change(let number, let attributes), let order):
+            .init(
+                "object.change", version: order.commandVersion(), .byState,
+                .computed { $0.dualControl(ofChanging: number, attributes) }
+            ) { $0.subject(ofChanging: number, attributes) }
+        case .object(.destroy(let number), let order):
+            .init(
+                "object.destroy", version: order.commandVersion(), .byState,
+                .computed { $0.dualControl(ofDestroying: number) }
+            ) { "\(number), \($0.objectName(number))" + $0.placement(nil, order) }
+        case .migrate(let migration):
+            .init(
+                "controlplane.migrate", version: 11, .byState,
+                .computed { _ in
+                    .approval(
+                        .endpointAddition,
+                        "Move the catalog, with its accounts and policy, to "
+                            + (migration.target ?? "the built-in engine")
+                    )
+                }
+            ) { _ in migration.summary }
+        case .noteTransfer:
+            .init("leadership.transfer", version: 6, .byState, .exempt("affects only availability")) { _ in ""
+            }
+        case .registerNode(let record):
+            .init("node.register", version: 6, .byState, .automatic) { _ in "\(record.id)" }
+        case .forgetNode(let node):
+            .init("node.forget", version: 6, .byState, .automatic) { _ in "\(node)" }
+        case .topology(let command): command.description
+        case .partitions(let command, let id): command.description(id)
+        case .recovery(let command, _): command.description
+        case .hsm(let command): command.description
+        case .credentials(let order): order.command.description
+        case .access(let order): order.command.description
+        case .audited(let command, _): command.description
+        case .controlled(let command, _): command.description.requiring(11)
+        case .named(let command, _): command.description.requiring(9)
         }
     }
 }
 
-// MARK: - What an auditor reads
-
 extension Catalog {
-    private func label(_ operation: OperationID) -> String { keys[operation]?.label ?? "\(operation)" }
+    func auditLabel(_ operation: OperationID) -> String { keys[operation]?.label ?? "\(operation)" }
 
-    /// What the audit says of a command: what is done, and to what.
-    func description(of command: CatalogCommand) -> (action: String, subject: String) {
-        switch command {
-        case .registerEndpoint(let name): ("endpoint.register", "\(name)")
-        case .enrolEndpoint(let name, let serial, _, _): ("endpoint.enrol", "\(name), token \(serial)")
-        case .profileEndpoint(let name, _, _, let profile):
-            ("endpoint.profile", "\(name) \(profile.level.rawValue)")
-        case .setService(let name, let isInService, _):
-            ("endpoint.service", "\(name) \(isInService ? "in" : "out")")
-        case .claimLogin(let name, let node): ("endpoint.log-in", "\(name) by node \(node)")
-        case .reportLogin(let name, let node, let outcome):
-            ("endpoint.pin", "\(name) at node \(node): \(outcome.rawValue)")
-        case .clearRejection(let name): ("endpoint.retry-login", "\(name)")
-        case .drainEndpoint(let name): ("endpoint.drain", "\(name)")
-        case .enableEndpoint(let name): ("endpoint.enable", "\(name)")
-        case .removeEndpoint(let name, let isForced):
-            ("endpoint.remove", "\(name)\(isForced ? ", by force" : "")")
-        case .addEndpoint(let name, let definition, _): ("endpoint.add", "\(name), \(definition.summary)")
-        case .tryEndpoint(let name, let definition):
-            ("endpoint.try", definition.map { "\(name), \($0.summary)" } ?? "\(name), over")
-        case .addKeyStore(let order):
-            ("key-store.create", order.name + (order.software == nil ? "" : ", software"))
-        case .wantKeyStore(let name): ("key-store.activate", name)
-        case .switchKeyStore(let name): ("key-store.activated", name)
-        case .abandonKeyStore(let name): ("key-store.given-up", name)
-        case .removeKeyStore(let name): ("key-store.remove", name)
-        case .topology(let command): command.auditEntry
-        case .migrate(let migration): ("controlplane.migrate", migration.summary)
-        case .partitions(let command, _): description(of: command)
-        case .recovery(let command, _): description(of: command)
-        case .hsm(let command): description(of: command)
-        case .noteTransfer: ("leadership.transfer", "")
-        case .registerNode(let record): ("node.register", "\(record.id)")
-        case .forgetNode(let node): ("node.forget", "\(node)")
-        case .keepObject(let key, let order, let check):
-            ("object.import", "\(key.summary), KCV \(check)" + placement(key, order))
-        case .object(let request, let order): description(of: request, order)
-        case .credentials(let order): auditEntry(of: order.command)
-        case .access(let order): description(of: order.command)
-        case .audited(let command, _), .controlled(let command, _), .named(let command, _):
-            description(of: command.plain)
-        default: keyDescription(of: command)
+    fileprivate func dualControl(ofEnabling name: EndpointName) -> DualControl {
+        guard let endpoint = endpoints[name], endpoint.withdrawal == .removed else {
+            return .exempt("the token stays the enrolled one")
         }
+        return .approval(
+            .endpointAddition,
+            "Re-enrol the removed HSM \(name) and copy all keys to it: "
+                + (endpoint.definition?.summary ?? "as defined in node.yaml"))
     }
 
-    private func keyDescription(of command: CatalogCommand) -> (action: String, subject: String) {
-        switch command {
-        case .beginKey(let intent):
-            ("master-key.generate", "\(intent.labelText)\(intent.algorithm)\(intent.commentText)")
-        case .beginImport(let intent, let check):
-            (
-                "master-key.import",
-                "\(intent.labelText)\(intent.algorithm), KCV \(check)\(intent.commentText)"
-                    + suffix(for: intent.origin)
-            )
-        case .beginSealed(let intent, _, let proof, let isImported):
-            (
-                isImported ? "master-key.import" : "master-key.generate",
-                "\(intent.labelText)\(intent.algorithm), KCV \(proof.keyCheckValue), software\(intent.commentText)"
-            )
-        case .beginAdoption(let intent, let source, let check):
-            (
-                "master-key.adopt",
-                "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), KCV \(check)\(intent.commentText)"
-            )
-        case .activateKey(let operation, _, let check):
-            ("master-key.activated", "\(label(operation)), KCV \(check)")
-        case .failKey(let operation, let reason): ("master-key.given-up", "\(label(operation)): \(reason)")
-        case .commentKey(let operation, let comment):
-            ("master-key.comment", "\(label(operation)), '\(comment)'")
-        case .dropReplica(let operation, let endpoint, _):
-            ("master-key.replica-lost", "\(label(operation)) on \(endpoint)")
-        case .destroyOrphan(let endpoint, let identity):
-            ("orphan.destroy", "\(Hex.encode(identity.bytes)) on \(endpoint)")
-        case .removeDuplicates(let endpoint, let identity):
-            ("duplicates.remove", "\(Hex.encode(identity.bytes)) on \(endpoint)")
-        case .reseal: ("key-store.passphrase", "software")
-        case .decideNumbering(let numbering): ("labels.numbering", numbering.rawValue)
-        default: ("other", "")
+    fileprivate func dualControl(ofDestroying number: UInt64) -> DualControl {
+        guard let (key, isPublicHalf) = shownKey(number), !isPublicHalf else {
+            return .exempt("holds no secret key")
         }
+        return .approval(
+            .destruction, "Destroy key \(number)",
+            context: "\(objectName(number)) in \(partitions.name(of: key.partition))")
+    }
+}
+
+extension EndpointDefinition {
+    /// An older node would ignore these restrictions.
+    fileprivate var version: UInt64? { nodes != nil || site != nil ? 10 : nil }
+}
+
+extension ObjectOrder {
+    fileprivate func commandVersion(withoutOwner: UInt64 = 6) -> UInt64 {
+        version ?? (owner == nil ? withoutOwner : PartitionCommand.version)
     }
 }
 
 extension KeyIntent {
+    fileprivate var version: UInt64 { isFactoryKey == true ? 9 : label == nil ? 6 : 7 }
     fileprivate var labelText: String { label.map { "\($0), " } ?? "" }
     fileprivate var commentText: String {
         let comment = parameters.value.comment

@@ -61,18 +61,6 @@ package struct Ceremony: Hashable, Sendable, Codable {
     }
 }
 
-extension Ceremony.Step {
-    func auditEntry(_ id: RequestID) -> (action: String, subject: String) {
-        switch self {
-        case .start(let plan): ("ceremony.start", "\(id), \(plan.summary)")
-        case .enter(_, let check):
-            ("ceremony.component", "\(id), component KCV \(Hex.encode(check).uppercased())")
-        case .finish(let label, let check): ("ceremony.complete", "\(id), \(label), KCV \(check)")
-        case .cancel: ("ceremony.cancel", "\(id)")
-        }
-    }
-}
-
 extension Catalog {
     mutating func apply(_ step: Ceremony.Step, to id: RequestID, _ order: AccessOrder) throws(AccessRefusal) {
         var all = access.rules.ceremonies ?? []

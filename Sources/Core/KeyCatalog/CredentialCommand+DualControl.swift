@@ -8,24 +8,10 @@ extension Catalog {
     /// How much of a batch's serial numbers approvers see. All approvals must fit into one message between nodes.
     private static let shownSerialBytes = 8_500
 
-    func dualControl(of command: CredentialCommand) -> DualControl {
-        // Older nodes cannot decode the rule, and describing every batch would slow imports down.
+    func dualControl(of batch: CredentialBatch, _ verb: String, showsKey: Bool) -> DualControl {
+        // Describing every batch would slow imports down.
         guard access.rules.approvals.contains(.cards) else { return .exempt("limited by role") }
-        switch command {
-        case .register(let batch):
-            return .approval(.cards, "Register \(summary(of: batch, showsKey: true))")
-        case .revise(let batch, .key):
-            return .approval(.cards, "Correct the recorded key of \(summary(of: batch, showsKey: true))")
-        case .revise(let batch, .removal):
-            return .approval(.cards, "Remove \(summary(of: batch, showsKey: false))")
-        case .defineType, .setMethod, .reviseType, .replaceMethod, .changeKeyKind, .moveToAES,
-            .setReaderSerials:
-            return .exempt("adds no card, and the approval of a card is bound to its type's definition")
-        case .change, .beginUpdate, .beginTrial, .beginManualTrial, .reportTrial, .handOut, .noteKey,
-            .abandonUpdate, .releaseUpdate, .allowAgain, .beginReset, .recordAlgorithm, .issueTicket,
-            .startCampaign, .advanceCampaign, .cancelCampaign:
-            return .exempt("routine work with a registered card, limited by role")
-        }
+        return .approval(.cards, "\(verb) \(summary(of: batch, showsKey: showsKey))")
     }
 
     /// Whether the command registers only cards that are registered already.

@@ -17,9 +17,58 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case sealing(SealingCommand, at: Int64)
     case mechanism(MechanismCommand)
 
-    package static let version: UInt64 = 11
-    /// The version that has added result checks.
-    package static let resultsVersion: UInt64 = 13
+    var description: CommandDescription {
+        switch self {
+        case .recordTrials(let name, let results):
+            .init("endpoint.profile", version: 11, .byState, .exempt("records what an enrolled HSM can do")) {
+                _ in
+                (["\(name)", results.profile.level.rawValue] + (results.profile.restrictions ?? [])).joined(
+                    separator: " ")
+            }
+        case .share(let names, let store):
+            .init(
+                "endpoint.share", version: 11, .byState,
+                .rule(.endpointAddition, "Declare a shared key store: ")
+            ) { _ in
+                "\(names.map(\.rawValue).joined(separator: ", ")): "
+                    + (store.map { "shared store \($0)" } ?? "independent")
+            }
+        case .recordVerification(let name, _):
+            .init("endpoint.verify", version: 11, .byState, .exempt("records what an enrolled HSM can do")) {
+                _ in "\(name)"
+            }
+        case .recordChecks(let name, _):
+            .init(
+                "endpoint.verify", version: 13, .byState,
+                .exempt("records what the checks of an HSM have found")
+            ) { _ in "\(name)" }
+        case .recordFault(let name, let fault):
+            .init(
+                "endpoint.fault", version: 13, .byState,
+                .exempt("records what the checks of an HSM have found"), audit: .always
+            ) { _ in "\(name): \(fault.summary)" }
+        case .restoreUses(let key, let uses):
+            .init("master-key.uses", version: 11, .byState, .rule(.keyAccess, "Restore the uses of ")) {
+                "\($0.auditLabel(key)): \(Self.names(of: uses))"
+            }
+        // Labels need not be unique, and an approval is bound to this text.
+        case .adoptObject(let key, let order, let source, _):
+            .init(
+                "object.adopt", version: order.version ?? 11, .byKey(order.requestID),
+                .rule(.import, "Adopt ")
+            ) { _ in
+                "\(key.summary), on \(source.endpoint)"
+                    + (order.minimumReplicas == 1 ? ", even with a single replica" : "")
+            }
+        case .sealing(let command, _): command.description
+        case .mechanism(let command): command.description
+        }
+    }
+
+    private static func names(of uses: KeyUsage) -> String {
+        zip(KeyUsage.attributes, ["derive", "sign", "encrypt", "decrypt", "wrap", "unwrap"])
+            .filter { uses.contains($0.0.use) }.map(\.1).joined(separator: ",")
+    }
 }
 
 /// The part of a qualification that the catalog keeps.
@@ -107,40 +156,5 @@ extension Catalog {
             return .key(key)
         }
         return .done
-    }
-
-    func description(of command: HSMCommand) -> (action: String, subject: String) {
-        switch command {
-        case .recordTrials(let name, let results):
-            (
-                "endpoint.profile",
-                (["\(name)", results.profile.level.rawValue] + (results.profile.restrictions ?? [])).joined(
-                    separator: " ")
-            )
-        case .share(let names, let store):
-            (
-                "endpoint.share",
-                names.map(\.rawValue).joined(separator: ", ") + ": "
-                    + (store.map { "shared store \($0)" } ?? "independent")
-            )
-        case .recordVerification(let name, _), .recordChecks(let name, _): ("endpoint.verify", "\(name)")
-        case .sealing(let command, _): description(of: command)
-        case .mechanism(let command): description(of: command)
-        case .recordFault(let name, let fault): ("endpoint.fault", "\(name): \(fault.summary)")
-        case .restoreUses(let operation, let uses):
-            ("master-key.uses", "\(keys[operation]?.label ?? "\(operation)"): \(Self.names(of: uses))")
-        // Labels need not be unique, and an approval is bound to this text.
-        case .adoptObject(let key, let order, let source, _):
-            (
-                "object.adopt",
-                "\(key.summary), on \(source.endpoint)"
-                    + (order.minimumReplicas == 1 ? ", even with a single replica" : "")
-            )
-        }
-    }
-
-    private static func names(of uses: KeyUsage) -> String {
-        zip(KeyUsage.attributes, ["derive", "sign", "encrypt", "decrypt", "wrap", "unwrap"])
-            .filter { uses.contains($0.0.use) }.map(\.1).joined(separator: ",")
     }
 }

@@ -6,6 +6,33 @@ package enum MechanismCommand: Hashable, Sendable, Codable {
     /// Replaces any earlier declaration of the same number.
     case declare(VendorMechanism)
     case remove(type: UInt64)
+
+    var description: CommandDescription {
+        switch self {
+        case .declare(let mechanism):
+            .init(
+                "mechanism.declare", version: 16, .recorded,
+                .computed { catalog in
+                    let former = VendorMechanism.definition(
+                        of: mechanism.type, declared: catalog.declaredMechanisms);
+                    return .approval(
+                        .mechanisms, "Declare vendor mechanism \(mechanism.summary)",
+                        context: former.map { "replaces \($0.summary)" } ?? "")
+                }
+            ) { _ in mechanism.summary }
+        // A removal needs approval too, because it can bring back a built-in layout that the HSMs do not mean.
+        case .remove(let type):
+            .init(
+                "mechanism.remove", version: 16, .recorded,
+                .computed {
+                    .approval(
+                        .mechanisms,
+                        "Remove the declaration of vendor mechanism \(VendorMechanism.text(of: type))",
+                        context: $0.declaration(of: type)?.summary ?? "not declared")
+                }
+            ) { $0.declaration(of: type)?.summary ?? VendorMechanism.text(of: type) }
+        }
+    }
 }
 
 extension VendorMechanism {
@@ -27,7 +54,7 @@ extension Catalog {
                         + "'hsmcluster mechanisms remove'")
             }
             insert(mechanism)
-            changes.append(row(of: mechanism))
+            changes.append(Table.mechanisms.row(mechanism))
         case .remove(let type):
             let number = VendorMechanism.text(of: type)
             guard declaration(of: type) != nil else {
@@ -37,7 +64,7 @@ extension Catalog {
                         : "\(number) is not declared; see 'hsmcluster mechanisms list'")
             }
             declaredMechanisms.removeAll { $0.type == type }
-            changes.append(RowChange(table: Table.mechanisms, key: number, value: nil))
+            changes.append(Table.mechanisms.deletion(of: number))
         }
     }
 
@@ -46,34 +73,7 @@ extension Catalog {
             .sorted { $0.type < $1.type }
     }
 
-    func row(of mechanism: VendorMechanism) -> RowChange {
-        row(Table.mechanisms, VendorMechanism.text(of: mechanism.type), mechanism)
-    }
-
-    func description(of command: MechanismCommand) -> (action: String, subject: String) {
-        switch command {
-        case .declare(let mechanism): ("mechanism.declare", mechanism.summary)
-        case .remove(let type):
-            ("mechanism.remove", declaration(of: type)?.summary ?? VendorMechanism.text(of: type))
-        }
-    }
-
-    /// A removal needs approval too, because it can bring back a built-in layout that the HSMs do not mean.
-    func dualControl(of command: MechanismCommand) -> DualControl {
-        switch command {
-        case .declare(let mechanism):
-            let former = VendorMechanism.definition(of: mechanism.type, declared: declaredMechanisms)
-            return .approval(
-                .mechanisms, "Declare vendor mechanism \(mechanism.summary)",
-                context: former.map { "replaces \($0.summary)" } ?? "")
-        case .remove(let type):
-            return .approval(
-                .mechanisms, "Remove the declaration of vendor mechanism \(VendorMechanism.text(of: type))",
-                context: declaration(of: type)?.summary ?? "not declared")
-        }
-    }
-
-    private func declaration(of type: UInt64) -> VendorMechanism? {
+    fileprivate func declaration(of type: UInt64) -> VendorMechanism? {
         declaredMechanisms.first { $0.type == type }
     }
 }

@@ -68,7 +68,7 @@ extension Catalog {
         let latest = (records + left).suffix(CatalogLimits.formerRecords)
         membership.formerRecords = latest.isEmpty ? nil : Array(latest)
         self.membership = membership
-        changes.append(row(Table.membership, "membership", membership))
+        changes.append(Table.membership.row(membership))
     }
 
     mutating func register(
@@ -89,14 +89,14 @@ extension Catalog {
         }
         guard !isTaken else { throw .outOfBounds("another node has one of these addresses") }
         nodes[record.id] = record
-        changes.append(row(Table.nodes, record.id.description, record))
+        changes.append(Table.nodes.row(record))
         return .done
     }
 
     /// Forgets where a node that is no member any more was reached.
     mutating func forgetNode(_ id: NodeID, _ changes: inout [RowChange]) -> CatalogOutcome {
         guard membership?.contains(id) != true, nodes.removeValue(forKey: id) != nil else { return .done }
-        changes.append(RowChange(table: Table.nodes, key: id.description, value: nil))
+        changes.append(Table.nodes.deletion(of: id.description))
         return .done
     }
 }

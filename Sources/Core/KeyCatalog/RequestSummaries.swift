@@ -120,29 +120,22 @@ extension Catalog {
             + suffix(for: key?.origin)
     }
 
-    func description(of request: ObjectRequest, _ order: ObjectOrder) -> (action: String, subject: String) {
-        switch request {
-        case .generate(let key): return ("object.generate", key.summary + placement(key, order))
-        case .keep(let key, _): return ("object.import", key.summary + placement(key, order))
-        case .create(let attributes):
-            return ("object.create", "\(attributes.className) \(attributes.name)" + placement(nil, order))
-        case .destroy(let number):
-            return ("object.destroy", "\(number), \(objectName(number))" + placement(nil, order))
-        case .change(let number, let attributes):
-            let changes = attributes.map { attribute in
-                switch attribute.type {
-                case CKA.LABEL:
-                    "label to \(String(decoding: attribute.value, as: UTF8.self).quoted)"
-                case CKA.ID: "CKA_ID to \(Hex.encode(attribute.value))"
-                // The uses. Other values may be confidential.
-                case CKA.SENSITIVE...CKA.DERIVE, CKA.EXTRACTABLE:
-                    "\(CKA.name(of: attribute.type) ?? "") to \(attribute.value != [0])"
-                default: "attribute 0x\(String(attribute.type, radix: 16))"
-                }
+    func subject(ofCreating attributes: [ObjectAttribute], _ order: ObjectOrder) -> String {
+        "\(attributes.className) \(attributes.name)" + placement(nil, order)
+    }
+
+    func subject(ofChanging number: UInt64, _ attributes: [ObjectAttribute]) -> String {
+        let changes = attributes.map { attribute in
+            switch attribute.type {
+            case CKA.LABEL:
+                "label to \(String(decoding: attribute.value, as: UTF8.self).quoted)"
+            case CKA.ID: "CKA_ID to \(Hex.encode(attribute.value))"
+            // The uses. Other values may be confidential.
+            case CKA.SENSITIVE...CKA.DERIVE, CKA.EXTRACTABLE:
+                "\(CKA.name(of: attribute.type) ?? "") to \(attribute.value != [0])"
+            default: "attribute 0x\(String(attribute.type, radix: 16))"
             }
-            return (
-                "object.change", "\(number), \(objectName(number)): sets \(changes.joined(separator: ", "))"
-            )
         }
+        return "\(number), \(objectName(number)): sets \(changes.joined(separator: ", "))"
     }
 }

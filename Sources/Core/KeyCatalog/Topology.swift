@@ -79,15 +79,24 @@ package enum TopologyCommand: Hashable, Sendable, Codable {
     /// Declare a site down, or withdraw that declaration.
     case declareSite(String, isDown: Bool)
 
-    /// The first command version that knows topologies and relays calls.
-    package static let version: UInt64 = 10
-
-    var auditEntry: (action: String, subject: String) {
+    var description: CommandDescription {
         switch self {
         case .placeNode(let placement):
-            ("node.place", "\(placement.id)" + (placement.isWitness ? ", witness" : ""))
-        case .listMechanisms(let name, _): ("endpoint.mechanisms", "\(name)")
-        case .declareSite(let name, let isDown): (isDown ? "site.down" : "site.up", name)
+            .init("node.place", version: placement.hasVendors ? 16 : 10, .byState, .automatic) { _ in
+                "\(placement.id)" + (placement.isWitness ? ", witness" : "")
+            }
+        case .listMechanisms(let name, _):
+            .init("endpoint.mechanisms", version: 10, .byState, .automatic) { _ in "\(name)" }
+        case .declareSite(let name, isDown: true):
+            .init(
+                "site.down", version: 10, .byState,
+                .computed { _ in
+                    .approval(
+                        .endpointRemoval, "Declare site \(name) down, so that new keys need no replica there")
+                }
+            ) { _ in name }
+        case .declareSite(let name, isDown: false):
+            .init("site.up", version: 10, .byState, .exempt("affects only availability")) { _ in name }
         }
     }
 }
@@ -123,7 +132,7 @@ extension Catalog {
             }
             topology.downSites = (topology.downSites.filter { $0 != name } + (isDown ? [name] : [])).sorted()
         }
-        changes.append(row(Table.topology, Table.topology, topology.isEmpty ? nil : topology))
+        changes.append(Table.topology.change(in: self))
         return .done
     }
 }

@@ -85,9 +85,7 @@ extension Node {
             case .client(let ticket), .transfer(_, let ticket): origins[ticket]
             default: nil
             }
-        return catalog.entry(for: command, origin: origin, at: moment.wallClock) {
-            members(olderThan: $0).isEmpty
-        }
+        return catalog.entry(for: command, origin: origin, at: moment.wallClock)
     }
 
     /// A change of the members is no command: what was asked for stands in the log before it.

@@ -51,16 +51,6 @@ extension Node {
         guard leading?.isDue(at: moment.now, every: settings.tick) == true, !isWitness else { return }
         leading?.continuedAt = moment.now
         careForMembers { $0.advance($1, &$2) }
-        let hasOlderNodes = !members(olderThan: HSMCommand.version).isEmpty
-        leading?.custody.hasOlderNodes = hasOlderNodes
-        let supportsSafeguards = membersSupportSafeguards
-        leading?.custody.recovery.supportsSafeguards = supportsSafeguards
-        let recordsResults = members(olderThan: HSMCommand.resultsVersion).isEmpty
-        leading?.custody.recordsResults = recordsResults
-        let knowNewKeyTypes = log.configuration.members.allSatisfy {
-            gossip.commandVersion(of: $0) ?? 0 >= CatalogCommand.mechanismVersion
-        }
-        leading?.custody.allNodesKnowNewKeyTypes = knowNewKeyTypes
         establishIdentity()
         stepCustody(.continued(ObservedView(gossip, of: settings.id)))
     }

@@ -65,11 +65,8 @@ extension Node {
     mutating func propose(_ command: CatalogCommand, for purpose: Purpose) {
         guard mayPropose else { return lost(purpose) }
         let command = withNote(command, purpose)
-        let outdated = members(olderThan: command.version)
+        let outdated = members(olderThan: command.entryVersion)
         guard outdated.isEmpty else { return heldBack(purpose, by: outdated) }
-        if case .client(let ticket) = purpose, let outcome = catalog.outcomeBeforeProposal(of: command) {
-            return commandSettled(ticket, outcome)
-        }
         if case .migrate(let wanted) = command.plain, case .client(let ticket) = purpose {
             if let reply = obstacle(to: wanted) { return answer(ticket, reply) }
             leading?.isMigrating = true

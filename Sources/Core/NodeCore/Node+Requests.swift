@@ -37,6 +37,12 @@ extension Node {
             }
             return
         }
+        // An older leader would not decode the request, or would apply it without its new fields.
+        if let version = request.commandVersion, case let outdated = members(olderThan: version),
+            !outdated.isEmpty
+        {
+            return effects.replies.append((id, .refused(.upgradePending(outdated))))
+        }
         let request = LocalRequest(
             request: request, origin: origin, freshIdentifier: fresh, askedAt: moment.wallClock,
             arrivedAt: moment.now, leaderlessSince: moment.now)
@@ -190,9 +196,7 @@ extension Node {
             origin?.asked = nil
             origin?.digest = nil
             var order = AccessOrder(command, origin: origin, at: askedAt)
-            if membersSupportSafeguards {
-                order.keepsExpiredTokens = true
-            }
+            order.keepsExpiredTokens = true
             propose(.access(order), for: .client(ticket))
         case .credentials(let order, _): propose(.credentials(order), for: .client(ticket))
         case .retryLogin(let name):
@@ -234,8 +238,6 @@ extension Node {
         case .removeKeyStore(let name): propose(.removeKeyStore(name), for: .client(ticket))
         case .reseal(let order, _): propose(.reseal(order), for: .client(ticket))
         case .decideNumbering(let numbering): propose(.decideNumbering(numbering), for: .client(ticket))
-        case .change(.partitions) where !membersWithoutPartitions.isEmpty:
-            answer(ticket, .refused(.upgradePending(membersWithoutPartitions)))
         case .change(let command):
             if case .partitions(.move(let numbers, let target), _) = command,
                 let refusal = catalog.labelRefusal(toMove: numbers, to: target)

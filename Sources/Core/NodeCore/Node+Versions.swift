@@ -24,3 +24,16 @@ extension Node {
         }
     }
 }
+
+extension ClientRequest {
+    /// The version that a leader needs to read the command in this request; nil if the request carries none.
+    var commandVersion: UInt64? {
+        switch self {
+        case .change(let command): command.version
+        case .access(let command, _): command.version
+        case .credentials(let order, _): CatalogCommand.credentials(order).version
+        case .objects, .importObject: PartitionCommand.version
+        default: nil
+        }
+    }
+}

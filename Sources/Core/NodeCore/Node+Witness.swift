@@ -23,7 +23,7 @@ extension Node {
 
     /// The placement that makes a node a full member; nil unless it is connected and not configured as a witness.
     package func placementAsFullMember(of node: NodeID) -> NodePlacement? {
-        reportedPlacement(of: node).flatMap { $0.isWitness ? nil : recordable($0) }
+        reportedPlacement(of: node).flatMap { $0.isWitness ? nil : $0 }
     }
 
     /// Whether keys, components and passwords may pass between this node and a peer.
@@ -40,20 +40,6 @@ extension Node {
     func rejection(ofWitness node: NodeID) -> ClientReply {
         .refused(
             .controlPlaneUnavailable("node \(node) is a witness and accepts no changes; use another node"))
-    }
-
-    /// An older witness does not give up leadership unless it is asked.
-    mutating func reclaimLeadership() {
-        guard let leader = log.leader, isWitness(leader), !isWitness, !log.isImpeded,
-            voters.contains(settings.id),
-            members(olderThan: CatalogCommand.revocationVersion).contains(leader),
-            reclaimDue.map({ moment.now >= $0 }) ?? true
-        else { return }
-        reclaimDue = moment.now + settings.retryPause
-        let request = ForwardedRequest(
-            life: life, sequence: ids.next() | ownRequestBit, request: .transferLeadership(to: settings.id),
-            freshIdentifier: .init(high: 0, low: 0), askedAt: moment.wallClock)
-        effects.send.append(PeerEnvelope(to: leader, message: .request(request)))
     }
 }
 

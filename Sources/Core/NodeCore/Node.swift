@@ -212,8 +212,6 @@ package struct Node: Sendable {
     var reportedStorageProblem: NodeHealth?
     /// How far a leader that is a witness, or has a full or stalled disk, is in finding a successor.
     var handover: Handover?
-    /// When an older witness that leads is next asked to transfer leadership.
-    var reclaimDue: Instant?
     /// When this life of the node last heard of a leader that had a majority behind it.
     var leaderSeenAt: Instant?
 
@@ -299,7 +297,6 @@ package struct Node: Sendable {
         ask(.maintain(isRemoved: isRemoved))
         checkTransfer()
         handOverIfImpeded()
-        reclaimLeadership()
         reportControlPlane()
     }
 

@@ -104,8 +104,7 @@ final class ActivityRecorder: Sendable {
         let command: PartitionCommand? = state.withLock { state in
             let isNews = state.hasOlderProvider && !node.catalog.partitions.hasOlderProvider
             guard !state.isSending, isNews || !state.counts.isEmpty && state.nextBatch <= .now,
-                node.reachesMajority,
-                node.membersWithoutPartitions.isEmpty
+                node.reachesMajority
             else { return nil }
             (state.isSending, state.hasOlderProvider) = (true, false)
             if isNews { return .noteOlderProvider }

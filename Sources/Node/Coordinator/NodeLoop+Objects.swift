@@ -43,16 +43,6 @@ extension NodeLoop {
                         returnValue: CKR.ACTION_PROHIBITED,
                         reason: "the user may not manage keys"))
             }
-            // An older leader would accept the attribute, and its token hosts would ignore it.
-            guard
-                !request.hasUnwrapTemplate
-                    || self.snapshot.members(olderThan: PartitionCommand.version).isEmpty
-            else {
-                return finish(
-                    .refused(
-                        returnValue: ObjectProblem.inconsistent.returnValue,
-                        reason: "CKA_UNWRAP_TEMPLATE requires that all nodes are upgraded"))
-            }
             guard case .keep(let key, let object) = request else {
                 let asked = ClientRequest.objects(request, requestID: id)
                 return self.ask(asked, Identifier128.fresh(), origin, finish)
@@ -191,13 +181,6 @@ extension ClientRequest {
 }
 
 extension ObjectRequest {
-    fileprivate var hasUnwrapTemplate: Bool {
-        switch self {
-        case .generate(let key), .keep(let key, _): key.template.value(CKA.UNWRAP_TEMPLATE) != nil
-        case .create, .change, .destroy: false
-        }
-    }
-
     /// What is asked for, for logs.
     fileprivate var name: String {
         switch self {

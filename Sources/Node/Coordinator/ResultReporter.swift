@@ -84,8 +84,7 @@ final class ResultReporter: Sendable {
         let batch: [Waiting] = state.withLock { state in
             guard !state.isSending, !state.evidence.isEmpty || !state.unchecked.isEmpty,
                 state.nextAttempt <= .now,
-                !state.evidence.isEmpty || state.nextCounts <= .now, node.reachesMajority,
-                node.members(olderThan: HSMCommand.resultsVersion).isEmpty
+                !state.evidence.isEmpty || state.nextCounts <= .now, node.reachesMajority
             else { return [] }
             // The counts come first, so that the record of a fault names their keys and cards.
             let counts = exchange(&state.unchecked, with: [:]).map { report, count in

@@ -5,36 +5,19 @@ import Raft
 import WireFormat
 
 // A rolling upgrade: the nodes run the release before, and an operator upgrades one after the other. A node of that
-// version skips frames and messages that it cannot read, it has no commands for what came later, and it stops at a log
-// entry that it cannot carry out rather than guess, until it is upgraded. It says which commands it knows, so a leader
-// holds the others back.
+// version stops at a log entry that it cannot apply. It says which commands it knows, so a leader holds the others
+// back.
 
 /// What the release before knows.
 enum OlderVersion {
-    /// Its commands.
-    static let commandVersion: UInt64 = 6
-
-    static func knows(_ message: PeerMessage) -> Bool {
-        switch message {
-        case .request(let forwarded): knows(forwarded.request)
-        case .routes, .relayRequest, .relayResponse: false
-        default: true
-        }
-    }
-
-    /// An application's key with a master key's label is none to it.
-    static func knows(_ request: ClientRequest) -> Bool {
-        switch request {
-        case .objects, .importObject: false
-        default: true
-        }
-    }
+    /// The command version of release 0.4.0.
+    static let commandVersion: UInt64 = 16
 
     static func knows(_ payload: Payload) -> Bool {
         guard case .command(let bytes) = payload,
             let command = try? CBORDecoder.decode(CatalogCommand.self, from: bytes)
         else { return true }
-        return command.version <= commandVersion
+        return command.entryVersion <= commandVersion
     }
 }
 

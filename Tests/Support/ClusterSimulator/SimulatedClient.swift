@@ -147,7 +147,6 @@ extension Simulation {
             case .readCredential(let name): .readCredentials(.one(name))
             case .change(_, let command): .change(command)
             }
-        if nodes[number].isOld, !OlderVersion.knows(request) { return clientOutcome(position, nil) }
         nodes[number].lastRequest += 1
         let id = nodes[number].lastRequest
         nodes[number].clientRequests[id] = position

@@ -54,9 +54,6 @@ extension Simulation {
         guard nodes.indices.contains(to), nodes[from].linkView[to] != nil else { return }
         let slot = network.slot(from, to)
         guard network.isConnected(from, to), !network.cut[slot] else { return }
-        if nodes[from].isOld || nodes[to].isOld, !OlderVersion.knows(envelope.message) {
-            return count("message of a newer version skipped")
-        }
         if case .raft(let message) = envelope.message,
             let complaint = checker.votes.sent(message, by: nodes[from].id, to: envelope.to)
         {

@@ -3,11 +3,6 @@ import WireFormat
 
 // Applies the commands for partitions and application users.
 
-extension Catalog.Table {
-    static let partitions = "partitions"
-    static let keyUse = "keyUse"
-}
-
 extension Catalog {
     private static let rememberedRequests = 128
     private static let countedUsers = 64
@@ -15,7 +10,7 @@ extension Catalog {
     mutating func apply(_ command: PartitionCommand, _ id: RequestID, _ changes: inout [RowChange])
         throws(CatalogRefusal) -> CatalogOutcome
     {
-        let digest = FNV1a.hash((command.entry.action + command.entry.subject + command.passwordHash).utf8)
+        let digest = FNV1a.hash(command.requestText(id).utf8)
         if let known = partitions.requests.first(where: { $0.id == id }) {
             guard known.digest == digest else { throw .requestConflict(id) }
             return .done
@@ -73,7 +68,7 @@ extension Catalog {
         next.requests = next.requests.suffix(Self.rememberedRequests - 1) + [.init(id: id, digest: digest)]
         next.revision = revision
         partitions = next
-        changes.append(registryRow)
+        changes.append(Table.partitions.row(partitions))
         return .done
     }
 
@@ -81,7 +76,7 @@ extension Catalog {
     mutating func notePartitionSupport(_ changes: inout [RowChange]) {
         guard partitions.revision == 0 else { return }
         partitions.revision = 1
-        changes.append(registryRow)
+        changes.append(Table.partitions.row(partitions))
     }
 
     private func demandDeletable(_ partition: Partition) throws(CatalogRefusal) {
@@ -103,30 +98,7 @@ extension Catalog {
             total.lastUsedAt = max(total.lastUsedAt, known.lastUsedAt)
         }
         keyUse[count.key] = counts.suffix(Self.countedUsers - 1) + [total]
-        changes.append(row(Table.keyUse, "\(count.key)", keyUse[count.key]))
-    }
-
-    // MARK: Rows
-
-    private var registryRow: RowChange { row(Table.partitions, Table.partitions, partitions) }
-
-    var partitionRows: [RowChange] {
-        (partitions == PartitionRegistry() ? [] : [registryRow])
-            + keyUse.keys.sorted().map { row(Table.keyUse, "\($0)", keyUse[$0]) }
-    }
-
-    mutating func takePartitions(_ row: RowChange, _ value: [UInt8]) throws {
-        if row.table == Table.partitions {
-            try expect(row, Table.partitions)
-            partitions = try CBORDecoder.decode(PartitionRegistry.self, from: value)
-            return
-        }
-        let counts = try CBORDecoder.decode([KeyUseCount].self, from: value)
-        guard let key = counts.first?.key else {
-            throw CatalogRowError(table: row.table, key: row.key, detail: "no counts")
-        }
-        try expect(row, "\(key)")
-        keyUse[key] = counts
+        changes.append(Table.keyUse.row("\(count.key)", keyUse[count.key]))
     }
 }
 

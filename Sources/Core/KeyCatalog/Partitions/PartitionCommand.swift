@@ -30,18 +30,6 @@ package enum PartitionCommand: Hashable, Sendable, Codable {
     package static let version: UInt64 = 11
     /// Older nodes would ignore `revokes`, and store another catalog.
     package static let revocationVersion: UInt64 = 12
-    /// Older nodes would ignore `PartitionSettings.publicObjects`.
-    private static let publicObjectsVersion: UInt64 = 14
-
-    var requiredVersion: UInt64 {
-        switch self {
-        case .create(_, _, let settings), .change(_, let settings):
-            settings.publicObjects == nil ? Self.version : Self.publicObjectsVersion
-        case .addUser(let user, _, _) where user.localAccount != nil: CatalogCommand.mechanismVersion
-        case .changeUser(_, _, _, _, .some): CatalogCommand.mechanismVersion
-        default: revokes ? Self.revocationVersion : Self.version
-        }
-    }
 
     var revokes: Bool {
         switch self {
@@ -71,6 +59,9 @@ package struct PartitionSettings: Hashable, Sendable, Codable {
         self.publicDirectory = publicDirectory
         self.publicObjects = publicObjects
     }
+
+    /// Older nodes would ignore `publicObjects`.
+    fileprivate var version: UInt64 { publicObjects == nil ? 11 : 14 }
 
     fileprivate var grantsAccess: Bool { [allowsExport, publicDirectory, publicObjects].contains(true) }
 
@@ -109,36 +100,88 @@ package enum PartitionRefusal: Hashable, Sendable, Codable {
 }
 
 extension PartitionCommand {
-    /// The audit action, and every parameter except hashes and times.
-    var entry: (action: String, subject: String) {
-        switch self {
+    /// A subject states every parameter except hashes and times.
+    func description(_ id: RequestID) -> CommandDescription {
+        let once = CommandDescription.Idempotency.byPartitions(id)
+        // The names of objects can change, so an approval is not bound to them.
+        func ofObjects(
+            _ action: String, version: UInt64, _ numbers: [UInt64], _ rule: ApprovalAction, _ words: String,
+            text: @escaping () -> String
+        ) -> CommandDescription {
+            .init(
+                action, version: version, once,
+                .computed { .approval(rule, words + text(), context: $0.objectNames(Set(numbers))) }
+            ) {
+                let names = $0.objectNames(Set(numbers))
+                return names.isEmpty ? text() : "\(text()), \(names)"
+            }
+        }
+        return switch self {
         case .create(let name, let label, let settings):
-            return ("partition.create", "\(name), token label \(label.quoted), \(settings.summary)")
-        case .change(let name, let settings): return ("partition.change", "\(name): \(settings.summary)")
-        case .delete(let name): return ("partition.delete", name)
+            .init(
+                "partition.create", version: settings.version, once,
+                settings.allowsExport == true || settings.publicObjects == true
+                    ? .rule(.keyAccess, "Create partition ") : .exempt("has no keys and no users")
+            ) { _ in "\(name), token label \(label.quoted), \(settings.summary)" }
+        case .change(let name, let settings):
+            .init(
+                "partition.change", version: settings.version, once,
+                settings.grantsAccess ? .rule(.keyAccess, "Change partition ") : .exempt("grants no access")
+            ) { _ in "\(name): \(settings.summary)" }
+        case .delete(let name):
+            .init("partition.delete", version: 11, once, .rule(.destruction, "Delete partition ")) { _ in name
+            }
         case .addUser(let user, let partition, _):
-            return (
-                "user.add",
+            .init(
+                "user.add", version: user.localAccount != nil ? 16 : revokes ? 12 : 11, once,
+                .rule(.applicationUsers, "Add application user ")
+            ) { _ in
                 "\(user.name): "
                     + Self.summary(user.role, partition, user.certificate ?? "", user.localAccount)
-            )
+            }
         case .importUsers(let users):
-            return ("user.import", users.map { "\($0.name) (\($0.role.rawValue))" }.joined(separator: ", "))
+            .init(
+                "user.import", version: 11, once,
+                .rule(.applicationUsers, "Import application users from node.yaml: ")
+            ) { _ in users.map { "\($0.name) (\($0.role.rawValue))" }.joined(separator: ", ") }
         case .setPassword(let name, _, let overlap, _):
-            return ("user.password", "\(name), old password valid for \(overlap) s")
+            .init(
+                "user.password", version: 11, once,
+                .rule(.applicationUsers, "Set the password of application user ")
+            ) { _ in "\(name), old password valid for \(overlap) s" }
         case .changeUser(let name, let role, let partition, let certificate, let localAccount):
-            return ("user.change", "\(name): " + Self.summary(role, partition, certificate, localAccount))
-        case .disableUser(let name, _): return ("user.disable", name)
-        case .enableUser(let name, _): return ("user.enable", name)
-        case .removeUser(let name, _): return ("user.remove", name)
+            .init(
+                "user.change", version: localAccount == nil ? 11 : 16, once,
+                .rule(.applicationUsers, "Change application user ")
+            ) { _ in "\(name): " + Self.summary(role, partition, certificate, localAccount) }
+        case .disableUser(let name, _):
+            .init("user.disable", version: 11, once, .exempt("only removes access")) { _ in name }
+        case .enableUser(let name, _):
+            .init(
+                "user.enable", version: revokes ? 12 : 11, once,
+                .rule(.applicationUsers, "Enable application user ")
+            ) { _ in name }
+        case .removeUser(let name, _):
+            .init("user.remove", version: 11, once, .exempt("only removes access")) { _ in name }
         case .move(let numbers, let target):
-            return (
-                "object.move", "to partition \(target): " + numbers.map { "\($0)" }.joined(separator: ", ")
-            )
-        case .destroy(let number, _): return ("object.destroy", "\(number)")
-        case .recordUse: return ("key.use", "")
-        case .noteOlderProvider: return ("partition.older-provider", Partition.defaultName)
+            ofObjects("object.move", version: 11, numbers, .keyAccess, "Move objects ") {
+                "to partition \(target): " + numbers.map { "\($0)" }.joined(separator: ", ")
+            }
+        case .destroy(let number, _):
+            ofObjects("object.destroy", version: 11, [number], .destruction, "Destroy object ") {
+                "\(number)"
+            }
+        case .recordUse:
+            .init("key.use", version: 11, once, .automatic) { _ in "" }
+        case .noteOlderProvider:
+            .init("partition.older-provider", version: 11, once, .automatic) { _ in Partition.defaultName }
         }
+    }
+
+    /// Identifies a repeated request. Its digest is stored, so it must not depend on the catalog or the release.
+    func requestText(_ id: RequestID) -> String {
+        let description = description(id)
+        return description.action + description.subject(Catalog()) + passwordHash
     }
 
     /// Empty unless the command sets a password. A repetition with another password must not appear to succeed.
@@ -164,42 +207,7 @@ extension PartitionCommand {
 }
 
 extension Catalog {
-    func description(of command: PartitionCommand) -> (action: String, subject: String) {
-        let (entry, names) = (command.entry, objectNames(in: command))
-        return (entry.action, names.isEmpty ? entry.subject : "\(entry.subject), \(names)")
-    }
-
-    func dualControl(of command: PartitionCommand) -> DualControl {
-        let (subject, names) = (command.entry.subject, objectNames(in: command))
-        switch command {
-        case .recordUse, .noteOlderProvider: return .automatic
-        case .disableUser, .removeUser: return .exempt("only removes access")
-        case .create(_, _, let settings):
-            return settings.allowsExport == true || settings.publicObjects == true
-                ? .approval(.keyAccess, "Create partition \(subject)") : .exempt("has no keys and no users")
-        case .change(_, let settings):
-            return settings.grantsAccess
-                ? .approval(.keyAccess, "Change partition \(subject)") : .exempt("grants no access")
-        case .delete: return .approval(.destruction, "Delete partition \(subject)")
-        case .addUser: return .approval(.applicationUsers, "Add application user \(subject)")
-        case .importUsers:
-            return .approval(.applicationUsers, "Import application users from node.yaml: \(subject)")
-        case .setPassword:
-            return .approval(.applicationUsers, "Set the password of application user \(subject)")
-        case .changeUser: return .approval(.applicationUsers, "Change application user \(subject)")
-        case .enableUser: return .approval(.applicationUsers, "Enable application user \(subject)")
-        case .move: return .approval(.keyAccess, "Move objects \(subject)", context: names)
-        case .destroy: return .approval(.destruction, "Destroy object \(subject)", context: names)
-        }
-    }
-
-    private func objectNames(in command: PartitionCommand) -> String {
-        let numbers: Set<UInt64>
-        switch command {
-        case .move(let moved, _): numbers = Set(moved)
-        case .destroy(let number, _): numbers = [number]
-        default: return ""
-        }
+    fileprivate func objectNames(_ numbers: Set<UInt64>) -> String {
         var names: [(number: UInt64, text: String, slot: SlotNumber)] = numbers.compactMap { number in
             objects[number].map { (number, objectName(number), $0.partition) }
         }

@@ -42,7 +42,7 @@ extension Catalog {
         func save(_ search: CardSearch?) {
             guard recovery.cardSearches[rowKey] != search else { return }
             recovery.cardSearches[rowKey] = search
-            changes.append(row(Table.cardSearches, rowKey, search))
+            changes.append(Table.cardSearches.row(rowKey, search))
         }
         let flags = record.trial.flags
         guard !flags.contains(.proven) else { return save(nil) }

@@ -112,7 +112,7 @@ extension Catalog {
 
     mutating func store(escrow: KeyEscrow?, of operation: OperationID, _ changes: inout [RowChange]) {
         recovery.escrow[operation] = escrow
-        changes.append(row(Table.escrow, operation.description, escrow))
+        changes.append(Table.escrow.row(operation.description, escrow))
     }
 
     /// The first few names and the number of the others.

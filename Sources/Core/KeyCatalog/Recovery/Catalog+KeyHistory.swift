@@ -102,7 +102,7 @@ extension Catalog {
             }
         }
         recovery.histories[operation] = history
-        changes.append(row(Table.keyHistories, operation.description, history))
+        changes.append(Table.keyHistories.row(operation.description, history))
     }
 
     private func event(_ kind: KeyEvent.Kind, on name: EndpointName, _ cause: KeyEvent.Cause?) -> KeyEvent {

@@ -91,7 +91,7 @@ extension Catalog {
         }
         for rowKey in openOrphans {
             orphans[rowKey] = nil
-            changes.append(RowChange(table: Table.orphans, key: rowKey, value: nil))
+            changes.append(Table.orphans.deletion(of: rowKey))
         }
         unsettledOrphans = []
         counters.nextObjectNumber =

@@ -56,115 +56,113 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     /// States the highest label that was ever given to a master key in a partition.
     case reserveLabels(through: String, partition: String = Partition.defaultName)
 
-    package static let version: UInt64 = 11
-    /// The version that added lost labels, label conflicts and measured deletion delays.
-    package static let safeguardsVersion: UInt64 = 13
-
-    var version: UInt64 {
+    var description: CommandDescription {
         switch self {
-        case .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed,
-            .reserveLabels:
-            Self.safeguardsVersion
-        case .enableKeySafeguards, .recordKeyActivity, .authorizeUnwrap: CatalogCommand.revocationVersion
-        case .recover(let key) where key.isInternal: Self.safeguardsVersion
-        default: Self.version
-        }
-    }
-
-    /// Whether the audit log records it although no operator asked for it.
-    var isNotable: Bool {
-        switch self {
-        case .expire, .recordLabelConflicts: true
-        default: false
+        case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
+            .sourceRestricted, .confirmDestruction:
+            .internalStep(version: 11)
+        case .noteRecoveryAndLostLabels, .finishLabelSearch, .recordElapsed: .internalStep(version: 13)
+        case .enableKeySafeguards, .recordKeyActivity: .internalStep(version: 15)
+        case .recordLabelConflicts(let name, let labels):
+            .init("labels.conflict", version: 13, .byState, .automatic, audit: .always) { _ in
+                "\(name): \(labels.isEmpty ? "none" : Catalog.summary(labels))"
+            }
+        case .expire(let key):
+            .init("key.purge", version: 11, .byState, .automatic, audit: .always) { $0.keyTitle(key) }
+        case .takeOver(let names):
+            .init(
+                "endpoint.take-over", version: 11, .byState,
+                .rule(.endpointAddition, "Take over these HSMs: ")
+            ) { names.map($0.nameWithOwner).joined(separator: "; ") }
+        case .refill(let names):
+            .init(
+                "endpoint.refill", version: 11, .byState,
+                .rule(.endpointAddition, "Copy all keys to the new tokens of ")
+            ) { _ in names.map(\.rawValue).joined(separator: ", ") }
+        case .enrolRecoveryKey(let name, let key):
+            .init(
+                "recovery-key.add", version: 11, .byState,
+                .rule(.recoveryKeys, "Wrap all keys for the recovery key ")
+            ) { _ in "\(name), fingerprint \(key.fingerprint)" }
+        case .removeRecoveryKey(let name, let isForced):
+            .init(
+                "recovery-key.remove", version: 11, .byState, .rule(.recoveryKeys, "Remove the recovery key ")
+            ) { _ in name + (isForced ? ", forced" : "") }
+        case .setPolicy(let delay, let limit, let period):
+            .init(
+                "key.policy", version: 11, .byState,
+                delay == nil && limit == nil
+                    ? .exempt("the rotation period only causes a warning") : .rule(.destruction, "Set ")
+            ) { _ in
+                let parts = [
+                    delay.map { "deletion delay \($0) s" }, limit.map { "deleted key limit \($0)" },
+                    period.map { "rotation period \($0) s" },
+                ]; return parts.compactMap(\.self).joined(separator: ", ")
+            }
+        case .transition(let key, let transition, let reason, let isForced):
+            .init(
+                "key.\(transition.rawValue)", version: 11, .byState,
+                transition == .suspend && !isForced
+                    ? .exempt("suspension is urgent and reversible")
+                    : .computed { $0.dualControl(of: transition, key, subject: self.description.subject($0)) }
+            ) { "\($0.keyTitle(key))\(isForced ? ", forced" : "")\(reason.isEmpty ? "" : ": \(reason)")" }
+        case .authorizeUnwrap(let request):
+            .init("master-key.unwrap", version: 15, .byState, .rule(.import, "Import ")) { _ in request }
+        case .beginRecovery(let other):
+            .init("key.begin-recovery", version: 11, .byState, .rule(.import, "Recover all ")) { _ in
+                "quarantined keys" + (other.map { ", including those of cluster '\($0)'" } ?? "")
+            }
+        case .recover(let key):
+            .init(
+                "key.recover", version: max(key.isInternal ? 13 : 11, key.typeVersion), .byState, .automatic
+            ) { _ in key.titleWithCheckValue }
+        case .reinstate(let key):
+            .init(
+                "key.restore", version: max(11, key.typeVersion), .external,
+                .computed { $0.dualControl(ofReinstating: key) }
+            ) { _ in key.titleWithCheckValue }
+        case .recordRestored(let identity, let endpoint, _, _):
+            .init("key.restored", version: 11, .byState, .automatic) {
+                "\($0.keyTitle(identity.operation)) on \(endpoint)"
+            }
+        case .markReconciled:
+            .init("cluster.reconciled", version: 11, .byState, .automatic) { _ in "" }
+        case .reserveLabels(let label, let partition):
+            .init("labels.reserve", version: 13, .byState, .rule(.import, "Reserve all master key labels ")) {
+                _ in "through \(label.quoted) in partition \(partition.quoted)"
+            }
         }
     }
 }
 
+extension ManagedKey {
+    fileprivate var typeVersion: UInt64 { application?.kind?.commandVersion ?? 0 }
+    fileprivate var title: String { application == nil ? label : "'\(displayName)' (key \(number))" }
+    fileprivate var titleWithCheckValue: String { "\(title), KCV \(generated?.proof.keyCheckValue ?? "")" }
+}
+
 extension Catalog {
-    func description(of command: RecoveryCommand) -> (action: String, subject: String) {
-        func name(_ operation: OperationID) -> String { keys[operation].map(title) ?? "\(operation)" }
-        func title(_ key: ManagedKey) -> String {
-            key.application == nil ? key.label : "'\(key.displayName)' (key \(key.number))"
-        }
-        func checkValue(_ key: ManagedKey) -> String { key.generated?.proof.keyCheckValue ?? "" }
-        switch command {
-        case .takeOver(let names):
-            let parts = names.map { name in
-                "\(name)" + (endpoints[name]?.standing?.ownership.marker.map { " from \($0.owner)" } ?? "")
-            }
-            return ("endpoint.take-over", parts.joined(separator: "; "))
-        case .refill(let names): return ("endpoint.refill", names.map(\.rawValue).joined(separator: ", "))
-        case .enrolRecoveryKey(let name, let key):
-            return ("recovery-key.add", "\(name), fingerprint \(key.fingerprint)")
-        case .removeRecoveryKey(let name, let isForced):
-            return ("recovery-key.remove", name + (isForced ? ", forced" : ""))
-        case .setPolicy(let delay, let limit, let period):
-            let parts = [
-                delay.map { "deletion delay \($0) s" }, limit.map { "deleted key limit \($0)" },
-                period.map { "rotation period \($0) s" },
-            ]
-            return ("key.policy", parts.compactMap(\.self).joined(separator: ", "))
-        case .transition(let operation, let transition, let reason, let isForced):
-            return (
-                "key.\(transition.rawValue)",
-                name(operation) + (isForced ? ", forced" : "") + (reason.isEmpty ? "" : ": \(reason)")
-            )
-        case .expire(let operation): return ("key.purge", name(operation))
-        case .recover(let key): return ("key.recover", "\(title(key)), KCV \(checkValue(key))")
-        case .reinstate(let key): return ("key.restore", "\(title(key)), KCV \(checkValue(key))")
-        case .recordRestored(let identity, let endpoint, _, _):
-            return ("key.restored", "\(name(identity.operation)) on \(endpoint)")
-        case .beginRecovery(let other):
-            return (
-                "key.begin-recovery",
-                "quarantined keys" + (other.map { ", including those of cluster '\($0)'" } ?? "")
-            )
-        case .authorizeUnwrap(let request): return ("master-key.unwrap", request)
-        case .markReconciled: return ("cluster.reconciled", "")
-        case .reserveLabels(let label, let partition):
-            return ("labels.reserve", "through \(label.quoted) in partition \(partition.quoted)")
-        case .recordLabelConflicts(let name, let labels):
-            return ("labels.conflict", "\(name): \(labels.isEmpty ? "none" : Self.summary(labels))")
-        case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
-            .sourceRestricted, .confirmDestruction, .noteRecoveryAndLostLabels, .finishLabelSearch,
-            .recordElapsed, .enableKeySafeguards, .recordKeyActivity:
-            return ("other", "")
-        }
+    fileprivate func keyTitle(_ operation: OperationID) -> String { keys[operation]?.title ?? "\(operation)" }
+
+    fileprivate func nameWithOwner(_ name: EndpointName) -> String {
+        "\(name)" + (endpoints[name]?.standing?.ownership.marker.map { " from \($0.owner)" } ?? "")
     }
 
-    func dualControl(of command: RecoveryCommand) -> DualControl {
-        let subject = description(of: command).subject
-        switch command {
-        case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
-            .sourceRestricted, .expire, .confirmDestruction, .recover, .recordRestored, .markReconciled,
-            .noteRecoveryAndLostLabels, .finishLabelSearch, .recordLabelConflicts, .recordElapsed,
-            .enableKeySafeguards, .recordKeyActivity:
-            return .automatic
-        case .authorizeUnwrap(let request): return .approval(.import, "Import \(request)")
-        case .reserveLabels: return .approval(.import, "Reserve all master key labels \(subject)")
-        case .takeOver: return .approval(.endpointAddition, "Take over these HSMs: \(subject)")
-        case .refill: return .approval(.endpointAddition, "Copy all keys to the new tokens of \(subject)")
-        case .enrolRecoveryKey:
-            return .approval(.recoveryKeys, "Wrap all keys for the recovery key \(subject)")
-        case .removeRecoveryKey: return .approval(.recoveryKeys, "Remove the recovery key \(subject)")
-        case .setPolicy(nil, nil, _): return .exempt("the rotation period only causes a warning")
-        case .setPolicy: return .approval(.destruction, "Set \(subject)")
-        case .transition(_, .suspend, _, false): return .exempt("suspension is urgent and reversible")
-        case .transition(let operation, let transition, _, _):
-            let grantsUse = [.activate, .undelete, .suspend].contains(transition)
-            return .approval(
-                grantsUse ? .keyAccess : .destruction,
-                "Change a key's state: \(transition.rawValue) \(subject)",
-                context: keys[operation].map {
-                    approvalContext(of: $0, effect: sideEffect(of: transition, on: $0))
-                } ?? "")
-        case .beginRecovery: return .approval(.import, "Recover all \(subject)")
-        case .reinstate(let key):
-            let digest = Hex.encode(Array(SHA256.hash((try? CBOREncoder.encode(key)) ?? []).prefix(16)))
-            return .approval(
-                .import, "Restore \(subject) from a backup (record \(digest))",
-                context: approvalContext(of: key, effect: Self.effect(ofReturning: usesRemoved(since: key))))
-        }
+    fileprivate func dualControl(of transition: KeyTransition, _ key: OperationID, subject: String)
+        -> DualControl
+    {
+        let grantsUse = [.activate, .undelete, .suspend].contains(transition)
+        return .approval(
+            grantsUse ? .keyAccess : .destruction, "Change a key's state: \(transition.rawValue) \(subject)",
+            context: keys[key].map { approvalContext(of: $0, effect: sideEffect(of: transition, on: $0)) }
+                ?? "")
+    }
+
+    fileprivate func dualControl(ofReinstating key: ManagedKey) -> DualControl {
+        let digest = Hex.encode(Array(SHA256.hash((try? CBOREncoder.encode(key)) ?? []).prefix(16)))
+        return .approval(
+            .import, "Restore \(key.titleWithCheckValue) from a backup (record \(digest))",
+            context: approvalContext(of: key, effect: Self.effect(ofReturning: usesRemoved(since: key))))
     }
 
     mutating func apply(
@@ -230,8 +228,8 @@ extension Catalog {
     }
 
     package static let notEstablished = CatalogRefusal.rule(
-        .conflict, "The leader has not yet seen every node running this version.",
-        "Upgrade and start the remaining nodes, or remove those that will not return.")
+        .conflict, "The leader has not yet recorded the identity of the cluster.",
+        "Try again. If the status lists outdated nodes, upgrade them first.")
 
     func knownKey(_ operation: OperationID) throws(CatalogRefusal) -> ManagedKey {
         guard let key = keys[operation] else { throw .operationUnknown(operation) }

@@ -15,20 +15,40 @@ package enum SealingCommand: Hashable, Sendable, Codable {
     /// No unsealed object of the key is left on any HSM.
     case finishKey(OperationID)
 
-    var dualControl: DualControl {
+    var description: CommandDescription {
         switch self {
-        case .enable: .approval(.keyStores, "Seal all master keys, which cannot be undone")
-        case .disable: .approval(.keyStores, "Stop sealing master keys")
-        case .check: .exempt("changes no key and no access")
-        case .recordEndpoint, .recordReplica, .finishKey: .automatic
+        case .enable:
+            .init(
+                "sealing.enable", version: 15, .byState,
+                .rule(.keyStores, "Seal all master keys, which cannot be undone"), audit: .always
+            ) { _ in "" }
+        case .disable:
+            .init(
+                "sealing.disable", version: 15, .byState, .rule(.keyStores, "Stop sealing master keys"),
+                audit: .always
+            ) { _ in "" }
+        case .check(let names):
+            .init(
+                "sealing.check", version: 15, .byState, .exempt("changes no key and no access"),
+                audit: .always
+            ) { _ in names.map(\.rawValue).joined(separator: ", ") }
+        case .recordEndpoint(let endpoint, let found):
+            .init("sealing.endpoint", version: 15, .byState, .automatic, audit: .always) { _ in
+                let trusted = found.trusted.isEmpty ? "no key" : found.trusted.joined(separator: ", ");
+                let key = found.transportKey?.fingerprint ?? "missing";
+                return "\(endpoint): " + (found.problem ?? "transport key \(key), trusts \(trusted)")
+            }
+        case .recordReplica(let identity, let endpoint, _):
+            .init("sealing.replica", version: 15, .byState, .automatic) {
+                "\($0.keyName(identity.operation)) on \(endpoint)"
+            }
+        case .finishKey(let key):
+            .init("key.sealed", version: 15, .byState, .automatic, audit: .always) { $0.keyName(key) }
         }
     }
 
-    package var isReservedForLeader: Bool { dualControl == .automatic }
-
-    /// Whether it is audited even if nobody has requested it.
-    var isNotable: Bool {
-        if case .recordReplica = self { false } else { true }
+    package var isReservedForLeader: Bool {
+        if case .automatic = description.approval { true } else { false }
     }
 }
 
@@ -46,23 +66,7 @@ package struct KeySealing: Hashable, Sendable, Codable {
 }
 
 extension Catalog {
-    func description(of command: SealingCommand) -> (action: String, subject: String) {
-        func name(_ operation: OperationID) -> String {
-            keys[operation].map(auditName(of:)) ?? "\(operation)"
-        }
-        switch command {
-        case .enable: return ("sealing.enable", "")
-        case .disable: return ("sealing.disable", "")
-        case .check(let names): return ("sealing.check", names.map(\.rawValue).joined(separator: ", "))
-        case .recordEndpoint(let endpoint, let found):
-            let trusted = found.trusted.isEmpty ? "no key" : found.trusted.joined(separator: ", ")
-            let state =
-                found.problem
-                ?? "transport key \(found.transportKey?.fingerprint ?? "missing"), trusts \(trusted)"
-            return ("sealing.endpoint", "\(endpoint): \(state)")
-        case .recordReplica(let identity, let endpoint, _):
-            return ("sealing.replica", "\(name(identity.operation)) on \(endpoint)")
-        case .finishKey(let operation): return ("key.sealed", name(operation))
-        }
+    fileprivate func keyName(_ operation: OperationID) -> String {
+        keys[operation].map(auditName(of:)) ?? "\(operation)"
     }
 }

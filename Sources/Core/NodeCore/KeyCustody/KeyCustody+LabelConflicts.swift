@@ -55,7 +55,7 @@ extension KeyCustody {
         if let unexamined, recovery.examining.insert(name).inserted {
             call(name, .examine(unexamined), for: .recovery(.examine(name, unexamined)))
         }
-        guard conflicts != Set(recorded), recovery.supportsSafeguards else { return }
+        guard conflicts != Set(recorded) else { return }
         for label in conflicts.subtracting(recorded).sorted() {
             notice(.alarm, "endpoint \(name) holds a second key labelled \(label)", ["endpoint": "\(name)"])
         }

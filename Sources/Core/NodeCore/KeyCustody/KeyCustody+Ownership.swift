@@ -76,30 +76,13 @@ extension Knowledge {
 }
 
 extension Node {
-    /// Whether the leader may propose commands of `RecoveryCommand.safeguardsVersion` on its own. A member whose
-    /// version is unknown may be in the middle of an upgrade, and would stop at the first one. After a recovery from
-    /// quorum loss, such members are expected to be gone.
-    var membersSupportSafeguards: Bool {
-        let settings = catalog.recovery.settings
-        let isInUse =
-            settings?.elapsedSeconds != nil || settings?.lostLabels != nil || settings?.labelConflicts != nil
-        return log.configuration.members.allSatisfy { member in
-            gossip.commandVersion(of: member).map { $0 >= RecoveryCommand.safeguardsVersion }
-                ?? (isInUse || catalog.hasUnnotedRecovery)
-        }
-    }
-
-    /// Gives the cluster its identity once every member is known to understand the command.
+    /// Gives the cluster its identity if it has none.
     mutating func establishIdentity() {
         enableKeySafeguards()
         guard catalog.recovery.settings == nil, let identity = settings.proposedIdentity else { return }
         if catalog.keys.isEmpty, catalog.keyStores.isEmpty, catalog.objects.isEmpty {
             leading?.sawEmptyCatalog = true
         }
-        let isUnderstood = topologyMembers.allSatisfy {
-            gossip.commandVersion(of: $0) ?? 0 >= RecoveryCommand.version
-        }
-        guard isUnderstood else { return }
         proposeUpkeep(
             "establish",
             .recovery(.establish(identity, isNew: leading?.sawEmptyCatalog == true), at: moment.wallClock))
@@ -107,10 +90,6 @@ extension Node {
 
     private mutating func enableKeySafeguards() {
         guard catalog.recovery.settings != nil, !catalog.hasKeySafeguards else { return }
-        let isUnderstood = log.configuration.members.allSatisfy {
-            gossip.commandVersion(of: $0) ?? 0 >= CatalogCommand.revocationVersion
-        }
-        guard isUnderstood else { return }
         proposeUpkeep("key safeguards", .recovery(.enableKeySafeguards, at: moment.wallClock))
     }
 }

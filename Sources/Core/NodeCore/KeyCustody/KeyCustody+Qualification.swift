@@ -11,9 +11,9 @@ extension KeyCustody {
     /// After this many failures, the trials run without token objects.
     private static let storageAttempts = 2
 
-    /// Whether the endpoint, and every node on the way to it, understands `HSMRequest`.
+    /// Whether the endpoint's token host understands `HSMRequest`.
     func servesHSMRequests(_ name: EndpointName) -> Bool {
-        !hasOlderNodes && known.reachableToken(at: name)?.servesHSMRequests == true
+        known.reachableToken(at: name)?.servesHSMRequests == true
     }
 
     /// Whether the endpoint must receive no key. One that has served is not held back by trials that keep failing.
@@ -34,7 +34,7 @@ extension KeyCustody {
         ApplicationKey.Kind.allCases.contains { kind in
             kind.commandVersion != nil && !catalog.profile(of: name).keyTypes.contains(kind.keyType)
                 && catalog.endpoints[name]?.mechanisms?.contains { $0.type == kind.generation } == true
-        } && allNodesKnowNewKeyTypes
+        }
     }
 
     mutating func advanceQualification() {
@@ -60,7 +60,7 @@ extension KeyCustody {
             if profile.restrictions != nil {
                 endpoints[name, default: EndpointCare()].qualification.repeatedAt = moment.now
             }
-            endpoints[name, default: EndpointCare()].qualification.coversNewKeyTypes = allNodesKnowNewKeyTypes
+            endpoints[name, default: EndpointCare()].qualification.coversNewKeyTypes = true
             // Where deleted keys keep their space, or the token is full or read-only, nothing is stored for a trial.
             let stores =
                 !profile.has(.invalidation) && !profile.has(.noDestroy)
@@ -116,7 +116,7 @@ extension KeyCustody {
             let obstacle = catalog.policyObstacle(
                 to: shape, minimum: minimum, among: isSettled ? usable : names)
         else { return nil }
-        return hasOlderNodes ? .catalog(.outOfBounds(obstacle)) : .hsmPolicy(obstacle)
+        return .hsmPolicy(obstacle)
     }
 }
 

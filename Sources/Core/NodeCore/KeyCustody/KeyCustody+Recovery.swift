@@ -19,7 +19,6 @@ struct RecoveryWork: Sendable {
     var timersDue: Instant?
     /// Keys whose acknowledgement waits for their wrapped copies.
     var unacknowledged: Set<OperationID> = []
-    var supportsSafeguards = false
     /// The catalog's measured time when this leader began to measure, and the instant at which it did.
     var stopwatch: (seconds: Int64, since: Instant)?
     /// The endpoints that have shown this leader that they are not zeroized.
@@ -111,9 +110,9 @@ extension KeyCustody {
 
     mutating func noteRecovery() {
         guard !upkeep.contains("recovery") else { return }
-        let command: RecoveryCommand =
-            recovery.supportsSafeguards ? .noteRecoveryAndLostLabels : .noteRecovery
-        proposeUpkeep("recovery", .recovery(command, at: catalog.rollbackTime(now: moment.wallClock)))
+        proposeUpkeep(
+            "recovery", .recovery(.noteRecoveryAndLostLabels, at: catalog.rollbackTime(now: moment.wallClock))
+        )
     }
 
     private mutating func queueDueKeys() {
@@ -141,7 +140,7 @@ extension KeyCustody {
 
     private mutating func expireDeletedKeys() {
         let waiting = catalog.recovery.deleted.compactMap { catalog.keys[$0] }.filter(\.awaitsPurge)
-        guard recovery.supportsSafeguards, !waiting.isEmpty else { return }
+        guard !waiting.isEmpty else { return }
         let logged = catalog.recovery.settings?.elapsedSeconds ?? 0
         let stopwatch = recovery.stopwatch ?? (logged, moment.now)
         recovery.stopwatch = stopwatch

@@ -116,14 +116,7 @@ extension KeyCustody {
                 toSearch.formUnion(unsearched)
                 return false
             }
-            let all = catalog.endpointsInService
-            answer(
-                ticket,
-                .refused(
-                    hasOlderNodes
-                        ? .notEnoughEndpoints(
-                            inService: all.filter { !unsearched.contains($0) }, needed: all.count)
-                        : .labelSearchIncomplete(unsearched)))
+            answer(ticket, .refused(.labelSearchIncomplete(unsearched)))
             return true
         }
         if let label = request.label,

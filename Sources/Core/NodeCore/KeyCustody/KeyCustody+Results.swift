@@ -172,17 +172,13 @@ extension KeyCustody {
     // MARK: Known-answer tests
 
     mutating func advanceResults() {
-        guard recordsResults else { return }
-        // A member of unknown version would stop at a new command. A fault is worth that, but a count is not.
-        let recordsCounts =
-            recovery.supportsSafeguards || catalog.endpoints.values.contains { $0.resultChecks != nil }
         for name in known.allEndpointNames {
             guard let endpoint = catalog.endpoints[name], endpoint.takesPart else { continue }
             let state = resultState(of: name)
             if results.endpoints[name] == nil { results.endpoints[name] = state }
             if endpoint.fault != nil { results.endpoints[name]?.wasFaulty = true }
             if let fault = state.fault { proposeUpkeep("fault \(name)", .hsm(.recordFault(name, fault))) }
-            if recordsCounts, state.record != endpoint.resultChecks ?? ResultCheckRecord() {
+            if state.record != endpoint.resultChecks ?? ResultCheckRecord() {
                 proposeUpkeep("checks \(name)", .hsm(.recordChecks(name, state.record)))
             }
             if moment.now >= state.testDue, state.callsInFlight == 0, endpoint.isInService,

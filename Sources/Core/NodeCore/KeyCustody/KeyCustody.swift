@@ -27,12 +27,6 @@ struct KeyCustody: Sendable {
 
     /// True when something changed that may let work go on.
     var isDirty = true
-    /// Whether a member does not know `HSMCommand` and `HSMRequest`.
-    var hasOlderNodes = false
-    /// Whether all members know the commands and requests of result checks.
-    var recordsResults = false
-    /// Whether all members have reported a version that has the newest key types.
-    var allNodesKnowNewKeyTypes = false
     /// When each intent was proposed that the catalog has not seen yet, by operation.
     var unappliedIntents: [OperationID: Instant] = [:]
     /// Upkeep proposals under way, by name.

@@ -90,9 +90,7 @@ extension Node {
     }
 
     mutating func reportRoutes() {
-        guard routeReports.due.map({ moment.now >= $0 }) ?? true,
-            settings.commandVersion >= TopologyCommand.version
-        else { return }
+        guard routeReports.due.map({ moment.now >= $0 }) ?? true else { return }
         routeReports.due = moment.now + settings.routeReportPeriod
         let report = RouteReport(
             incarnation: life, sequence: routeReports.sequences.next(), placement: settings.placement,

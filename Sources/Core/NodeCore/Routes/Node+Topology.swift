@@ -88,32 +88,13 @@ extension Node {
         return vendors.isEmpty ? nil : vendors
     }
 
-    /// The placement without vendors while a member may be too old to store them, because the catalogs would differ.
-    func recordable(_ placement: NodePlacement) -> NodePlacement {
-        let isUpgraded = catalog.topology.nodes.contains(where: \.hasVendors)
-        guard !allMembersSupport(CatalogCommand.mechanismVersion, ifUnheard: isUpgraded) else {
-            return placement
-        }
-        var placement = placement
-        for index in placement.endpoints.indices { placement.endpoints[index].vendor = nil }
-        return placement
-    }
-
-    private func allMembersSupport(_ version: UInt64, ifUnheard: Bool) -> Bool {
-        topologyMembers.allSatisfy { gossip.commandVersion(of: $0).map { $0 >= version } ?? ifUnheard }
-    }
-
     /// On the leader, copies placements and mechanisms into the catalog where they differ.
     mutating func recordTopology() {
         guard leading?.isReady == true, leading?.topologyDue.map({ moment.now >= $0 }) ?? true else { return }
         let due = moment.now + settings.retryPause
         leading?.topologyDue = due
-        // An older node stops at these entries. Unless sites or earlier entries show that the upgrade is complete, a
-        // member that has not been heard counts as older.
-        let isUpgraded = !catalog.topology.isEmpty || !known.endpointSites.isEmpty
-        guard allMembersSupport(TopologyCommand.version, ifUnheard: isUpgraded) else { return }
         for member in topologyMembers {
-            guard let placement = currentPlacement(of: member).map(recordable),
+            guard let placement = currentPlacement(of: member),
                 placement != catalog.topology[member]
             else { continue }
             proposeUpkeep("place node \(member)", .topology(.placeNode(placement)))

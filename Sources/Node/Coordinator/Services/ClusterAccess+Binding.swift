@@ -9,7 +9,7 @@ extension ClusterAccess {
     func bindAccount(_ name: String, _ request: BindAccount, requestID: RequestID)
         async throws(ManagementError) -> AccountInfo
     {
-        try await changeAfterUpgrade(.bindAccount(name: name, keys: Set(request.keys).sorted()), requestID)
+        try await change(.bindAccount(name: name, keys: Set(request.keys).sorted()), requestID)
         return try await account(name)
     }
 
@@ -31,17 +31,11 @@ extension ClusterAccess {
     func noteUse(of credential: CallerCredential, by name: String) {
         guard loop.access.beginRecording(credential, for: name) else { return }
         Task {
-            try? await changeAfterUpgrade(.noteCredential(name: name, credential), .fresh())
+            try? await change(.noteCredential(name: name, credential), .fresh())
             // Limits the attempts while they fail.
             try? await Task.sleep(for: .seconds(1))
             loop.access.endRecording(for: name)
         }
-    }
-
-    /// For a command that an older leader would not decode, or would apply without its new fields.
-    func changeAfterUpgrade(_ command: AccessCommand, _ requestID: RequestID) async throws(ManagementError) {
-        try await requireVersion(command.version, requestID)
-        try await change(command, requestID)
     }
 
     /// What `doctor` reports about approvers.

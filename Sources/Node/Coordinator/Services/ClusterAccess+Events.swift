@@ -10,17 +10,10 @@ extension ClusterAccess {
     struct EventTerms: Sendable {
         let hasLeader: Bool
         let isNearlyFull: Bool
-        /// Nobody asked for this entry, so it must not stop an older member whose version is not known yet.
-        let isUpgraded: Bool
 
         init(_ node: Node) {
             hasLeader = node.log.leader != nil
             isNearlyFull = node.catalog.unexportedAuditRecords >= AuditSpool.nearlyFull
-            let wasUpgraded = node.catalog.access.rules.eventBatches != nil
-            isUpgraded = node.log.configuration.members.allSatisfy { member in
-                node.gossip.commandVersion(of: member).map { $0 >= AccessCommand.controlVersion }
-                    ?? wasUpgraded
-            }
         }
     }
 
@@ -47,24 +40,11 @@ extension ClusterAccess {
 
     func submitEvents(_ terms: EventTerms) async {
         while terms.hasLeader, let batch = await loop.audit.nextBatch(isNearlyFull: terms.isNearlyFull) {
-            let command: AccessCommand =
-                terms.isUpgraded
-                ? .noteEvents(node: configuration.node, batch: batch.id, batch.events)
-                : .noteAttempts(batch.events.map(RefusedAttempt.init))
+            let command = AccessCommand.noteEvents(node: configuration.node, batch: batch.id, batch.events)
             guard (try? await change(command, batch.id)) != nil else { break }
             loop.audit.confirmBatch()
             if batch.events.count < CatalogLimits.refusedAttempts { break }
         }
         try? await Task.sleep(for: Self.period)
-    }
-}
-
-extension RefusedAttempt {
-    /// The form that older members can apply. It has no subject, so the outcome carries it.
-    fileprivate init(_ event: AuditEvent) {
-        let subject = AuditRecord.subjects(event.subject, source: event.source)[0]
-        self.init(
-            actor: event.actor, action: event.action,
-            reason: event.outcome + (subject.isEmpty ? "" : ": \(subject)"), count: event.count)
     }
 }

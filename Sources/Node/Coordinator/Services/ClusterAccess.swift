@@ -98,7 +98,7 @@ struct ClusterAccess: AccessControl, ServicePart {
     ) async throws(ManagementError) -> AccountInfo {
         let keys = request.keys.map { Set($0).sorted() }
         let command = AccessCommand.createAccount(name: request.name, roles: request.roles, keys: keys)
-        try await keys == nil ? change(command, requestID) : changeAfterUpgrade(command, requestID)
+        try await change(command, requestID)
         return try await account(request.name)
     }
 
@@ -140,9 +140,7 @@ struct ClusterAccess: AccessControl, ServicePart {
         token.id = former.id
         token.expiresAt = min(
             token.expiresAt, isLink ? token.createdAt + AccessLimits.sessionSeconds : former.expiresAt)
-        let isUpgraded = await onLoop { $0.snapshot.members(olderThan: AccessCommand.controlVersion).isEmpty }
-        try await change(
-            isUpgraded ? .exchangeToken(hash: hash, token) : .addToken(name: account.name, token), requestID)
+        try await change(.exchangeToken(hash: hash, token), requestID)
         return IssuedToken(
             name: account.name, id: token.id, token: value.text, expiresAt: token.expiresAt)
     }
@@ -231,13 +229,7 @@ struct ClusterAccess: AccessControl, ServicePart {
         _ policy: AccessPolicy, requestID: RequestID
     ) async throws(ManagementError) -> AccessPolicy {
         let (rules, required) = (Set(policy.approvals).sorted(), policy.requiredApprovals)
-        let fitsOlderNodes = required == nil && rules.allSatisfy { $0.parent == nil }
-        if rules.contains(.cards) || rules.contains(.mechanisms) {
-            try await changeAfterUpgrade(.setApprovalPolicy(rules, required: required), requestID)
-        } else {
-            try await change(
-                fitsOlderNodes ? .setPolicy(rules) : .setApprovalPolicy(rules, required: required), requestID)
-        }
+        try await change(.setApprovalPolicy(rules, required: required), requestID)
         return try await self.policy()
     }
 

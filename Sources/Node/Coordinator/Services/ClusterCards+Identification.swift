@@ -6,12 +6,6 @@ import NodeCore
 // Identifying a card in a reader: its serial number format, its key algorithm, and the card of a ticket.
 
 extension ClusterCards {
-    /// False during a rolling upgrade from a version that has no per-card algorithms, import IDs or manual trials.
-    /// Requests then proceed without them where that is safe.
-    var supportsCardDetails: Bool {
-        get async { await onLoop { $0.snapshot.members(olderThan: 11).isEmpty } }
-    }
-
     package func setReaderSerials(
         type: String, _ request: SetReaderSerials, requestID: RequestID
     ) async throws(ManagementError) -> CredentialTypeInfo {
@@ -33,7 +27,7 @@ extension ClusterCards {
         let catalog = await onLoop { $0.snapshot.catalog }
         var answer = catalog.answer(query)
         // This node may lag. The caller is unauthenticated, so queries to the leader are rate-limited.
-        if case .refused = answer, await supportsCardDetails, loop.access.mayAsk(at: now) {
+        if case .refused = answer, loop.access.mayAsk(at: now) {
             answer = try await askCredentials(query, for: \.self)
         }
         guard case .credential(let view) = answer else {

@@ -90,7 +90,7 @@ extension ClusterCards {
         let question = Array(SHA256.hash(request.challenge).prefix(Self.questionBytes))
         var command = CredentialCommand.beginTrial(
             name, challenge: own, triesLeft: request.triesLeft, question: question)
-        if request.isManual, own.isEmpty, await supportsCardDetails {
+        if request.isManual, own.isEmpty {
             command = .beginManualTrial(name, triesLeft: request.triesLeft, question: question)
         }
         return try await change(command, ticket: ticket?.hash, requestID, for: \.trial)

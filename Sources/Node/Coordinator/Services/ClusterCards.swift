@@ -89,8 +89,7 @@ struct ClusterCards: ServicePart {
     ) async throws(ManagementError) -> RegistrationResult {
         let key = request.revision == .removal ? .factory : try await registeredKey(of: request, requestID)
         if request.isCheck { return try await checked(request, key, requestID) }
-        var batch = request.batch(key)
-        if request.revision == nil, batch.importID != nil, await !supportsCardDetails { batch.importID = nil }
+        let batch = request.batch(key)
         let command: CredentialCommand =
             switch request.revision {
             case nil: .register(batch)

@@ -25,7 +25,7 @@ extension ClusterEndpoints {
     package func tokenObjects(_ name: EndpointName) async throws(ManagementError) -> [TokenObject] {
         // Comparing all keys on a large, distant token would exceed the request's deadline.
         let end = ContinuousClock.now + DiscoveryLimits.whole / 2
-        let candidates = try await upgradedCatalog(with: name, nil).adoptionCandidates
+        let candidates = try await currentCatalog(with: name, nil).adoptionCandidates
         let result = await list(name, .hsm(.listForeign))
         guard case .success(.hsm(.foreignObjects(let objects))) = result else {
             throw failure(result, name, nil)
@@ -58,7 +58,7 @@ extension ClusterEndpoints {
     package func adoptObject(_ name: EndpointName, _ request: AdoptObject, requestID: RequestID)
         async throws(ManagementError) -> TokenObject
     {
-        let catalog = try await upgradedCatalog(with: name, requestID)
+        let catalog = try await currentCatalog(with: name, requestID)
         let object = ForeignObject(
             objectClass: request.type.objectClass,
             name: ForeignKey(label: request.label, identity: Hex.decode(request.id) ?? []))
@@ -158,17 +158,13 @@ extension ClusterEndpoints {
                 """, whatToDo: remedy, requestID: requestID)
     }
 
-    private func upgradedCatalog(with name: EndpointName, _ requestID: RequestID?)
+    private func currentCatalog(with name: EndpointName, _ requestID: RequestID?)
         async throws(ManagementError) -> Catalog
     {
         try await readBarrier()
         let node = await onLoop { $0.snapshot }
         guard node.catalog.endpoints[name]?.takesPart == true else {
             throw ManagementError(CatalogRefusal.endpointUnknown(name), requestID: requestID)
-        }
-        let older = node.members(olderThan: HSMCommand.version)
-        guard older.isEmpty else {
-            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
         }
         return node.catalog
     }

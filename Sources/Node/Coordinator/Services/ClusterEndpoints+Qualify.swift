@@ -71,10 +71,7 @@ extension ClusterEndpoints {
         }
         if isDetailed {
             steps = Self.details(of: found, token) + steps
-            // Older members do not know the request.
-            if node.members(olderThan: CatalogCommand.revocationVersion).isEmpty {
-                steps.append(await sealingStep(name, isMember: isMember))
-            }
+            steps.append(await sealingStep(name, isMember: isMember))
         }
         steps.append(policyStep(name, results.profile, catalog, isMember: isMember))
         if let error = found.fullError {

@@ -250,7 +250,7 @@ extension ClusterKeys {
         func isWanted(_ object: KeyObject) -> Bool {
             Self.isForeign(object, catalog) && object.label == request.label
         }
-        var foreign = await search(request.endpoint, for: request.label, node).filter(isWanted)
+        var foreign = await search(request.endpoint, for: request.label).filter(isWanted)
         if foreign.isEmpty {
             // A module may list a label with a suffix by which it cannot be found.
             let result = await list(request.endpoint, .scan(labelPrefix: KeyLabel.prefix))
@@ -283,9 +283,8 @@ extension ClusterKeys {
     }
 
     /// The known objects after a search for a label, which does not wait until a large token has been read.
-    func search(_ name: EndpointName, for label: String, _ node: Node) async -> [KeyObject] {
-        guard node.members(olderThan: HSMCommand.version).isEmpty,
-            case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
+    func search(_ name: EndpointName, for label: String) async -> [KeyObject] {
+        guard case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
             token.servesHSMRequests == true
         else { return [] }
         var query = InventoryQuery(revision: nil)

@@ -21,7 +21,6 @@ struct ClusterMechanisms: ServicePart {
     private func submit(_ command: MechanismCommand, _ id: RequestID) async throws(ManagementError)
         -> VendorMechanismList
     {
-        try await requireVersion(CatalogCommand.mechanismVersion, id)
         _ = try await ask(.change(.hsm(.mechanism(command))), requestID: id)
         return list(try await currentNode())
     }

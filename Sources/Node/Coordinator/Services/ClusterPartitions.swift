@@ -57,7 +57,7 @@ struct ClusterPartitions: ServicePart {
                 $0, role: $1.role, partition: $1.partition, certificate: $1.certificate,
                 localAccount: $1.localAccount)
         }
-        change(API.enableUser) { name, _ in .enableUser(name, revokes: await revokes()) }
+        change(API.enableUser) { name, _ in .enableUser(name, revokes: true) }
         change(API.disableUser) { name, _ in
             try await demandSupportForUsers()
             return .disableUser(name, configured: configured.first { $0.name == name })
@@ -212,12 +212,10 @@ struct ClusterPartitions: ServicePart {
     }
 
     private func apply(_ requestID: RequestID, _ command: () async throws -> PartitionCommand) async throws {
-        try await requireVersion(PartitionCommand.version, requestID)
         let change = CatalogCommand.partitions(try await command(), requestID)
         if change.version > PartitionCommand.revocationVersion {
             // An older leader would apply the command without the settings that it does not know.
             try await awaitLeaderVersion()
-            try await requireVersion(change.version, requestID)
         }
         _ = try await ask(.change(change), requestID: requestID)
         try? await Task.sleep(for: Self.propagation)
@@ -234,12 +232,6 @@ struct ClusterPartitions: ServicePart {
             try? await Task.sleep(for: .milliseconds(50))
         }
         throw ManagementError(.notReady, detail: "This node has not heard from a leader yet.")
-    }
-
-    /// Nil during a rolling upgrade, which must not prevent changes to users.
-    private func revokes() async -> Bool? {
-        await onLoop { $0.snapshot.members(olderThan: PartitionCommand.revocationVersion).isEmpty }
-            ? true : nil
     }
 
     private func command(for request: CreatePartition) async throws(ManagementError) -> PartitionCommand {
@@ -288,7 +280,7 @@ struct ClusterPartitions: ServicePart {
             name: request.name, role: request.role ?? .user, passwordHash: request.passwordHash)
         user.certificate = request.certificate
         user.localAccount = request.localAccount
-        return .addUser(user, partition: request.partition, revokes: await revokes())
+        return .addUser(user, partition: request.partition, revokes: true)
     }
 
     private func partition(named name: String) async throws(ManagementError) -> PartitionInfo {

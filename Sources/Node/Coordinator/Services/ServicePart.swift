@@ -72,14 +72,6 @@ extension ServicePart {
         throw ManagementError(.notReady, detail: "This node is still catching up with the leader.")
     }
 
-    /// Rejects a request while a member is too old for it. An older leader could not even decode the request.
-    func requireVersion(_ version: UInt64, _ requestID: RequestID) async throws(ManagementError) {
-        let older = await onLoop { $0.snapshot.members(olderThan: version) }
-        guard older.isEmpty else {
-            throw ManagementError(ClientRefusal.upgradePending(older), requestID: requestID)
-        }
-    }
-
     func catalogView() async throws(ManagementError) -> CatalogView {
         try await ask(.readCatalog, requestID: nil, for: \.catalog)
     }

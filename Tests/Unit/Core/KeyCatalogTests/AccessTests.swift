@@ -49,7 +49,7 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
 }
 
 @Suite struct AccessTests {
-    @Test func addingAnHSMNeedsApprovalEvenWhileOlderNodesAreMembers() {
+    @Test func anApprovalThatAnEarlierReleaseFiledUnderTheParentRuleIsValid() {
         var desk = Desk()
         _ = desk.access(.createAccount(name: "otto", roles: [.administrator]))
         _ = desk.access(.setPolicy([.endpointRemoval]))
@@ -57,7 +57,14 @@ private func token(_ number: UInt8, until end: Int64 = 2_000_000_000) -> Account
         let definition = EndpointDefinition(module: "/m.so", token: "pkcs11:token=own", pin: .file("/pin"))
         let add = CatalogCommand.addEndpoint(EndpointName("own"), definition, requestID: id)
         let origin = RequestOrigin(actor: "anna", roles: [.administrator], requestID: id)
-        let entry = desk.catalog.entry(for: add, origin: origin, at: desk.now) { $0 <= 10 }
+        guard case .controlled(_, var note) = desk.catalog.entry(for: add, origin: origin, at: desk.now)
+        else {
+            Issue.record("the entry is not under dual control")
+            return
+        }
+        note.approval = note.approval.map { .init(action: .endpointRemoval, digest: $0.digest) }
+        note.checksAdmission = nil
+        let entry = CatalogCommand.audited(add, note)
         #expect(entry.version == 6)
         #expect(desk.apply(entry) == .refused(.access(.approvalNeeded(id, .endpointRemoval))))
         _ = desk.access(.approve(id), by: "otto")

@@ -9,8 +9,6 @@ import Testing
 private struct Requests {
     var cards: CardLedger
     var now: Int64 = 1_000_000
-    /// The newest command version that all members support.
-    var version = CatalogCommand.revocationVersion
     private var count: UInt64 = 0
 
     var catalog: Catalog { cards.ledger.catalog }
@@ -39,9 +37,7 @@ private struct Requests {
         if case .access(let order) = command {
             command = .access(AccessOrder(order.command, origin: origin, at: now))
         }
-        let version = version
-        let entry = catalog.entry(for: command, origin: origin, at: now) { $0 <= version }
-        return catalog.outcomeBeforeProposal(of: entry) ?? cards.ledger.apply(entry)
+        return cards.ledger.apply(catalog.entry(for: command, origin: origin, at: now))
     }
 
     @discardableResult
@@ -136,10 +132,8 @@ extension CatalogOutcome {
         #expect(cluster.access(request, by: "anna", id: id).code == "approval-needed")
     }
 
-    @Test(arguments: [14, 15] as [UInt64])
-    func aRepeatedRequestGetsItsResultAndUndoesNothing(version: UInt64) throws {
+    @Test func aRepeatedRequestGetsItsResultAndUndoesNothing() throws {
         var cluster = try Requests()
-        cluster.version = version
         cluster.access(.createAccount(name: "carl", roles: [.auditor]), by: "anna")
         cluster.access(.setPolicy([.accounts, .generate, .endpointRemoval]), by: "anna")
         let resume = CatalogCommand.access(AccessOrder(.resumeAccount(name: "carl"), origin: nil, at: 0))
@@ -163,10 +157,8 @@ extension CatalogOutcome {
         try cluster.cards.expectSameFromRows()
     }
 
-    @Test(arguments: [14, 15] as [UInt64])
-    func aBootstrapIdentityCannotApprove(version: UInt64) throws {
+    @Test func aBootstrapIdentityCannotApprove() throws {
         var cluster = try Requests()
-        cluster.version = version
         cluster.access(.setPolicy([.generate]), by: "anna")
         let id = cluster.newID()
         cluster.send(intent(2), by: "anna", id: id)
@@ -197,9 +189,10 @@ extension CatalogOutcome {
 
     @Test func anAccountThatUsesTokensAcceptsNoNewCertificateUnlessItPredatesBindings() throws {
         var cluster = try Requests()
-        cluster.version = 14
-        cluster.access(.createAccount(name: "old", roles: [.custodian]), by: "anna")
-        cluster.version = 15
+        // As an earlier version has logged it, without admission checks.
+        cluster.cards.ledger.apply(
+            .access(
+                AccessOrder(.createAccount(name: "old", roles: [.custodian]), origin: nil, at: cluster.now)))
         cluster.access(.setPolicy([.accounts]), by: "anna")
         let accepted = ["bert", "old"].map { name in
             cluster.access(.noteCredential(name: name, .token), by: name)

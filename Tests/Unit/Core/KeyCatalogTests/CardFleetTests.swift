@@ -66,7 +66,7 @@ import Testing
         try cards.expectSameFromRows()
         cards.run(.revise(batch, .removal))
         #expect(cards.page(.init())?.credentials.map(\.name) == [card])
-        #expect(CredentialCommand.register(batch).version == 11)
+        #expect(CredentialCommand.register(batch).description.version == 11)
     }
 
     @Test func aHelpDeskAccountWaitsForTheUpgrade() {

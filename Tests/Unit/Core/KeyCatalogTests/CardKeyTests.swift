@@ -41,7 +41,7 @@ extension CardLedger {
         intent.label = label
         intent.isFactoryKey = true
         let command = CatalogCommand.beginImport(intent, keyCheckValue: proof.keyCheckValue)
-        #expect(command.version == 9)
+        #expect(command.description.version == 9)
         let begun = ledger.apply(command)
         guard case .key = begun,
             case .attempt(let attempt, _) = ledger.apply(
@@ -169,7 +169,7 @@ extension CardLedger {
     @Test func aMasterKeysCommentIsChangedAfterItWasMade() throws {
         var cards = try CardLedger()
         let command = CatalogCommand.commentKey(identifier(1), "before the move")
-        #expect(command.version == 9)
+        #expect(command.description.version == 9)
         #expect(cards.ledger.apply(command) == .done)
         #expect(cards.ledger.catalog.keys[identifier(1)]?.comment == "before the move")
         #expect(cards.ledger.apply(.commentKey(identifier(1), "two\nlines")).isRefused)

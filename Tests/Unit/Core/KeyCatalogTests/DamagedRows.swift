@@ -9,7 +9,7 @@ import Testing
     @Test func aCounterAtItsEndIsRefusedInsteadOfOverflowingLater() {
         var counters = Catalog.Counters()
         counters.viewEpoch = .max
-        let row = Catalog().row(Catalog.Table.counters, "counters", counters)
+        let row = Catalog.Table.counters.row("counters", counters)
         #expect(throws: CatalogRowError.self) { try Catalog(rows: [row]) }
     }
 
@@ -18,7 +18,7 @@ import Testing
             let store = KeyStore(
                 name: name, minimumReplicas: 1, repairSources: 1, isActive: true, createdAt: 0,
                 requestID: RequestID(high: 0, low: 1))
-            return Catalog().row(Catalog.Table.keyStores, name, store)
+            return Catalog.Table.keyStores.row(name, store)
         }
         let error = #expect(throws: CatalogRowError.self) { try Catalog(rows: rows) }
         #expect(error?.key == "B")
@@ -40,7 +40,7 @@ import Testing
         _ = try generate(4_099, in: &ledger)
         var key = try #require(ledger.catalog.keysInOrder.first)
         key.operation = OperationID(high: 7, low: 7)
-        let row = Catalog().row(Catalog.Table.keys, key.operation.description, key)
+        let row = Catalog.Table.keys.row(key.operation.description, key)
         #expect(throws: CatalogRowError.self) { try Catalog(rows: ledger.catalog.allRows + [row]) }
     }
 }

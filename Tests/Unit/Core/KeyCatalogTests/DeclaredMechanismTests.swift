@@ -43,7 +43,7 @@ import Testing
 
     @Test func everyPolicyRequiresApproval() {
         for command in [declare(mechanism(0)), remove(0x8000_0B00)] {
-            guard case .approval(let rule, _, _) = Catalog().dualControl(of: command) else {
+            guard case .approval(let rule, _, _) = command.description.dualControl(in: Catalog()) else {
                 Issue.record("\(command) needs no approval")
                 continue
             }

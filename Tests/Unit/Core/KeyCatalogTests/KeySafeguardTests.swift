@@ -95,7 +95,8 @@ private struct Keys {
         keys.add(1)
         func rule(_ attribute: ObjectAttribute) -> ApprovalAction? {
             guard
-                case .approval(let rule, _, _) = keys.catalog.dualControl(of: keys.setting(attribute, of: 1))
+                case .approval(let rule, _, _) = keys.setting(attribute, of: 1).description.dualControl(
+                    in: keys.catalog)
             else { return nil }
             return rule
         }

@@ -232,7 +232,9 @@ import Testing
             var ledger = cluster()
             ledger.catalog.beginLineage(2, founder: NodeID(1), records: [], at: ledger.index)
             ledger.accepts(command)
-            #expect(ledger.catalog.needsLabelSearch == blocks && command.version == (blocks ? 13 : 11))
+            #expect(
+                ledger.catalog.needsLabelSearch == blocks && command.description.version == (blocks ? 13 : 11)
+            )
         }
     }
 

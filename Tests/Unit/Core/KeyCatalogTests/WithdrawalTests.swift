@@ -111,7 +111,7 @@ import WireFormat
             var wasAcceptedBefore: Bool
         }
         let older = Older(name: a, isInService: true, wasInService: true, wasAcceptedBefore: false)
-        let row = Catalog().row(Catalog.Table.endpoints, "hsm-a", older)
+        let row = Catalog.Table.endpoints.row("hsm-a", older)
         let catalog = try Catalog(rows: [row])
         #expect(catalog.endpoints[a]?.isInService == true && catalog.endpoints[a]?.withdrawal == nil)
         let membership = try CBORDecoder.decode(

@@ -109,7 +109,6 @@ private struct Leader {
     mutating func restart() {
         custody = KeyCustody(
             term: log.term, settings: custody.settings, at: Moment(now: now, wallClock: wallClock))
-        custody.recovery.supportsSafeguards = true
     }
 
     mutating func change(_ command: RecoveryCommand) throws { try commit(.recovery(command, at: wallClock)) }
@@ -269,7 +268,7 @@ private struct Leader {
 
     @Test func aSourceWhoseWrappedKeyIsRejectedIsTested() throws {
         var leader = try Leader(hasLargeTokens: true)
-        (leader.custody.recordsResults, leader.wrapsWrongly) = (true, true)
+        leader.wrapsWrongly = true
         _ = try leader.ask(generation, 1)
         try leader.run(.seconds(3))
         let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
@@ -278,7 +277,7 @@ private struct Leader {
 
     @Test func aKeyWhoseFirstProofWasWrongIsGeneratedAgainElsewhere() throws {
         var leader = try Leader(hasLargeTokens: true)
-        (leader.custody.recordsResults, leader.isNextProofWrong) = (true, true)
+        leader.isNextProofWrong = true
         let made = try #require(key(try leader.generate(1)))
         let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
         #expect(made.state == .usable && made.generated?.proof.probe == "42")

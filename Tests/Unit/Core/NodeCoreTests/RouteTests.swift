@@ -58,25 +58,16 @@ extension TestCluster {
         #expect(try cluster.member(3).routes(to: names[0]).map(\.rawValue) == [3, 2, 1])
     }
 
-    @Test func anOlderNodeIsNoRelayAndGetsNoNewEntries() throws {
-        let cluster = try TestCluster.placed(behindTwo) { if $0.id == NodeID(1) { $0.commandVersion = 9 } }
-        #expect(try cluster.member(3).routes(to: names[0]) == [NodeID(2)])
-        #expect(try cluster.keyGenerated(1).verifiedEndpoints == names)
-        #expect(try cluster.member(3).catalog.topology.isEmpty)
-    }
-
-    @Test(arguments: [15, 16] as [UInt64])
-    func vendorsAreReportedAtOnceAndRecordedAfterTheUpgrade(oldest: UInt64) throws {
+    @Test func vendorsAreReportedAndRecorded() throws {
         let name = names[0]
         let cluster = try TestCluster.placed(behindTwo) {
-            if $0.id == NodeID(1) { $0.commandVersion = oldest }
             if $0.id != NodeID(3) { $0.endpointVendors[name] = $0.id == NodeID(1) ? "luna" : "acme" }
         }
         #expect(try cluster.member(3).configuredVendors(of: name) == ["luna", "acme"])
         #expect(try cluster.member(2).configuredVendors(of: name) == ["acme", "luna"])
         #expect(try cluster.member(3).configuredVendors(of: names[1]).isEmpty)
         let recorded = try #require(try cluster.member(3).catalog.topology[NodeID(2)])
-        #expect(recorded.hasVendors == (oldest == 16))
+        #expect(recorded.hasVendors)
     }
 
     @Test func aSilentRelayIsPassedOver() throws {

@@ -43,6 +43,24 @@ import Testing
         #expect(cluster.catalogsAgree)
     }
 
+    @Test func aRequestIsNotForwardedToALeaderThatWouldIgnoreItsRestriction() throws {
+        let cluster = TestCluster.ready { $0.commandVersion = 15 }
+        cluster.run(milliseconds: 3_000)
+        let follower = NodeID(try #require(cluster.leader).rawValue % 3 + 1)
+        cluster.loses = { if case .request = $0.message { true } else { false } }
+        let bind = PartitionCommand.changeUser(
+            "web", role: nil, partition: nil, certificate: nil, localAccount: "www")
+        let reply = ask(cluster, .change(.partitions(bind, RequestID(high: 1, low: 9))), of: follower)
+        #expect(reply == .refused(.upgradePending([NodeID(1), NodeID(2), NodeID(3)])))
+    }
+
+    @Test func anEntryNeedsTheVersionOfItsAdmissionChecks() {
+        let origin = RequestOrigin(
+            actor: "anna", roles: [.administrator], requestID: RequestID(high: 1, low: 9))
+        let entry = Catalog().entry(for: .drainEndpoint(endpoint), origin: origin, at: 0)
+        #expect(entry.version == 6 && entry.entryVersion == 15)
+    }
+
     @Test func aMemberThatWasNotHeardHoldsNothingBack() throws {
         let cluster = TestCluster.ready()
         for id in 1...3 as ClosedRange<UInt64> { cluster.crash(NodeID(id)) }

@@ -22,13 +22,11 @@ import Testing
         return cluster
     }
 
-    private func restartWithoutSetting(_ cluster: TestCluster, version: UInt64 = CatalogCommand.newestVersion)
-    {
+    private func restartWithoutSetting(_ cluster: TestCluster) {
         let adjust = cluster.adjust
         cluster.adjust = {
             adjust(&$0)
             $0.isWitness = false
-            if $0.id == NodeID(3) { $0.commandVersion = version }
         }
         cluster.crash(witness)
         cluster.restart(witness)
@@ -96,25 +94,6 @@ import Testing
         #expect(try cluster.reply(read, of: other) == .committed(cluster.member(3).appliedIndex))
         cluster.loses = nil
         #expect(isKey(cluster.reply(change, of: other)))
-    }
-
-    @Test func aFullMemberAsksAnOlderWitnessForLeadership() throws {
-        let cluster = try settled()
-        restartWithoutSetting(cluster, version: 14)
-        let leader = try #require(cluster.leader)
-        let other = NodeID(3 - leader.rawValue)
-        cluster.crash(other)
-        #expect(cluster.defineType(1, through: leader))
-        cluster.crash(leader)
-        var isAsked = false
-        cluster.loses = { envelope in
-            if case .request(let sent) = envelope.message, sent.request == .transferLeadership(to: other) {
-                isAsked = true
-            }
-            return if case .raft(.timeoutNow) = envelope.message { true } else { false }
-        }
-        cluster.restart(other)
-        #expect(cluster.run(until: { isAsked }))
     }
 
     @Test(arguments: [ControlPlane.Engine.builtin, .etcd])

@@ -6,7 +6,7 @@ import Testing
 @Test func everyCatalogCommandIsClassifiedByName() {
     var bodies: [Substring] = []
     for file in SourceTree.swiftFiles where file.path.hasPrefix("Sources/Core/KeyCatalog/") {
-        let parts = file.lines.joined(separator: "\n").components(separatedBy: " DualControl {\n")
+        let parts = file.lines.joined(separator: "\n").components(separatedBy: " CommandDescription {\n")
         bodies += parts.dropFirst().compactMap { $0.split(separator: "\n    }\n").first }
     }
     #expect(bodies.contains { $0.contains("case .addEndpoint") })

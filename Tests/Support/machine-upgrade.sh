@@ -8,6 +8,7 @@ test_upgrade() {
     local machine signer
     rm -rf -- "$shared"/{stop,tokens,authority,anna.token,"$NETWORK".*}
     cp -- "$1" "$shared/previous.deb"
+    cp -- "$(dirname -- "$1")"/hsmcluster-provider_*.deb "$shared/previous-provider.deb"
     for machine in "${ALL_MACHINES[@]}"; do replace_machine "$machine"; done
     check "the previous release is installed by hand" install_previous
     check "its application signs in a partition" connect_previous
@@ -30,11 +31,12 @@ await_signatures() { until_true 60 has_signed "$(signatures)"; }
 install_previous() {
     local machine name
     prepare_machines
-    # Release 0.3.0 needs a library that a Debian 13 machine has only if it was upgraded from Debian 12.
+    # A debug build needs libraries that a Debian 13 machine has only if it was upgraded from Debian 12.
     (cd -- "$shared" && apt-get download libzip4 libgfshare2)
-    for machine in 1 2 3 "$CA_MACHINE" "$APPLICATION_MACHINE"; do
+    for machine in 1 2 3 "$CA_MACHINE"; do
         on "$machine" bash -c 'apt-get install --yes /srv/shared/{previous,libzip4_*,libgfshare2_*}.deb'
     done
+    on "$APPLICATION_MACHINE" apt-get install --yes /srv/shared/previous-provider.deb
     as_operator "$CA_MACHINE" hsmcluster certificates init production
     for machine in 1 2 3; do
         as_operator "$CA_MACHINE" hsmcluster certificates node "$machine" "$NETWORK.$machine"

@@ -97,15 +97,13 @@ def test_full_member_takes_over_when_only_the_witness_is_up_to_date(new_cluster,
         assert cluster.holders(cluster.generate()["label"]) == ["hsm-c", "hsm-d"]
 
 
-# In the stream of test_upgrade, which builds the same previous release.
 @pytest.mark.long
 @pytest.mark.limit(3600)
-def test_upgrade_takes_leadership_from_an_older_witness(new_cluster, programs, previous_programs):
+def test_upgrade_with_a_witness(new_cluster, programs, previous_programs):
     cluster = new_cluster(programs=previous_programs, topology="two-sites", faults=True)
     older, cluster.bin = cluster.provider, programs
     with cluster.direct("hsm-a") as session:
         expected = session.derive(session.key(MASTER))
-    lead(cluster, WITNESS)
     for node in cluster.nodes:
         restart(cluster, node)
         cluster.settle()

@@ -27,7 +27,7 @@ def previous_sources():
 def previous_programs(pytestconfig, request):
     """The folder in --upgrade-from, or a debug build. A test's time limit must allow an hour for that build."""
     if folder := pytestconfig.option.upgrade_from:
-        return folder.resolve()
+        return Path(folder).resolve()
     sources = request.getfixturevalue("previous_sources")
     options = "-debug-info-format", "none", "--disable-index-store"
     for product in "hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench", "hsmcluster-pkcs11":
@@ -39,6 +39,6 @@ def previous_programs(pytestconfig, request):
 def previous_package(previous_sources, previous_programs, tmp_path_factory):
     """Built by that release's own script. The tilde sorts it before every package of the current commit."""
     folder = tmp_path_factory.mktemp("previous")
-    options = "--yes", "--bin", previous_programs, "--to", folder, "--version", f"0.4.0~{PREVIOUS_RELEASE}"
+    options = "--yes", "--bin", previous_programs, "--to", folder, "--version", f"0.4.0~0.{PREVIOUS_RELEASE}"
     run(previous_sources / "cluster/package", *options, timeout=None, DEB_COMPRESSION="-Znone")
     return next(folder.glob("hsmcluster_*.deb"))

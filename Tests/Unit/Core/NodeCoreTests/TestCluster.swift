@@ -44,7 +44,9 @@ struct ModelToken {
     var nextSecret: UInt64 = 1
 }
 
-struct ModelNode {
+/// A class, because copying a node for every lookup would take most of the time of a test.
+final class ModelNode {
+    let id: NodeID
     var node: Node
     var disk = ModelDisk()
     var isUp = true
@@ -53,10 +55,18 @@ struct ModelNode {
     var replies: [UInt64: ClientReply] = [:]
     var notices: [Notice] = []
     var incarnation: UInt64 = 1
+
+    init(id: NodeID, node: Node) {
+        self.id = id
+        self.node = node
+    }
 }
 
 final class TestCluster {
-    var nodes: [NodeID: ModelNode] = [:]
+    private(set) var nodes: [NodeID: ModelNode] = [:] {
+        didSet { nodesInOrder = nodes.values.sorted { $0.id < $1.id } }
+    }
+    private var nodesInOrder: [ModelNode] = []
     var tokens: [EndpointName: ModelToken] = [:]
     var now: Int64 = 0
     var seed: UInt64
@@ -129,7 +139,7 @@ final class TestCluster {
             settings: settings, log: log, controlPlane: start.controlPlane, catalog: catalog,
             appliedIndex: applied,
             incarnation: Incarnation(incarnation), seed: seed, at: Moment(now: instant, wallClock: 0))
-        var model = ModelNode(node: node)
+        let model = ModelNode(id: id, node: node)
         model.disk = disk
         model.pins = old?.pins ?? [:]
         model.incarnation = incarnation
@@ -174,11 +184,15 @@ final class TestCluster {
                 held = []
             }
             if now % 25 == 0 {
-                for id in nodes.keys.sorted() { deliver(.tick, to: id) }
+                for model in nodesInOrder { deliver(.tick, to: model.id) }
             }
-            for id in nodes.keys.sorted() where nodes[id]?.isUp == true && !paused.contains(id) { work(id) }
-            for item in queue.removeValue(forKey: now) ?? []
-            where nodes[item.to]?.incarnation == item.incarnation { deliver(item.event, to: item.to) }
+            for model in nodesInOrder where model.disk.logJobs.count + model.disk.catalogJobs.count > 0 {
+                if model.isUp, !paused.contains(model.id) { work(model.id) }
+            }
+            guard let due = queue.removeValue(forKey: now) else { continue }
+            for item in due where nodes[item.to]?.incarnation == item.incarnation {
+                deliver(item.event, to: item.to)
+            }
         }
     }
 
@@ -193,7 +207,7 @@ final class TestCluster {
     }
 
     private func deliver(_ event: NodeEvent, to id: NodeID) {
-        guard var model = nodes[id], model.isUp else { return }
+        guard let model = nodes[id], model.isUp else { return }
         guard !paused.contains(id) else {
             if case .tick = event { return }
             return held.append((id, model.incarnation, event))
@@ -207,7 +221,6 @@ final class TestCluster {
         if let snapshot = effects.installSnapshot { model.disk.catalogJobs.append(.replace(snapshot)) }
         for (request, reply) in effects.replies { model.replies[request.rawValue] = reply }
         model.notices += effects.notices
-        nodes[id] = model
         observe?(model.node, effects)
         for case let call as EtcdCall in effects.logCalls {
             etcd?.execute(call.request, from: id) {

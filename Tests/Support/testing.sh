@@ -28,7 +28,6 @@ build_tests() {
     if [[ $1 == release ]]; then options=(--explicit-target-dependency-import-check error); fi
     for product in HSMClusterPackageTests hsmcluster-pkcs11 FaultyModule; do
         swift_build "$1" --product "$product" "${options[@]}" || return
-        options=()
     done
 }
 

@@ -9,5 +9,10 @@ package enum TestSelection {
     /// Whether simulations run all their seeds. This needs an optimized build to finish in minutes.
     package static let longSimulations: Bool = isSet("HSMCLUSTER_LONG_SIMULATIONS")
 
+    /// All cases of a simulation if long simulations are selected, and otherwise only the first ones.
+    package static func cases<Case>(_ all: some Sequence<Case>, first count: Int) -> [Case] {
+        longSimulations ? Array(all) : Array(all.prefix(count))
+    }
+
     private static func isSet(_ name: String) -> Bool { getenv(name).map { String(cString: $0) } == "1" }
 }

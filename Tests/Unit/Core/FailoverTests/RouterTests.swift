@@ -1,4 +1,5 @@
 import ClusterModel
+import TestSelection
 import Testing
 
 @testable import Failover
@@ -15,7 +16,7 @@ import Testing
 
     // MARK: Choice
 
-    @Test(arguments: 0..<200 as Range<UInt64>)
+    @Test(arguments: TestSelection.cases(0..<UInt64(200), first: 20))
     func noCallGoesWhereItMayNot(seed: UInt64) {
         // Random endpoints, random outcomes; every request is looked at.
         var random = SeededGenerator(seed: seed)
@@ -200,7 +201,7 @@ import Testing
         #expect(world.failures.isEmpty)
     }
 
-    @Test(arguments: [100_000, 1_000_000, 10_000_000] as [Int64], [2, 8])
+    @Test(arguments: TestSelection.cases([10_000_000, 1_000_000, 100_000] as [Int64], first: 1), [2, 8])
     func whoeverFreezesCostsTheHedgeTimeAndNoMore(service: Int64, clients: Int) {
         // One after the other, so that those that froze before may still be out.
         var world = RouterWorld(

@@ -1,5 +1,6 @@
 import ClusterModel
 import Gossip
+import TestSelection
 import Testing
 
 // Safety first, then liveness (as TigerBeetle's VOPR does it): crashes, restarts, freezes, one-way breaks and
@@ -7,7 +8,7 @@ import Testing
 // needed to see it again.
 
 @Suite struct ChurnTests {
-    @Test(arguments: (1...12).map { UInt64($0) })
+    @Test(arguments: TestSelection.cases(1...UInt64(12), first: 2))
     func whateverHappenedTheHealedClusterAgrees(seed: UInt64) {
         var dice = SeededGenerator(seed: seed)
         let count = [2, 3, 3, 5, 7].randomElement(using: &dice) ?? 3

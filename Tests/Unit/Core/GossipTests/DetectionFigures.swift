@@ -1,5 +1,6 @@
 import ClusterModel
 import Gossip
+import TestSelection
 import Testing
 
 // How fast crashes are found and how often the living are wronged, for whoever tunes the settings.
@@ -25,7 +26,8 @@ import Testing
         Row(count: 200, lossPercent: 5, crashes: 1, seconds: 5),
     ]
 
-    @Test(arguments: rows) func crashesAreFoundAndTheLivingSpared(row: Row) {
+    @Test(arguments: TestSelection.cases(rows, first: 3))
+    func crashesAreFoundAndTheLivingSpared(row: Row) {
         var weather = GossipNetwork.Weather()
         weather.lossPercent = row.lossPercent
         var suspected: [Duration] = []

@@ -1,13 +1,15 @@
 import ClusterModel
 import Gossip
+import TestSelection
 import Testing
 
 // The machine among others, over a network that loses, delays and splits.
 
 @Suite struct NetworkTests {
     static let seeds: [UInt64] = [1, 2, 3]
+    static let sizes = TestSelection.cases([2, 3, 7, 50], first: 3)
 
-    @Test(arguments: [2, 3, 7, 50], seeds)
+    @Test(arguments: sizes, seeds)
     func everybodySeesEverybodyAliveSoonAfterTheStart(count: Int, seed: UInt64) {
         // Nobody is called alive before it was heard from.
         var network = GossipNetwork(count: count, seed: seed)
@@ -17,7 +19,7 @@ import Testing
         if count <= 7 { #expect(took.map { $0 < .milliseconds(600) } == true) }
     }
 
-    @Test(arguments: [2, 3, 7, 50], seeds)
+    @Test(arguments: sizes, seeds)
     func nobodyIsSuspectedWithoutLoss(count: Int, seed: UInt64) {
         var network = GossipNetwork(count: count, seed: seed)
         network.run(.seconds(5))
@@ -26,7 +28,7 @@ import Testing
         #expect(network.notices.count == before)
     }
 
-    @Test(arguments: [2, 3, 7, 50], seeds)
+    @Test(arguments: sizes, seeds)
     func aCrashedMemberIsDeadToAll(count: Int, seed: UInt64) {
         var network = GossipNetwork(count: count, seed: seed)
         network.run(.seconds(5))
@@ -76,7 +78,7 @@ import Testing
             })
     }
 
-    @Test(arguments: [(3, 1), (3, 2), (7, 3), (7, 1), (30, 10)], seeds)
+    @Test(arguments: TestSelection.cases([(3, 1), (3, 2), (7, 3), (7, 1), (30, 10)], first: 4), seeds)
     func theHalvesOfAHealedPartitionFindEachOther(shape: (count: Int, cut: Int), seed: UInt64) {
         var network = GossipNetwork(count: shape.count, seed: seed)
         network.run(.seconds(5))

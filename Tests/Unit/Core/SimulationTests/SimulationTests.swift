@@ -11,7 +11,7 @@ import Testing
         return Simulation(options).run()
     }
 
-    @Test(arguments: 1...UInt64(TestSelection.longSimulations ? 300 : 4))
+    @Test(arguments: TestSelection.cases(1...UInt64(300), first: 4))
     func noSeedBreaksAPromise(seed: UInt64) {
         let report = Self.run(seed)
         #expect(report.violation == nil, "hsmcluster-simulator --seed \(seed) --trace")
@@ -29,7 +29,7 @@ import Testing
         #expect(report.violation == nil, "hsmcluster-simulator --seed \(seed) --trace")
     }
 
-    @Test(arguments: (TestSelection.longSimulations ? [3, 8] : [3]) as [UInt64])
+    @Test(arguments: TestSelection.cases([3, 8] as [UInt64], first: 1))
     func theSameSeedGivesTheSameRun(seed: UInt64) {
         let (first, second) = (Self.run(seed), Self.run(seed))
         #expect(first.traceHash == second.traceHash && first.happenings == second.happenings)

@@ -2,6 +2,7 @@ import ClusterModel
 import Glibc
 import KeyCatalog
 import LogModel
+import TestSelection
 import Testing
 
 @testable import NodeCore
@@ -9,7 +10,8 @@ import Testing
 // The contract of `ReplicatedLog`. Every test runs on both engines; `EngineCluster` checks the invariants.
 
 private let engines: [ControlPlane.Engine] = [.builtin, .etcd]
-private let seeds = 1...(getenv("HSMCLUSTER_CONTRACT_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 3)
+private let seedCount = getenv("HSMCLUSTER_CONTRACT_SEEDS").flatMap { UInt64(String(cString: $0)) }
+private let seeds = seedCount.map { Array(1...$0) } ?? TestSelection.cases(1...UInt64(3), first: 1)
 
 @Suite struct LogContractTests {
     @Test(arguments: engines) func concurrentChangesSurviveAPowerFailure(engine: ControlPlane.Engine) {

@@ -45,7 +45,7 @@ readonly CARD_PACKAGES='
 pcscd|pcscd|the PC/SC service for card readers
 vsmartcard-vpcd|=|provides virtual card readers
 yubico-piv-tool|yubico-piv-tool|verifies the keys of virtual PIV cards'
-# For the long tests with third-party clients.
+# Third-party clients, for Tests/e2e/partitions and the long tests.
 readonly CLIENT_PACKAGES='
 knot|/usr/sbin/keymgr|a name server with keys in the cluster
 knot-dnssecutils|kzonesign|signs a DNS zone with cluster keys
@@ -75,5 +75,5 @@ packages_for() {
     if [[ $2 == *console/* ]]; then say "$CONSOLE_PACKAGES"; fi
     if [[ $2 == *cards/* ]]; then say "$CARD_PACKAGES"; fi
     if [[ $2 == *::test_windows* ]]; then say "$WINDOWS_PACKAGES"; fi
-    if [[ $1 != short* ]]; then say "$CLIENT_PACKAGES"; fi
+    if [[ $2 == *partitions/* || $1 != short* ]]; then say "$CLIENT_PACKAGES"; fi
 }

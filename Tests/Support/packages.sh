@@ -75,5 +75,5 @@ packages_for() {
     if [[ $2 == *console/* ]]; then say "$CONSOLE_PACKAGES"; fi
     if [[ $2 == *cards/* ]]; then say "$CARD_PACKAGES"; fi
     if [[ $2 == *::test_windows* ]]; then say "$WINDOWS_PACKAGES"; fi
-    if [[ $2 == *partitions/* || $1 != short* ]]; then say "$CLIENT_PACKAGES"; fi
+    if [[ $2 == *partitions/* || $1 == *long || $1 != short* ]]; then say "$CLIENT_PACKAGES"; fi
 }

@@ -11,7 +11,6 @@ from e2e.support.commands import eventually, execute, run, wait_for
 from e2e.support.session import FIRST_KEY
 
 pytestmark = [
-    pytest.mark.short,
     pytest.mark.root,
     pytest.mark.usefixtures("readers"),
     pytest.mark.cluster(shared=True),
@@ -81,6 +80,7 @@ def await_check(cluster, text):
     wait_for(text, lambda: count() == (0, 3))
 
 
+@pytest.mark.short
 def test_other_tools_use_and_change_the_keys_of_virtual_cards(piv, gids):
     change_piv_key(PIV_FACTORY_KEY, OTHER_KEY)
     assert piv["key"] == OTHER_KEY.lower()
@@ -91,6 +91,7 @@ def test_other_tools_use_and_change_the_keys_of_virtual_cards(piv, gids):
 
 
 @pytest.mark.cluster(key=False)
+@pytest.mark.short
 def test_the_setup_of_a_cms_survives_losses_between_its_steps(cluster, registry, piv, gids):
     """The seven steps of Versasec's and Securosys' instructions, then a PIN unblock and a retirement."""
     await_check(cluster, "successfully established")
@@ -135,6 +136,7 @@ def test_the_setup_of_a_cms_survives_losses_between_its_steps(cluster, registry,
     assert piv["key"] == PIV_FACTORY_KEY
 
 
+@pytest.mark.short
 def test_an_aes_card_is_updated_with_a_ticket_and_moves_to_a_longer_key(cluster, registry, tmp_path):
     master = cluster.generate()["label"]
     cluster.cli("credentials", "types", "define", "key", "--family", "piv", "--card-key", "aes192", "--serials", "text")
@@ -164,6 +166,7 @@ def test_an_aes_card_is_updated_with_a_ticket_and_moves_to_a_longer_key(cluster,
         assert_key(registry, card, master, "aes256", b"99", wrong)
 
 
+@pytest.mark.short
 def test_a_new_card_has_the_secret_key_of_its_supplier(cluster, registry, tmp_path):
     master = registry.active_master()
     component = registry.file(f"{OTHER_KEY}\r\n{check_value('des-ede3', OTHER_KEY).lower()}\r\n", "acme.txt")
@@ -198,6 +201,7 @@ def initialized_gids(tmp_path):
 
 
 @pytest.mark.limit(600)
+@pytest.mark.long
 def test_a_card_removed_at_any_command_keeps_its_tries_and_gets_its_key(registry, initialized_gids, updates):
     kinds = {"piv": registry.define("--family", "piv"), "gids": registry.define("--family", "minidriver")}
     cases = [(family, way, at) for family in kinds for way in ("--pull", "--pull-behind") for at in range(4, 11)]

@@ -8,7 +8,7 @@ from e2e.console.console import NEW_INSTALLATION, add_account, new_hsm, post, si
 from e2e.support.session import check_value
 
 
-@pytest.mark.short
+@pytest.mark.long
 @NEW_INSTALLATION
 def test_a_ceremony_and_an_enrolment_survive_the_loss_of_the_leader(browser, cluster, token, picture):
     cluster.json("keystore", "add", "HSM Keystore")

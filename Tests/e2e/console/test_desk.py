@@ -7,7 +7,7 @@ from e2e.console.console import NEW_INSTALLATION, sign_in, view
 ROWS = "return [...document.querySelectorAll('table[aria-label=\"Smart cards\"] tbody tr')].map((row) => row.innerText)"
 
 
-@pytest.mark.short
+@pytest.mark.long
 @NEW_INSTALLATION
 def test_a_card_is_found_unblocked_changed_and_retired(browser, cluster, token, picture):
     cluster.json("credentials", "types", "define", "staff", "--family", "minidriver")

@@ -5,7 +5,7 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, add_account, new_hsm, post, sign_in, view
 
 
-@pytest.mark.short
+@pytest.mark.long
 @NEW_INSTALLATION
 def test_people_take_turns_at_one_page(browser, cluster, token):
     page = browser.open(cluster.url(1) + "/")

@@ -19,7 +19,6 @@ from e2e.support.cluster import MODULES, TOPOLOGIES
 from e2e.support.commands import Failure
 from e2e.support.faults import DISKS, applicable, recover_by_force
 
-
 # Overlapping faults have one from each group, in this order: only those of the first need a quorum to begin.
 GROUPS = [
     ["node-killed", "leader-killed", "leader-paused", "first-node-silent", "site-lost", "token-host-paused"],

@@ -22,13 +22,15 @@ from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
 
 SEED_SECONDS = 280
 STEPS = 300
+SHORT_SEEDS = 2
 PATHS = ["local", "tls"]
 
 
 def pytest_generate_tests(metafunc):
     if "seed" in metafunc.fixturenames:
         options = metafunc.config.option
-        metafunc.parametrize("seed", range(options.seed, options.seed + options.seeds))
+        marks = [pytest.mark.short if count < SHORT_SEEDS else pytest.mark.long for count in range(options.seeds)]
+        metafunc.parametrize("seed", [pytest.param(seed, marks=mark) for seed, mark in enumerate(marks, options.seed)])
 
 
 def check_seed(cluster, seed, path):
@@ -74,7 +76,6 @@ def inject(cluster, names, seed, stop):
             cluster.settle()
 
 
-@pytest.mark.short
 @pytest.mark.cluster(shared=True, faults=True, change=enable_single_des)
 @pytest.mark.parametrize("path", PATHS)
 def test_provider_agrees_with_softhsm(cluster, seed, path):

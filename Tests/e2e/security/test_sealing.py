@@ -23,7 +23,6 @@ from e2e.support.session import AES, FIRST_KEY, Session, check_value, software_e
 PARTITION_KEY = "CMS MK 5000"
 
 
-
 def trust(cluster, name, *options, officer_pin=None, ok=True):
     pins = f"{cluster.pin(name).decode()}\n{officer_pin or cluster.read(f'secrets/{name}.so-pin')}\n"
     return cluster.cli(

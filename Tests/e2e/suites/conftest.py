@@ -20,8 +20,6 @@ from e2e.support.commands import REPOSITORY
 # The Swift test program's exit code if no test matches.
 NO_SWIFT_TESTS = 69
 CONCURRENT_TESTS = 4
-# Linux may share processor time by session first, so the program's own session is lowered too.
-LOW_PRIORITY = ["sh", "-c", 'echo 5 2>/dev/null >/proc/self/autogroup; exec nice -n 5 "$@"', "sh"]
 
 
 def stop(process):
@@ -152,7 +150,7 @@ def read_events(file):
 def swift_tests(execute, record_property, swift_program, functions, scratch, pytestconfig):
     """Runs the Swift test functions whose names start with a match of `pattern`, in one process."""
 
-    def swift_tests(pattern, silence, low_priority=False, **environment):
+    def swift_tests(pattern, silence, **environment):
         events, only = scratch / "events.jsonl", pytestconfig.option.swift_filter
         if only and not any(re.match(pattern, name) and re.search(only, name) for name in functions):
             record_property("counts", {"passed": 0})
@@ -162,8 +160,6 @@ def swift_tests(execute, record_property, swift_program, functions, scratch, pyt
         # select the union. The parenthesis restricts the match to functions; a matching suite includes all its tests.
         command = [swift_program, "--testing-library", "swift-testing", "--event-stream-output-path", events]
         command += ["--filter", rf"^(?={pattern})(?=.*(?:{only or '.'})).*\("]
-        if low_priority:
-            command = LOW_PRIORITY + command
         settings = {
             "HSMCLUSTER_TEST_DIR": scratch,
             "HSMCLUSTER_CLUSTER_TESTS": 1,

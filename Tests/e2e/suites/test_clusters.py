@@ -25,11 +25,14 @@ BASIC = [
     "aTPMIsRefusedForMasterKeysInOneSentenceAndSignsForApplications",
 ]
 BASIC_PATTERN = rf"ClusterTests\.(?:.*/)?(?:{'|'.join(BASIC)})[/(]"
-LONG_PATTERN = r"ClusterTests\..*/furtherClientsWorkWithKeysInTheCluster\("
+# Continuous integration has time for these suites besides the basic tests. All others run before a release.
+SHORT = ["BadInputTests", "CMSTests", "ChaosTests", "ClientTests", "LeaderTests", "RemoteApplicationTests"]
+SHORT_PATTERN = rf"ClusterTests\..*/(?:{'|'.join(SHORT)})/"
+CLIENTS_PATTERN = r"ClusterTests\..*/furtherClientsWorkWithKeysInTheCluster\("
 # Above the time limit in ClusterScenarios.swift, which fails only the test that hangs.
 SILENCE = 540
 # More shards balance the workers better, but each one starts its own shared cluster.
-BASIC_SHARDS, OTHER_SHARDS = 3, 8
+BASIC_SHARDS, SHORT_SHARDS, OTHER_SHARDS = 3, 3, 6
 
 
 def select_shard(functions, pattern, shard, shards):
@@ -57,13 +60,22 @@ def test_basic_scenarios(swift_tests, programs, functions, pytestconfig, shard):
 
 @pytest.mark.short
 @pytest.mark.limit(2400)
+@pytest.mark.parametrize("shard", range(SHORT_SHARDS))
+def test_short_scenarios(swift_tests, programs, functions, shard):
+    assert [name for name in SHORT if not any(f"/{name}/" in test for test in functions)] == [], "renamed"
+    selected = select_shard(functions, f"(?!{BASIC_PATTERN}|{CLIENTS_PATTERN}){SHORT_PATTERN}", shard, SHORT_SHARDS)
+    swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
+
+
+@pytest.mark.long
+@pytest.mark.limit(2400)
 @pytest.mark.parametrize("shard", range(OTHER_SHARDS))
 def test_other_scenarios(swift_tests, programs, functions, shard):
-    selected = select_shard(functions, rf"(?!{BASIC_PATTERN}|{LONG_PATTERN})ClusterTests\.", shard, OTHER_SHARDS)
+    selected = select_shard(functions, rf"(?!{BASIC_PATTERN}|{SHORT_PATTERN})ClusterTests\.", shard, OTHER_SHARDS)
     swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
 
 
 @pytest.mark.long
 @pytest.mark.limit(1800)
 def test_further_clients(swift_tests, programs):
-    swift_tests(LONG_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)
+    swift_tests(CLIENTS_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)

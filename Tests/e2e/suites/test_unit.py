@@ -2,7 +2,8 @@
 
 import pytest
 
-pytestmark = [pytest.mark.short, pytest.mark.basic]
+# These show that the simulator finds faults, not that the product has none.
+SENSITIVITY = r"SimulationTests\.(?:CoverageTests|PlantedBugTests/aPlantedBugIsFound)"
 
 # Targets that wait for threads, processes or sockets. Each group has its own process: the tests that only compute would
 # occupy its threads until the timeouts of these expire.
@@ -20,18 +21,30 @@ WAITING = [
 ]
 
 
+@pytest.mark.short
+@pytest.mark.basic
 @pytest.mark.unit
 @pytest.mark.limit(2400)
 def test_computing(swift_tests):
     others = "|".join(["ClusterTests", "SimulationTests", *WAITING])
-    swift_tests(rf"(?!(?:{others})\.)", silence=1200, low_priority=True)
+    swift_tests(rf"(?!(?:{others})\.)", silence=1200)
 
 
+@pytest.mark.short
+@pytest.mark.basic
 @pytest.mark.limit(3600)
 def test_simulation(swift_tests):
-    swift_tests(r"SimulationTests\.", silence=2400, low_priority=True)
+    swift_tests(rf"(?!{SENSITIVITY})SimulationTests\.", silence=2400)
 
 
+@pytest.mark.long
+@pytest.mark.limit(3600)
+def test_simulator_sensitivity(swift_tests):
+    swift_tests(SENSITIVITY, silence=2400)
+
+
+@pytest.mark.short
+@pytest.mark.basic
 @pytest.mark.unit
 @pytest.mark.limit(600)
 @pytest.mark.parametrize("targets", WAITING)

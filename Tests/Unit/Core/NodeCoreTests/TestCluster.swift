@@ -63,9 +63,7 @@ final class ModelNode {
 }
 
 final class TestCluster {
-    private(set) var nodes: [NodeID: ModelNode] = [:] {
-        didSet { nodesInOrder = nodes.values.sorted { $0.id < $1.id } }
-    }
+    private(set) var nodes: [NodeID: ModelNode] = [:]
     private var nodesInOrder: [ModelNode] = []
     var tokens: [EndpointName: ModelToken] = [:]
     var now: Int64 = 0
@@ -108,7 +106,7 @@ final class TestCluster {
         }
         let ids = (1...count).map { NodeID($0) }
         founders = ids
-        for id in ids { nodes[id] = start(id, voters: ids, from: nil) }
+        for id in ids { start(id, voters: ids, from: nil) }
         for id in ids { announce(id) }
     }
 
@@ -121,7 +119,7 @@ final class TestCluster {
         return settings
     }
 
-    private func start(_ id: NodeID, voters: [NodeID], from old: ModelNode?) -> ModelNode {
+    private func start(_ id: NodeID, voters: [NodeID], from old: ModelNode?) {
         var disk = old?.disk ?? ModelDisk()
         disk.finishInstallation()
         seed &+= 1
@@ -143,7 +141,8 @@ final class TestCluster {
         model.disk = disk
         model.pins = old?.pins ?? [:]
         model.incarnation = incarnation
-        return model
+        nodes[id] = model
+        nodesInOrder = nodes.values.sorted { $0.id < $1.id }
     }
 
     private var instant: Instant { Instant(nanoseconds: now * 1_000_000) }
@@ -448,13 +447,13 @@ final class TestCluster {
 
     func restart(_ id: NodeID) {
         guard let old = nodes[id] else { return }
-        nodes[id] = start(id, voters: founders.contains(id) ? founders : [], from: old)
+        start(id, voters: founders.contains(id) ? founders : [], from: old)
         announce(id)
     }
 
     /// A new node starts, which belongs to nobody yet.
     func join(_ id: NodeID) {
-        nodes[id] = start(id, voters: [], from: nil)
+        start(id, voters: [], from: nil)
         announce(id)
     }
 

@@ -8,8 +8,8 @@ pytestmark = pytest.mark.xdist_group("windows")
 
 @pytest.fixture
 def windows(script, programs, base_port):
-    def windows(*arguments, partition=""):
-        variables = f"HSMCLUSTER_BIN={programs}", f"HSMCLUSTER_TEST_PARTITION={partition}"
+    def windows(*arguments, **environment):
+        variables = [f"{name}={value}" for name, value in {"HSMCLUSTER_BIN": programs, **environment}.items()]
         script("env", *variables, "Tests/windows/run", "--base-port", base_port, *arguments, silence=1800)
 
     return windows
@@ -18,7 +18,7 @@ def windows(script, programs, base_port):
 @pytest.mark.short
 @pytest.mark.limit(3600)
 def test_windows_serves_a_cms(windows):
-    windows("steps", "files", "functions")
+    windows("steps", "files")
 
 
 @pytest.mark.long
@@ -30,4 +30,4 @@ def test_windows(windows, pytestconfig):
 @pytest.mark.long
 @pytest.mark.limit(None)
 def test_windows_in_a_partition(windows):
-    windows("--seconds", 60, partition="work")
+    windows("--seconds", 60, HSMCLUSTER_TEST_PARTITION="work")

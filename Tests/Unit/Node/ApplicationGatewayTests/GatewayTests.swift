@@ -144,11 +144,15 @@ import TransportSecurity
         let isOver = Atomic<Bool>(false)
         let doomed = Array(stage.gateways.prefix(2))
         let closer = Thread {
+            func awaitCalls() {
+                let before = right.load(ordering: .relaxed)
+                _ = eventually { right.load(ordering: .relaxed) > before + 100 }
+            }
             for gateway in doomed {
-                usleep(200_000)
+                awaitCalls()
                 gateway.stop()
             }
-            usleep(200_000)
+            awaitCalls()
             isOver.store(true, ordering: .relaxed)
         }
         closer.start()

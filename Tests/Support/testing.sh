@@ -13,6 +13,8 @@ readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4
 # Tests wait for much of their time, so this many keep two cores busy.
 readonly WORKERS=5
+# Unit tests and unoptimized clusters compute for most of their time.
+readonly BUSY_WORKERS=3
 # Each worker has 500 ports. They lie between those of the README's cluster and those of Tests/ClusterTests.
 readonly DEFAULT_BASE_PORT=7600
 

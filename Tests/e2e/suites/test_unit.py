@@ -46,7 +46,7 @@ def test_simulator_sensitivity(swift_tests):
 @pytest.mark.short
 @pytest.mark.basic
 @pytest.mark.unit
-@pytest.mark.limit(600)
+@pytest.mark.limit(1200)
 @pytest.mark.parametrize("targets", WAITING)
 def test_waiting(swift_tests, targets):
     swift_tests(rf"(?:{targets})\.", silence=240)

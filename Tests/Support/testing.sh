@@ -11,8 +11,8 @@ readonly PYTEST=(/usr/bin/python3 -m pytest "$REPOSITORY/Tests/e2e")
 # pytest's exit code if the selection is empty.
 readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4
-# Tests wait for much of their time, so this many keep two cores busy.
-readonly WORKERS=5
+# Tests wait for much of their time, so this many keep two cores busy. More would delay elections.
+readonly WORKERS=4
 # Unit tests and unoptimized clusters compute for most of their time.
 readonly BUSY_WORKERS=3
 # Each worker has 500 ports. They lie between those of the README's cluster and those of Tests/ClusterTests.

@@ -9,16 +9,16 @@ from e2e.security.people import add_person
 from e2e.support.commands import wait_for
 from e2e.support.session import check_value
 
+pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, nodes=1)]
+
 SUPPLIER = "ACME 2026"
 
 
-@pytest.mark.short
-@pytest.mark.cluster(nodes=1)
 def test_scans_find_the_replicas_of_a_supplier_key(cluster):
     value = bytes(range(16))
     component = cluster.write("component", f"{value.hex()}\n{check_value(value)}\n")
     cluster.cli(
-        "masterkey", "import", "--algorithm", "aes128", "--component", component, "--supplier", SUPPLIER, "--yes"
+        "masterkey", "import", "--algorithm", "aes128", "--component", component, "--supplier", "ACME 2025", "--yes"
     )
     label = cluster.generate()["label"]
 
@@ -32,8 +32,6 @@ def test_scans_find_the_replicas_of_a_supplier_key(cluster):
     assert lost() == [f"{label} on hsm-a"]
 
 
-@pytest.mark.short
-@pytest.mark.cluster(nodes=1)
 def test_a_ceremony_checks_the_name_before_components_are_entered(cluster):
     for name in ("bert", "carl"):
         add_person(cluster, name, "custodian")

@@ -7,6 +7,6 @@ import Testing
 /// All cluster tests. The time limit is four times the longest test, for slow machines. A test cannot extend it,
 /// because the shortest limit applies.
 @Suite(
-    .enabled(if: TestSelection.clusters, "run it with: Tests/run clusters"), .serialized,
+    .enabled(if: TestSelection.clusters, "run it with: Tests/run --filter NAME"), .serialized,
     .timeLimit(.minutes(8)), SharedThings())
 struct ClusterScenarios {}

@@ -1,15 +1,19 @@
-# The Debian packages of the tests, in the format of cluster/local/packages.sh.
+# The Debian packages of the tests, in the format of cluster/local/packages.sh. A test asks for NAME_PACKAGES with the
+# marker needs("name").
 
 # shellcheck shell=bash disable=SC2034,SC2154 # shared with the scripts that source this file
 set -euo pipefail
 
-# Needed to load and list Tests/e2e.
+# For Tests/e2e/support and for loading the test files.
 readonly RUNNER_PACKAGES='
 python3-pytest|=|runs the tests
 python3-pytest-xdist|=|runs the tests in parallel
 python3-cryptography|=|checks derived keys independently
 python3-openpyxl|=|writes and reads workbooks independently
-python3-yaml|=|edits the configuration of test clusters'
+python3-yaml|=|edits the configuration of test clusters
+python3-pip|pip3|fetches test tools that Debian lacks
+curl|curl|calls the API as any client would
+gcc|cc|compiles the PKCS#11 module that injects faults'
 # The README names these for `swift test`.
 readonly UNIT_PACKAGES='
 curl|curl|calls the API as any client would
@@ -21,32 +25,36 @@ python3-pip|pip3|fetches the published test vectors of key derivation'
 readonly TOKEN_PACKAGES='
 opencryptoki|pkcsslotd|tokens that encrypt instead of deriving
 libnss3|=|NSS tokens, which support more mechanisms than they list
-libnss3-tools|certutil|adds the cluster CA to the browser; imports key files into the cluster
+libnss3-tools|certutil|creates NSS tokens'
+readonly TPM_PACKAGES='
 swtpm|swtpm|a TPM, whose keys never leave it
 libtpm2-pkcs11-1|=|the PKCS#11 module for the TPM
 libtss2-tcti-swtpm0|=|connects the PKCS#11 module to the software TPM'
-# For the tests that are not marked basic.
-readonly END_TO_END_PACKAGES='
-etcd-server|etcd|the external control plane
-etcd-client|etcdctl|compacts and restores etcd
-patchelf|patchelf|runs the programs with an older C library
-strace|strace|counts the system calls of an operation
+readonly CONTROL_PLANE_PACKAGES=$ETCD_PACKAGES'
+etcd-client|etcdctl|compacts and restores etcd'
+readonly PORTABILITY_PACKAGES='
+patchelf|patchelf|runs the programs with an older C library'
+readonly ROUTING_PACKAGES='
+strace|strace|counts the system calls of an operation'
+readonly LOAD_BALANCER_PACKAGES='
 haproxy|haproxy|balances front ends over the nodes
-wrk|wrk|generates HTTP load
-gnutls-bin|p11tool|an application with keys in the cluster
-p11-kit|p11-kit|finds the provider by its .module file
-libengine-pkcs11-openssl|=|OpenSSL with keys in the cluster
-default-jdk-headless|jarsigner|Java with keys in the cluster'
-# For Tests/e2e/console.
+wrk|wrk|generates HTTP load'
+readonly PROMETHEUS_PACKAGES='
+prometheus|promtool|evaluates alert rules'
 readonly CONSOLE_PACKAGES='
-chromium|chromium|uses the web console as an operator would'
-# For Tests/e2e/cards.
+chromium|chromium|uses the web console as an operator would
+libnss3-tools|certutil|adds the cluster CA to the browser'
 readonly CARD_PACKAGES='
 pcscd|pcscd|the PC/SC service for card readers
 vsmartcard-vpcd|=|provides virtual card readers
 yubico-piv-tool|yubico-piv-tool|verifies the keys of virtual PIV cards'
-# Third-party clients, for Tests/e2e/partitions and the long tests.
+# For Tests/clients.
 readonly CLIENT_PACKAGES='
+gnutls-bin|p11tool|an application with keys in the cluster
+p11-kit|p11-kit|finds the provider by its .module file
+libengine-pkcs11-openssl|=|OpenSSL with keys in the cluster
+libnss3-tools|certutil|imports key files into the cluster
+default-jdk-headless|jarsigner|Java with keys in the cluster
 knot|/usr/sbin/keymgr|a name server with keys in the cluster
 knot-dnssecutils|kzonesign|signs a DNS zone with cluster keys
 bind9-utils|dnssec-verify|verifies signed DNS zones
@@ -63,17 +71,3 @@ gpgsm|gpgsm|signs with a key of the cluster
 gnupg-pkcs11-scd|gnupg-pkcs11-scd|PKCS#11 support for GnuPG
 openssh-client|ssh|logs in with a key of the cluster
 openssh-server|/usr/sbin/sshd|the server for the SSH login test'
-
-# packages_for MARKERS TESTS: prints the packages of the tests that list_tests has printed for these markers.
-packages_for() {
-    say "$UNIT_PACKAGES"
-    if [[ $2 == *::test_shell_scripts* ]]; then say 'shellcheck|shellcheck|checks the shell scripts'; fi
-    if [[ $1 == unit ]]; then return; fi
-    say "$TOKEN_PACKAGES"
-    if [[ $1 == basic ]]; then return; fi
-    say "$END_TO_END_PACKAGES"
-    if [[ $2 == *console/* ]]; then say "$CONSOLE_PACKAGES"; fi
-    if [[ $2 == *cards/* ]]; then say "$CARD_PACKAGES"; fi
-    if [[ $2 == *::test_windows* ]]; then say "$WINDOWS_PACKAGES"; fi
-    if [[ $2 == *partitions/* || $1 == *long || $1 != short* ]]; then say "$CLIENT_PACKAGES"; fi
-}

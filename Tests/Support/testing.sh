@@ -15,7 +15,7 @@ readonly PYTEST_USAGE_ERROR=4
 readonly WORKERS=4
 # Unit tests and unoptimized clusters compute for most of their time.
 readonly BUSY_WORKERS=3
-# Each worker has 500 ports. They lie between those of the README's cluster and those of Tests/ClusterTests.
+# The workers' ports lie between those of the README's cluster and those of Tests/ClusterTests.
 readonly DEFAULT_BASE_PORT=7600
 
 # swift_tests CONFIGURATION: prints the path of the test program.
@@ -41,7 +41,8 @@ run_in_parallel() { run_tests --numprocesses="$WORKERS" --dist=loadgroup --max-w
 
 clean_up() { rm -rf -- "$scratch"; }
 
-# list_tests OPTION...: one test per line. Ends the script if an option is invalid or a test file does not load.
+# list_tests OPTION...: one test per line, followed by the package lists that it needs. Ends the script if an option is
+# invalid or a test file does not load.
 list_tests() {
     local output status=0
     output=$("${PYTEST[@]}" --list --verbosity=-2 "$@" 2>&1) || status=$?
@@ -56,6 +57,15 @@ require_tests() {
     tests=$(list_tests "$@") || exit
     if [[ -z $tests ]]; then usage_error "no test is selected; for the long tests of a part, use Tests/release"; fi
     say "$tests"
+}
+
+# packages_for TESTS: prints the packages of the tests that list_tests has printed.
+packages_for() {
+    local name list
+    while read -r name; do
+        list=${name^^}_PACKAGES
+        say "${!list}"
+    done < <(sed -n 's/.* (needs \(.*\))$/\1/p' <<<"$1" | tr ' ' '\n' | sort -u)
 }
 
 # unpack PACKAGE FOLDER ASSUME_YES: fills FOLDER/usr/bin with the programs, the provider and the fault module.

@@ -14,6 +14,7 @@ pytestmark = [
     pytest.mark.root,
     pytest.mark.usefixtures("readers"),
     pytest.mark.cluster(shared=True),
+    pytest.mark.needs("card"),
 ]
 
 OTHER_KEY = "AABBCCDDEEFF00112233445566778899AABBCCDDEEFF0011"

@@ -12,6 +12,7 @@ pytestmark = [
     pytest.mark.root,
     pytest.mark.usefixtures("readers"),
     pytest.mark.cluster(shared=True),
+    pytest.mark.needs("card"),
 ]
 
 # The position of SET MANAGEMENT KEY among the commands of an update.

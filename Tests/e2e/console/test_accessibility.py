@@ -5,6 +5,8 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 from e2e.support.pypi import installed
 
+pytestmark = pytest.mark.needs("console")
+
 VIEWS = [
     "Overview",
     "Nodes",

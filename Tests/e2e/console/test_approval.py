@@ -4,6 +4,8 @@ import pytest
 
 from e2e.console.console import NEW_INSTALLATION, add_account, post, sign_in, view
 
+pytestmark = pytest.mark.needs("console")
+
 
 @pytest.mark.short
 @NEW_INSTALLATION

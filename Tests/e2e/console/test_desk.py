@@ -4,6 +4,8 @@ import pytest
 
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 
+pytestmark = pytest.mark.needs("console")
+
 ROWS = "return [...document.querySelectorAll('table[aria-label=\"Smart cards\"] tbody tr')].map((row) => row.innerText)"
 
 

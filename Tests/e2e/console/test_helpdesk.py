@@ -7,6 +7,8 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, add_account, sign_in, view
 from e2e.support.commands import wait_for
 
+pytestmark = pytest.mark.needs("console")
+
 CALL = """
     const response = await fetch(args[0], {
         method: 'POST', body: JSON.stringify(args[2]),

@@ -10,6 +10,8 @@ from e2e.support import faults
 from e2e.support.commands import wait_for
 from e2e.support.session import Session, outcome
 
+pytestmark = pytest.mark.needs("console")
+
 ANSWERS = """
     return ['useKeys', 'createKeys', 'nextFailure']
         .every((id, index) => document.querySelector(`#${id} .figure`)?.innerText === args[index])"""

@@ -5,6 +5,8 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 from e2e.keys.ml_dsa import Model
 
+pytestmark = pytest.mark.needs("console")
+
 LABEL = "<b>tls</b> & more"
 
 

@@ -7,6 +7,8 @@ import pytest
 
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 
+pytestmark = pytest.mark.needs("console")
+
 # The state of node args[0] in the table of nodes.
 STATE = """
     const row = [...document.querySelectorAll('table[aria-label=Nodes] tbody tr')]

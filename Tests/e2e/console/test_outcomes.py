@@ -2,6 +2,8 @@
 
 import pytest
 
+pytestmark = pytest.mark.needs("console")
+
 # Sends a change, for which the nodes give the responses in args[0]. A null stands for a lost connection.
 CHANGE = """
     const { change } = await import(new URL('cluster.js', document.querySelector('script[type=module]').src))

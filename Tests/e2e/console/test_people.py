@@ -4,6 +4,8 @@ import pytest
 
 from e2e.console.console import NEW_INSTALLATION, add_account, new_hsm, post, sign_in, view
 
+pytestmark = pytest.mark.needs("console")
+
 
 @pytest.mark.long
 @NEW_INSTALLATION

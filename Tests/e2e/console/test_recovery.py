@@ -5,6 +5,8 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 from e2e.support.commands import wait_for
 
+pytestmark = pytest.mark.needs("console")
+
 
 @pytest.mark.short
 @NEW_INSTALLATION

@@ -8,6 +8,8 @@ import pytest
 from e2e.console.console import NEW_INSTALLATION, sign_in
 from e2e.support.commands import wait_for
 
+pytestmark = pytest.mark.needs("console")
+
 POST = """
     const answer = await fetch(args[0] + '/v1/key-stores', {
         method: 'POST', mode: args[1], credentials: 'include', headers: { 'Content-Type': args[2] },

@@ -6,6 +6,8 @@ import pytest
 
 from e2e.console.console import NEW_INSTALLATION, sign_in, view
 
+pytestmark = pytest.mark.needs("console")
+
 
 @pytest.mark.short
 @NEW_INSTALLATION

@@ -89,7 +89,10 @@ class Operator:
                 path.unlink()
 
 
-pytestmark = pytest.mark.cluster(shared=True, faults=True, control_plane="etcd", nodes=2, prepare=Operator)
+pytestmark = [
+    pytest.mark.cluster(shared=True, faults=True, control_plane="etcd", nodes=2, prepare=Operator),
+    pytest.mark.needs("control_plane"),
+]
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from e2e.support.commands import wait_for
 from e2e.support.faults import etcd_stopped, powered_off
 from e2e.support.proxy import HOST
 
-pytestmark = [pytest.mark.long, pytest.mark.cluster(control_plane="etcd", nodes=1)]
+pytestmark = [pytest.mark.long, pytest.mark.cluster(control_plane="etcd", nodes=1), pytest.mark.needs("control_plane")]
 
 # What a gRPC server sends first: an empty HTTP/2 SETTINGS frame.
 SETTINGS = bytes.fromhex("000000040000000000")

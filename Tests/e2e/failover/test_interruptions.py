@@ -284,6 +284,7 @@ def test_a_stopping_node_lets_a_stream_finish(cluster, session):
 
 
 @pytest.mark.long
+@pytest.mark.needs("token")
 @pytest.mark.cluster(shared=False, faults=False, prepare=None, hsm="nss", nodes=1, key=False)
 def test_a_long_ecdsa_signature_is_hashed_in_the_provider(cluster):
     """SoftHSM has no ECDSA mechanism that hashes."""

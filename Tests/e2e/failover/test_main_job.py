@@ -19,6 +19,8 @@ from e2e.support.cluster import MODULES, TOPOLOGIES
 from e2e.support.commands import Failure
 from e2e.support.faults import DISKS, applicable, recover_by_force
 
+pytestmark = pytest.mark.needs("control_plane", "token")
+
 # Overlapping faults have one from each group, in this order: only those of the first need a quorum to begin.
 GROUPS = [
     ["node-killed", "leader-killed", "leader-paused", "first-node-silent", "site-lost", "token-host-paused"],

@@ -210,6 +210,7 @@ def shorten_etcd_certificates(cluster):
 
 @pytest.mark.cluster(shared=False, control_plane="etcd", start=False, key=False, prepare=shorten_etcd_certificates)
 @pytest.mark.short
+@pytest.mark.needs("control_plane")
 def test_etcd_certificates_are_reported(cluster):
     members = yaml.safe_load(cluster.read("node-1/node.yaml"))["controlPlane"]["etcd"]["endpoints"]
     expected = {("etcd", name) for name in [*members, "controlPlane.etcd.tls.certificate"]}

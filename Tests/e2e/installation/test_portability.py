@@ -6,7 +6,7 @@ import pytest
 
 from e2e.support.commands import REPOSITORY, run
 
-pytestmark = pytest.mark.usefixtures("package")
+pytestmark = [pytest.mark.usefixtures("package"), pytest.mark.needs("portability")]
 
 FILES = ["hsmclusterd", "hsmtokend", "hsmcluster", "hsmcluster-bench", "libhsmcluster-pkcs11.so"]
 

@@ -24,6 +24,8 @@ from e2e.support.cryptoki import OK, Buffer, Mechanism, Query, Words, words
 from e2e.support.faults import routes_cut
 from e2e.support.session import outcome
 
+pytestmark = pytest.mark.needs("token")
+
 SEED = bytes(range(32))
 
 

@@ -26,7 +26,7 @@ def prepare(cluster):
     cluster.run("softhsm2-util", "--init-token", "--free", "--label", LABEL, "--pin", HSM_PIN, "--so-pin", HSM_PIN)
 
 
-pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, nodes=1, prepare=prepare)]
+pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, nodes=1, prepare=prepare), pytest.mark.needs("token")]
 
 
 @pytest.fixture(autouse=True)

@@ -140,6 +140,7 @@ def session_pair(session):
         *(pytest.param(name, marks=pytest.mark.long) for name in ("openvpn", "p11tool-export", "openssl-provider")),
     ],
 )
+@pytest.mark.needs("client")
 def test_clients_that_read_before_they_log_in(cluster, client):
     cluster.add_partition(client)
     cluster.json("users", "change", client, "--certificate", "application")

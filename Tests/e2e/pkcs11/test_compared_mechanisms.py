@@ -15,6 +15,8 @@ from e2e.support.cryptoki import OK, Words
 from e2e.support.faults import corrupt
 from e2e.support.session import outcome
 
+pytestmark = pytest.mark.needs("token")
+
 
 def strictest(cluster, configuration):
     enable_single_des(cluster, configuration)

@@ -20,6 +20,8 @@ from e2e.support.cluster import TOPOLOGIES
 from e2e.support.commands import locked
 from e2e.support.faults import FAULTS, HOLD_SECONDS, applicable
 
+pytestmark = pytest.mark.needs("token")
+
 SEED_SECONDS = 280
 STEPS = 300
 SHORT_SEEDS = 2

@@ -19,6 +19,8 @@ from e2e.support.commands import REPOSITORY
 from e2e.support.cryptoki import OK, Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, Session, software_encrypt
 
+pytestmark = pytest.mark.needs("token")
+
 PARTITION = "cards"
 SETTINGS = {"nodes": 1, "endpoints": ["hsm-a", "hsm-b"], "key": False}
 SECRET = {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_GENERIC_SECRET", "SIGN": True, "VERIFY": True}

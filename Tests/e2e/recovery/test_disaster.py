@@ -26,6 +26,8 @@ from e2e.support.commands import REPOSITORY, execute
 from e2e.support.cryptoki import Words
 from e2e.support.session import FIRST_KEY
 
+pytestmark = pytest.mark.needs("token")
+
 STACKS = REPOSITORY / "Tests/Support/stacks"
 LIBRARIES = "/usr/lib/x86_64-linux-gnu"
 

@@ -37,6 +37,7 @@ pytestmark = [
     pytest.mark.short,
     pytest.mark.root,
     pytest.mark.cluster(shared=True, nodes=1, faults=True, awkward=False, prepare=prepare),
+    pytest.mark.needs("routing"),
 ]
 
 

@@ -17,7 +17,7 @@ from e2e.support.faults import first_node_silent, isolated, powered_off, reconfi
 from e2e.support.proxy import HOST
 from e2e.support.session import FIRST_KEY, KEY_GENERATION, SESSION_KEY, Session, software_encrypt
 
-pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, faults=True)]
+pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, faults=True), pytest.mark.needs("routing")]
 
 
 WORKERS = 500

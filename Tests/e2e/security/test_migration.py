@@ -5,6 +5,8 @@ import pytest
 from e2e.security.people import add_person, request_approval, run_approved
 from e2e.support.commands import wait_for
 
+pytestmark = pytest.mark.needs("control_plane")
+
 
 def prepare(cluster):
     for name in ("anna", "otto", "olga"):

@@ -250,6 +250,7 @@ def test_a_key_is_not_sealed_while_it_has_an_unsealed_copy(cluster):
         pytest.param("opencryptoki", marks=[pytest.mark.long, pytest.mark.cluster(nodes=1, hsm="opencryptoki")]),
     ],
 )
+@pytest.mark.needs("token")
 def test_hsms_that_do_not_enforce_the_attributes_are_never_sealed(cluster, hsm):
     (report,) = cluster.json("endpoints", "qualify", "hsm-a")
     assert [step["outcome"] for step in report["steps"] if step["name"] == "sealed replication"] == ["restricted"], hsm

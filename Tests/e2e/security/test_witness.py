@@ -83,6 +83,7 @@ def test_relayed_requests_name_the_relay_and_survive_a_full_disk(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.needs("control_plane")
 @pytest.mark.parametrize("control_plane", ["builtin", "etcd"])
 def test_full_member_takes_over_when_only_the_witness_is_up_to_date(new_cluster, control_plane):
     cluster = new_cluster(topology="two-sites", control_plane=control_plane)

@@ -35,47 +35,56 @@ SILENCE = 540
 BASIC_SHARDS, SHORT_SHARDS, OTHER_SHARDS = 3, 3, 6
 
 
-def select_shard(functions, pattern, shard, shards):
-    """Divides the matching functions into nearly equal shards of whole suites, and returns one of them."""
-    matching, selected = [name for name in functions if re.match(pattern, name)], []
-    for _, suite in itertools.groupby(matching, key=lambda name: name.rpartition("/")[0]):
-        names = list(suite)
-        if matching.index(names[0]) * shards // len(matching) == shard:
-            selected += names
-    assert selected, "the shard is empty; use fewer shards"
-    return selected
+@pytest.fixture
+def run_shard(swift_tests, programs, functions):
+    """Divides the matching functions into nearly equal shards of whole suites, and runs one of them.
+
+    Returns the functions of the shard that were skipped.
+    """
+
+    def run_shard(pattern, shard, shards):
+        matching, selected = [name for name in functions if re.match(pattern, name)], []
+        for _, suite in itertools.groupby(matching, key=lambda name: name.rpartition("/")[0]):
+            names = list(suite)
+            if matching.index(names[0]) * shards // len(matching) == shard:
+                selected += names
+        assert selected, "the shard is empty; use fewer shards"
+        passed = swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
+        return [name for name in selected if not any(name in test for test in passed)]
+
+    return run_shard
 
 
 @pytest.mark.short
 @pytest.mark.basic
 @pytest.mark.limit(1800)
+@pytest.mark.needs("token", "tpm")
 @pytest.mark.parametrize("shard", range(BASIC_SHARDS))
-def test_basic_scenarios(swift_tests, programs, functions, pytestconfig, shard):
+def test_basic_scenarios(run_shard, functions, pytestconfig, shard):
     assert [name for name in BASIC if not any(name in test for test in functions)] == [], "renamed"
-    selected = select_shard(functions, BASIC_PATTERN, shard, BASIC_SHARDS)
-    passed = swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
-    if not pytestconfig.option.swift_filter:
-        assert [name for name in selected if not any(name in test for test in passed)] == [], "skipped"
+    skipped = run_shard(BASIC_PATTERN, shard, BASIC_SHARDS)
+    assert skipped == [] or pytestconfig.option.swift_filter
 
 
 @pytest.mark.short
 @pytest.mark.limit(2400)
+@pytest.mark.needs("client")
 @pytest.mark.parametrize("shard", range(SHORT_SHARDS))
-def test_short_scenarios(swift_tests, programs, functions, shard):
+def test_short_scenarios(run_shard, functions, shard):
     assert [name for name in SHORT if not any(f"/{name}/" in test for test in functions)] == [], "renamed"
-    selected = select_shard(functions, f"(?!{BASIC_PATTERN}|{CLIENTS_PATTERN}){SHORT_PATTERN}", shard, SHORT_SHARDS)
-    swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
+    run_shard(f"(?!{BASIC_PATTERN}|{CLIENTS_PATTERN}){SHORT_PATTERN}", shard, SHORT_SHARDS)
 
 
 @pytest.mark.long
 @pytest.mark.limit(2400)
+@pytest.mark.needs("load_balancer", "token", "tpm")
 @pytest.mark.parametrize("shard", range(OTHER_SHARDS))
-def test_other_scenarios(swift_tests, programs, functions, shard):
-    selected = select_shard(functions, rf"(?!{BASIC_PATTERN}|{SHORT_PATTERN})ClusterTests\.", shard, OTHER_SHARDS)
-    swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
+def test_other_scenarios(run_shard, shard):
+    run_shard(rf"(?!{BASIC_PATTERN}|{SHORT_PATTERN})ClusterTests\.", shard, OTHER_SHARDS)
 
 
 @pytest.mark.long
 @pytest.mark.limit(1800)
+@pytest.mark.needs("client")
 def test_further_clients(swift_tests, programs):
     swift_tests(CLIENTS_PATTERN, SILENCE, HSMCLUSTER_BIN=programs)

@@ -33,6 +33,7 @@ def test_provider(script):
 
 # A round takes about five seconds.
 @pytest.mark.parametrize("engine", ["builtin", "etcd"])
+@pytest.mark.needs("control_plane")
 def test_chaos(script, programs, swift_program, pytestconfig, seed, engine):
     rounds, rounds_per_hour = {"builtin": (60, 360), "etcd": (20, 60)}[engine]
     if hours := pytestconfig.option.hours:

@@ -35,6 +35,7 @@ def test_unit_tests_in_a_partition(swift_tests):
 
 @pytest.mark.long
 @pytest.mark.limit(3600)
+@pytest.mark.needs("client", "token")
 def test_scenarios_in_a_partition(swift_tests, programs):
     """Includes all of Tests/clients."""
     passed = swift_tests(rf"ClusterTests\..*/(?:{'|'.join(SCENARIOS)})", 540, HSMCLUSTER_BIN=programs, **VARIABLES)
@@ -43,6 +44,7 @@ def test_scenarios_in_a_partition(swift_tests, programs):
 
 @pytest.mark.long
 @pytest.mark.limit(3600)
+@pytest.mark.needs("routing", "token")
 def test_end_to_end_in_a_partition(script, programs, base_port):
     command = [
         sys.executable,

@@ -25,6 +25,7 @@ WAITING = [
 @pytest.mark.basic
 @pytest.mark.unit
 @pytest.mark.limit(2400)
+@pytest.mark.needs("unit")
 def test_computing(swift_tests):
     others = "|".join(["ClusterTests", "SimulationTests", *WAITING])
     swift_tests(rf"(?!(?:{others})\.)", silence=1200)
@@ -48,5 +49,6 @@ def test_simulator_sensitivity(swift_tests):
 @pytest.mark.unit
 @pytest.mark.limit(1200)
 @pytest.mark.parametrize("targets", WAITING)
+@pytest.mark.needs("unit")
 def test_waiting(swift_tests, targets):
     swift_tests(rf"(?:{targets})\.", silence=240)

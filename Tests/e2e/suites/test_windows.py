@@ -3,7 +3,7 @@
 import pytest
 
 # The tests share the folder in which the library is built.
-pytestmark = pytest.mark.xdist_group("windows")
+pytestmark = [pytest.mark.xdist_group("windows"), pytest.mark.needs("windows")]
 
 
 @pytest.fixture

@@ -68,7 +68,8 @@ class Runner:
         if session.testsfailed or not self.config.option.list:
             return None
         for item in session.items:
-            self.config.get_terminal_writer().line(item.nodeid)
+            needs = " ".join(sorted({name for marker in item.iter_markers("needs") for name in marker.args}))
+            self.config.get_terminal_writer().line(item.nodeid + (f" (needs {needs})" if needs else ""))
         return True
 
     def pytest_runtest_logreport(self, report):

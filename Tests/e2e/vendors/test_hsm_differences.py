@@ -45,6 +45,7 @@ def await_replicas(cluster, label, names):
 
 @pytest.mark.short
 @pytest.mark.cluster(hsm="nss", nodes=1, endpoints=list(THREE), key=False)
+@pytest.mark.needs("token")
 def test_derivation_succeeds_although_restricted_replicas_refuse(cluster):
     """NSS derives no extractable key from a key that is not extractable."""
     # Without a first master key, the cluster starts before all HSMs are enrolled.

@@ -162,6 +162,7 @@ def use_nss(cluster, configuration):
         cluster.pin_file(name).write_text("12345678")
 
 
+@pytest.mark.needs("token")
 @hsms(dict.fromkeys(TWO, "no-oaep-sha1"), change=use_nss)
 def test_oaep_uses_sha256(cluster):
     assert "no-oaep-sha1" in cluster.endpoint("hsm-a")["restrictions"]

@@ -20,7 +20,7 @@ def sign_promptly(_, configuration):
     configuration["audit"] = {"signEvery": "1s"}
 
 
-pytestmark = pytest.mark.cluster(faults=True, awkward=False, change=sign_promptly)
+pytestmark = [pytest.mark.cluster(faults=True, awkward=False, change=sign_promptly), pytest.mark.needs("prometheus")]
 
 
 def fires(cluster, *alerts, work=lambda: None, unless=()):

@@ -9,7 +9,7 @@ import yaml
 from e2e.support.commands import run
 from e2e.visibility.prometheus import RULES
 
-pytestmark = pytest.mark.short
+pytestmark = [pytest.mark.short, pytest.mark.needs("prometheus")]
 
 LABELS = ["job", "cluster", "namespace", "env", "environment"]
 ALERTS = [rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]]

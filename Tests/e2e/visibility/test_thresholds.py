@@ -5,6 +5,8 @@ import yaml
 
 from e2e.support.commands import REPOSITORY, run
 
+pytestmark = pytest.mark.needs("prometheus")
+
 DAY = 86400
 EXPIRY = 'hsmcluster_credential_expiry_timestamp_seconds{kind="client",name="cms",instance="%d"}'
 BACKUP = 'hsmcluster_backup_age_seconds{instance="%d"}'

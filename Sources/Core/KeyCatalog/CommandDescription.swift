@@ -45,7 +45,7 @@ struct CommandDescription {
     }
 
     var action: String
-    /// The first command version that can apply it. The first release had version 6.
+    /// The first command version that can apply it. The lowest version is 6.
     var version: UInt64
     var idempotency: Idempotency
     var approval: ApprovalRule

@@ -14,7 +14,7 @@ package enum MechanismCommand: Hashable, Sendable, Codable {
                 "mechanism.declare", version: 16, .recorded,
                 .computed { catalog in
                     let former = VendorMechanism.definition(
-                        of: mechanism.type, declared: catalog.declaredMechanisms);
+                        of: mechanism.type, declared: catalog.declaredMechanisms)
                     return .approval(
                         .mechanisms, "Declare vendor mechanism \(mechanism.summary)",
                         context: former.map { "replaces \($0.summary)" } ?? "")

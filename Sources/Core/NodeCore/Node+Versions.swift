@@ -33,7 +33,12 @@ extension ClientRequest {
         case .access(let command, _): command.version
         case .credentials(let order, _): CatalogCommand.credentials(order).version
         case .objects, .importObject: PartitionCommand.version
-        default: nil
+        case .generateKey, .importKey, .sealKey, .adoptKey, .importFactoryKey, .sealFactoryKey, .addKeyStore,
+            .activateKeyStore, .removeKeyStore, .reseal, .decideNumbering, .addEndpoint, .drainEndpoint,
+            .enableEndpoint, .removeEndpoint, .retryLogin, .claimLogin, .reportLogin, .reportResults,
+            .transferLeadership, .addNode, .promoteNode, .removeNode, .readCatalog, .readCredentials,
+            .readAccess, .readAudit, .confirmRead:
+            nil
         }
     }
 }

@@ -97,7 +97,8 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
                 let parts = [
                     delay.map { "deletion delay \($0) s" }, limit.map { "deleted key limit \($0)" },
                     period.map { "rotation period \($0) s" },
-                ]; return parts.compactMap(\.self).joined(separator: ", ")
+                ]
+                return parts.compactMap(\.self).joined(separator: ", ")
             }
         case .transition(let key, let transition, let reason, let isForced):
             .init(

@@ -34,8 +34,8 @@ package enum SealingCommand: Hashable, Sendable, Codable {
             ) { _ in names.map(\.rawValue).joined(separator: ", ") }
         case .recordEndpoint(let endpoint, let found):
             .init("sealing.endpoint", version: 15, .byState, .automatic, audit: .always) { _ in
-                let trusted = found.trusted.isEmpty ? "no key" : found.trusted.joined(separator: ", ");
-                let key = found.transportKey?.fingerprint ?? "missing";
+                let trusted = found.trusted.isEmpty ? "no key" : found.trusted.joined(separator: ", ")
+                let key = found.transportKey?.fingerprint ?? "missing"
                 return "\(endpoint): " + (found.problem ?? "transport key \(key), trusts \(trusted)")
             }
         case .recordReplica(let identity, let endpoint, _):

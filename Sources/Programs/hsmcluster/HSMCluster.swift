@@ -103,7 +103,8 @@ struct HSMCluster: AsyncParsableCommand {
         }
         do {
             return try parseAsRoot(arguments)
-        } catch  where message(for: error).hasPrefix("Unknown option '--yes'") {
+        } catch  where arguments.contains("--yes") && message(for: error).hasPrefix("Unknown option '--yes'")
+        {
             // A script need not know which commands ask for confirmation.
             return try parseAsRoot(arguments.filter { $0 != "--yes" })
         }

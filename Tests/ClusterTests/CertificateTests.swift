@@ -6,12 +6,6 @@ import Testing
 
 extension ClusterScenarios {
     @Suite struct CertificateTests {
-        private struct Report: Decodable {
-            var operations: Int
-            var failures: [String: Int]
-            var wrong: Int
-        }
-
         private static let inUse = "loaded the renewed certificate"
 
         /// The commands below a heading of the page, one block after the other.
@@ -119,41 +113,26 @@ extension ClusterScenarios {
             try await withCluster(prepare: { try $0.addLatency() }) { cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
                 let desk = try Desk(cluster)
-                let end = cluster.directory.appending(path: "load.end")
-                let report = cluster.directory.appending(path: "load.report")
-                async let load = Command.run(
-                    Place.programs.appending(path: "hsmcluster-bench").path,
-                    [
-                        "load", "--provider", Place.programs.appending(path: "libhsmcluster-pkcs11.so").path,
-                        "--token-label", Place.tokenLabel, "--label", "CMS MK 4099", "--work", "derive",
-                        "--threads", "2", "--unknown-key",
-                        "--pin-file", cluster.applicationPINFile.path, "--until", end.path, "--report",
-                        report.path,
-                    ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))
+                try await cluster.whileDeriving(threads: 2) {
+                    let steps = try commands(under: "Rotate the CA")
+                    #expect(steps.count == 2)
+                    try await desk.run(steps[0])
+                    try await desk.following { try desk.bring("both.pem", to: desk.authority) }
+                    try await desk.run(steps[1] + "\nhsmcluster certificates renew --authority new admin.pem")
+                    try await desk.bringCertificates()
+                    try await desk.following { try desk.bring("new/ca.pem", to: desk.authority) }
 
-                let steps = try commands(under: "Rotate the CA")
-                #expect(steps.count == 2)
-                try await desk.run(steps[0])
-                try await desk.following { try desk.bring("both.pem", to: desk.authority) }
-                try await desk.run(steps[1] + "\nhsmcluster certificates renew --authority new admin.pem")
-                try await desk.bringCertificates()
-                try await desk.following { try desk.bring("new/ca.pem", to: desk.authority) }
-
-                // Every link is made anew, the applications' included.
-                for node in 1...3 {
-                    try await cluster.kill("node", "\(node)")
-                    try await cluster.start("node", "\(node)")
-                    try await eventually("node \(node) is back") {
-                        let status = try await cluster.status(at: node)
-                        return status.quorum && status.alive == [1, 2, 3] ? true : nil
+                    // Every link is made anew, the applications' included.
+                    for node in 1...3 {
+                        try await cluster.kill("node", "\(node)")
+                        try await cluster.start("node", "\(node)")
+                        try await eventually("node \(node) is back") {
+                            let status = try await cluster.status(at: node)
+                            return status.quorum && status.alive == [1, 2, 3] ? true : nil
+                        }
                     }
+                    #expect(try await cluster.generate().isUsable)
                 }
-                #expect(try await cluster.generate().isUsable)
-                try Data().write(to: end)
-                let outcome = try await load
-                #expect(outcome.exitCode == 0, "\(outcome.everything)")
-                let answer = try JSONDecoder().decode(Report.self, from: Data(contentsOf: report))
-                #expect(answer.failures == [:] && answer.wrong == 0 && answer.operations > 100)
 
                 // The old authority counts for nothing any more.
                 try await desk.run("hsmcluster certificates client stranger")

@@ -6,12 +6,6 @@ import Testing
 
 extension ClusterScenarios {
     @Suite struct RemoteApplicationTests {
-        private struct Report: Decodable {
-            var operations: Int
-            var failures: [String: Int]
-            var wrong: Int
-        }
-
         @Test func theCommandLineWorksFromAMachineWithoutTokenHosts() async throws {
             try await withSharedCluster { cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
@@ -60,20 +54,9 @@ extension ClusterScenarios {
         @Test func nodesAreKilledUnderLoadAndNoOperationFails() async throws {
             try await withCluster(prepare: { try $0.addLatency() }) { cluster in
                 try await cluster.replicas(of: "CMS MK 4099")
-                let end = cluster.directory.appending(path: "load.end")
-                let report = cluster.directory.appending(path: "load.report")
-                async let load = Command.run(
-                    Place.programs.appending(path: "hsmcluster-bench").path,
-                    [
-                        "load", "--provider", Place.programs.appending(path: "libhsmcluster-pkcs11.so").path,
-                        "--token-label", Place.tokenLabel, "--label", "CMS MK 4099", "--work", "derive",
-                        "--threads", "4", "--unknown-key",
-                        "--pin-file", cluster.applicationPINFile.path, "--until", end.path, "--report",
-                        report.path,
-                    ], environment: try cluster.providerEnvironment(cluster.remoteConfiguration))
-                func servingNode() async throws -> Int {
+                func servingNode(among nodes: [Int]) async throws -> Int {
                     try await eventually("the application is seen on a node") { () -> Int? in
-                        for node in 1...3 {
+                        for node in nodes {
                             let run = cluster.folder(ofNode: node).appending(path: "run").path
                             let sessions = try await cluster.use(["sessions", "--run-directory", run])
                             if sessions.output.contains("client application, process ") { return node }
@@ -81,28 +64,23 @@ extension ClusterScenarios {
                         return nil
                     }
                 }
-                let node = try await servingNode()
-                try await Task.sleep(for: .seconds(2))
-                try await cluster.kill("node", "\(node)")
-                try await Task.sleep(for: .seconds(3))
-                #expect(try await servingNode() != node)
-                // The application returns to this node, so the next faults hit it as well.
-                try await cluster.start("node", "\(node)")
-                try await cluster.newLeader(at: node)
-                try await Task.sleep(for: .seconds(5))
-                try await cluster.pause("node", "\(node)")
-                try await Task.sleep(for: .seconds(3))
-                try await cluster.resume("node", "\(node)")
-                try await cluster.kill("node", "\(node)", "--process-only")
-                try await Task.sleep(for: .seconds(3))
-                try Data().write(to: end)
-                let outcome = try await load
-                #expect(outcome.exitCode == 0, "\(outcome.everything)")
-                let answer = try JSONDecoder().decode(Report.self, from: Data(contentsOf: report))
-                #expect(answer.failures == [:])
-                #expect(answer.wrong == 0)
-                #expect(answer.operations > 100)
-                print("operations over TLS while nodes were killed: \(answer.operations)")
+                try await cluster.whileDeriving(threads: 4) {
+                    let node = try await servingNode(among: [1, 2, 3])
+                    try await cluster.kill("node", "\(node)")
+                    try await cluster.awaitOperations(20)
+                    #expect(try await servingNode(among: [1, 2, 3]) != node)
+                    // The application returns to this node, so the next faults hit it as well.
+                    try await cluster.start("node", "\(node)")
+                    try await cluster.newLeader(at: node)
+                    _ = try await servingNode(among: [node])
+                    try await cluster.awaitOperations(20)
+                    // Both faults outlast the heartbeats of the application's links.
+                    try await cluster.pause("node", "\(node)")
+                    try await Task.sleep(for: .seconds(3))
+                    try await cluster.resume("node", "\(node)")
+                    try await cluster.kill("node", "\(node)", "--process-only")
+                    try await Task.sleep(for: .seconds(3))
+                }
             }
         }
     }

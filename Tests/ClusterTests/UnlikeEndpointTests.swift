@@ -81,17 +81,21 @@ extension ClusterScenarios {
         }
 
         private func expectSignaturesWhileHostsDie(_ cluster: LocalCluster) async throws {
-            let end = cluster.directory.appending(path: "load.end")
             let environment = try cluster.providerEnvironment()
             async let load = Command.run(
                 Place.repository.appending(path: "Tests/Support/sign-until").path,
-                [try #require(environment["MODULE"]), "contract", end.path], environment: environment)
+                [
+                    try #require(environment["MODULE"]), "contract", cluster.loadEnd.path,
+                    cluster.loadProgress.path,
+                ], environment: environment)
+            try await cluster.awaitOperations(50)
             for name in cluster.endpoints {
                 try await cluster.kill("tokenhost", name)
                 try await Task.sleep(for: .seconds(2))
                 try await cluster.endpointsInService()
             }
-            try Data().write(to: end)
+            try await cluster.awaitOperations(50)
+            try Data().write(to: cluster.loadEnd)
             let outcome = try await load
             let report = try cluster.decode(Load.self, from: outcome)
             #expect(report.operations > 100 && report.failures == [:], "\(outcome.everything)")

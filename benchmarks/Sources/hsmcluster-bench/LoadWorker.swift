@@ -93,6 +93,8 @@ struct LoadWorker: ParsableCommand {
     var until: String
     @Option(help: "The file for the report.")
     var report: String
+    @Option(help: "Keep the number of finished operations in this file.")
+    var progress: String?
 
     func run() throws {
         let module = try Module(path: provider)
@@ -128,7 +130,13 @@ struct LoadWorker: ParsableCommand {
             }
             shared.running.add(1, ordering: .relaxed)
         }
-        while access(until, F_OK) != 0 { usleep(20_000) }
+        while access(until, F_OK) != 0 {
+            if let progress {
+                let count: Int = shared.finished.load(ordering: .relaxed)
+                try Data("\(count)".utf8).write(to: URL(filePath: progress))
+            }
+            usleep(20_000)
+        }
         shared.mustStop.store(true, ordering: .relaxed)
         while shared.running.load(ordering: .acquiring) > 0 { usleep(1_000) }
         var result = shared.report.withLock { $0 }
@@ -140,6 +148,7 @@ struct LoadWorker: ParsableCommand {
     private final class SharedLoad: Sendable {
         let report = Mutex(LoadReport())
         let running = Atomic<Int>(0)
+        let finished: Atomic<Int> = Atomic(0)
         let mustStop = Atomic<Bool>(false)
         /// What the first call of a kind gave, where the key is unknown.
         private let first = Mutex<[Bool: [UInt8]]>([:])
@@ -215,6 +224,7 @@ struct LoadWorker: ParsableCommand {
             let found = try session.findObjects(matching: Template { $0[.label] = label }, limit: 1)
             guard let key = found.first else { throw PKCS11Error(.findObjects, .keyHandleInvalid) }
             while !shared.mustStop.load(ordering: .relaxed) {
+                defer { shared.finished.add(1, ordering: .relaxed) }
                 let begin = MonotonicClock.now
                 do throws(PKCS11Error) {
                     guard derives else {
@@ -254,6 +264,7 @@ struct LoadWorker: ParsableCommand {
         do throws(PKCS11Error) {
             var session = try token.openSession(readWrite: false)
             while !shared.mustStop.load(ordering: .relaxed) {
+                defer { shared.finished.add(1, ordering: .relaxed) }
                 number = (number + 104_729) % objects
                 let begin = MonotonicClock.now
                 do throws(PKCS11Error) {

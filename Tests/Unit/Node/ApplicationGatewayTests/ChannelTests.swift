@@ -44,9 +44,10 @@ import TransportSecurity
         let client = try ManualClient()
         defer { withExtendedLifetime(client) {} }
         let channel = try client.channel(suite: suite)
+        let bytes = (0..<70_000).map { $0 < 32 ? Order.echo : UInt8($0 % 251) }
         // More than 256 records, so that the sequence number carries into its second byte.
         for size in stride(from: 1, through: 70_000, by: 661) {
-            let request = (0..<size).map { $0 < 32 ? Order.echo : UInt8($0 % 251) }
+            let request = Array(bytes.prefix(size))
             try #require(try channel.call(request) == .reply(number: 1, reply: request), "\(size)")
         }
     }

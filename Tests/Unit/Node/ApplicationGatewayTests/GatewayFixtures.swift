@@ -23,6 +23,8 @@ enum Order {
     static let produce: UInt8 = 2
     /// Replies with the number of the client.
     static let whoAmI: UInt8 = 3
+    /// Waits for the service's `release`, then echoes.
+    static let hold: UInt8 = 4
 }
 
 final class Tally: Sendable {
@@ -31,6 +33,7 @@ final class Tally: Sendable {
 
 final class EchoService: RingService {
     let served = Tally()
+    let release = DispatchSemaphore(value: 0)
     let sockets = Mutex<[ChannelSocket]>([])
     let channels = Mutex<[DirectChannel]>([])
     let origins = Mutex<[RingClientNotes]>([])
@@ -42,7 +45,7 @@ final class EchoService: RingService {
         origins.withLock { $0.append(notes) }
     }
     func disconnected(_ client: UInt64) { present.subtract(1, ordering: .relaxed) }
-    func makeWorker() -> any RingWorker { Worker(served) }
+    func makeWorker() -> any RingWorker { Worker(served, release) }
 
     func makeChannel(on socket: ChannelSocket, parameters: UnsafeRawBufferPointer, from peer: RingPeer)
         -> (any HostChannel)?
@@ -55,7 +58,12 @@ final class EchoService: RingService {
 
     private final class Worker: RingWorker {
         private let served: Tally
-        init(_ served: Tally) { self.served = served }
+        private let release: DispatchSemaphore
+
+        init(_ served: Tally, _ release: DispatchSemaphore) {
+            self.served = served
+            self.release = release
+        }
 
         func serve(
             _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8]
@@ -64,6 +72,9 @@ final class EchoService: RingService {
             switch request.first {
             case Order.sleep?:
                 usleep(UInt32(request[1]) * 10_000)
+                reply.append(contentsOf: request)
+            case Order.hold? where request.count == 1:
+                _ = release.wait(timeout: .now() + 60)
                 reply.append(contentsOf: request)
             case Order.produce?:
                 let count = request.loadUnaligned(fromByteOffset: 1, as: UInt32.self)

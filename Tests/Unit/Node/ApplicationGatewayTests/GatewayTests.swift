@@ -85,14 +85,15 @@ import TransportSecurity
         defer { links.close() }
         #expect(links.waitUntilReady(soon()))
         let slow = try links.begin(
-            RouteName(parsing: "hsm-0"), [Order.sleep, 100], replyBytes: 16, deadline: soon())
+            RouteName(parsing: "hsm-0"), [Order.hold], replyBytes: 16, deadline: soon(60_000))
         for number in 0..<50 {
             let request = [Order.echo, UInt8(number)]
             #expect(try links.call("hsm-1", request) == .reply(request))
         }
         #expect(!links.poll(slow))
+        stage.services[0].release.signal()
         #expect(links.wait(for: [slow], until: soon()) == 0)
-        #expect(links.take(slow) == .reply([Order.sleep, 100]))
+        #expect(links.take(slow) == .reply([Order.hold]))
     }
 
     @Test func theDirectoryComesWithTheLinkAndFollowsChanges() throws {

@@ -1,5 +1,6 @@
 import ClusterModel
 import Foundation
+import TestSelection
 import Testing
 
 // Repeats the committed inputs of the fuzzer in an ordinary test, without libFuzzer, and changes of them that a seeded
@@ -44,7 +45,7 @@ struct NamedTarget: Sendable, CustomTestStringConvertible {
         .deletingLastPathComponent()
     static let mayRewrite = ProcessInfo.processInfo.environment["HSMCLUSTER_REWRITE"] == "1"
     /// Changed inputs of each target; a bounded part of a test run.
-    static let changes = 400
+    static let changes = TestSelection.longSimulations ? 400 : 50
 
     private func corpus(_ name: String) throws -> [(name: String, bytes: [UInt8])] {
         let folder = Self.folder.appending(path: "corpus/\(name)")

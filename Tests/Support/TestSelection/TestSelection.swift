@@ -14,5 +14,12 @@ package enum TestSelection {
         longSimulations ? Array(all) : Array(all.prefix(count))
     }
 
+    /// Like `cases`, but evenly spaced. For the moments of a fault, because little has happened at the first ones.
+    package static func sample<Case>(_ all: some Sequence<Case>, count: Int = 1) -> [Case] {
+        let all: [Case] = Array(all)
+        guard !longSimulations, count < all.count else { return all }
+        return (1...count).map { all[$0 * all.count / (count + 1)] }
+    }
+
     private static func isSet(_ name: String) -> Bool { getenv(name).map { String(cString: $0) } == "1" }
 }

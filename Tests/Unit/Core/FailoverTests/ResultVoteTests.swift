@@ -1,5 +1,6 @@
 import ClusterModel
 import Failover
+import TestSelection
 import Testing
 
 // Calls that need answers from several HSMs, driven in virtual time. Each HSM has two routes.
@@ -102,7 +103,7 @@ private struct World {
 
 @Suite struct ResultVoteTests {
     private let right = ResultVote.Ballot.result(World.right)
-    private static let turns: Range<UInt64> = 0..<12
+    private static let turns = TestSelection.cases(0..<UInt64(12), first: 3)
 
     @Test(arguments: turns) func twoDifferentHSMsAreAskedAtOnce(turn: UInt64) {
         var world = World([.right, .right, .right], firstTurn: turn)

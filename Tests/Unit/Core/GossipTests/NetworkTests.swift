@@ -6,7 +6,7 @@ import Testing
 // The machine among others, over a network that loses, delays and splits.
 
 @Suite struct NetworkTests {
-    static let seeds: [UInt64] = [1, 2, 3]
+    static let seeds = TestSelection.cases(1...UInt64(3), first: 1)
     static let sizes = TestSelection.cases([2, 3, 7, 50], first: 3)
 
     @Test(arguments: sizes, seeds)

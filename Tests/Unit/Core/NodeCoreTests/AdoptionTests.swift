@@ -3,6 +3,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 private struct UnexpectedReply: Error { var reply: ClientReply? }
@@ -59,7 +60,7 @@ private func adoption(
             try refusal(cluster.reply(twice, of: NodeID(3))) == .catalog(.labelTaken("CMS MK 4099")))
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 40, by: 5)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 40, by: 5)))
     func aLeaderThatDiesAtAnyMomentLeavesNoHalfAdoptedKey(moment: Int) throws {
         let cluster = cluster(UInt64(moment) + 500)
         let leader = try #require(cluster.leader)

@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 // Master keys that applications make or bring in through PKCS#11: a secret key whose label is a master key's is one.
@@ -43,7 +44,7 @@ import Testing
         #expect(cluster.nodes[leader]?.node.catalog.activeKeyStore?.activeKey == next.operation)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: TestSelection.cases([1, 2, 3] as [UInt64], first: 1))
     func ofTwoFrontEndsThatWantOneLabelOneIsRefused(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed)
         let first = ask("CMS MK 4099", 1, cluster, of: 1)

@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 // A token host that is killed between unwrapping and looking again leaves two objects of one key. The reconciler
@@ -31,7 +32,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...4 as ClosedRange<UInt64>, first: 1))
     func theSecondObjectIsReportedAndRemoved(seed: UInt64) throws {
         let (cluster, identity, _) = try cluster(seed: seed)
         try double(cluster, identity)

@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 // Nodes whose disks are full: the cluster goes on as long as a majority has room, and says which disks are full when
@@ -17,7 +18,7 @@ import Testing
         return key.state == .usable
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...5 as ClosedRange<UInt64>, first: 1))
     func aLeaderWithAFullDiskHandsOverAndTheClusterGoesOn(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed)
         let leader = try #require(cluster.leader)

@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 private func key(_ reply: ClientReply?) throws -> ManagedKey {
@@ -42,7 +43,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
         #expect(try key(cluster.generate(2, of: NodeID(3))).label == "CMS MK 4100")
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 48, by: 4)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 48, by: 4)))
     func aLeaderThatDiesAtAnyMomentLosesNoRequestAndNoNumber(moment: Int) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 100)
         let leader = try #require(cluster.leader)
@@ -95,7 +96,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
         #expect(made.label == "CMS MK 4099")
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 20, by: 3)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 20, by: 3)))
     func anOriginThatGoesAwayBeforeItIsCopiedIsReplaced(moment: Int) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 200)
         let generate = ClientRequest.GenerateKey(
@@ -221,7 +222,7 @@ private struct UnexpectedReply: Error { var reply: ClientReply? }
 }
 
 @Suite struct LoginTests {
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...3 as ClosedRange<UInt64>, first: 1))
     func aWrongPINIsTriedOnceByTheWholeClusterAndNeverAgain(seed: UInt64) {
         let cluster = TestCluster(seed: seed, acceptsPIN: false)
         cluster.run(milliseconds: 30_000)

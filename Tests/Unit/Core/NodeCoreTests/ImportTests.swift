@@ -4,6 +4,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 private func key(_ reply: ClientReply?) throws -> ManagedKey {
@@ -52,7 +53,7 @@ private let secret: UInt64 = 123_456
         #expect(try key(cluster.reply(again, of: other)).operation == made.operation)
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 48, by: 4)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 48, by: 4)))
     func aLeaderThatDiesAtAnyMomentIsGivenTheKeyAgain(moment: Int) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 300)
         cluster.checkValueOf = { _ in "123579" }

@@ -5,6 +5,7 @@ import ClusterModel
 import Gossip
 import KeyCatalog
 import Raft
+import TestSelection
 import Testing
 import WireFormat
 
@@ -388,7 +389,9 @@ private struct Leader {
     }
 
     /// The clock is behind when the key is destroyed, or ahead afterwards.
-    @Test(arguments: [(-864_000, 1_000), (0, 864_000)] as [(Int64, Int64)])
+    @Test(
+        .enabled(if: TestSelection.longSimulations),
+        arguments: [(-864_000, 1_000), (0, 864_000)] as [(Int64, Int64)])
     func aWrongClockDoesNotShortenTheDeletionDelay(atDeletion: Int64, afterwards: Int64) throws {
         var leader = try Leader()
         try leader.establish()

@@ -4,6 +4,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 private struct UnexpectedReply: Error { var reply: ClientReply? }
@@ -142,7 +143,7 @@ extension TestCluster {
         }
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 120, by: 5)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 120, by: 5)))
     func aLeaderThatDiesAtAnyMomentIsFollowedByOneThatGoesOn(moment: Int) throws {
         let cluster = try TestCluster.software(keys: 3, seed: UInt64(moment) + 900)
         let leader = try #require(cluster.leader)
@@ -157,7 +158,7 @@ extension TestCluster {
         for name in names { #expect(cluster.labels(name) == ["CMS MK 00", "CMS MK 01", "CMS MK 02"]) }
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 100, by: 10)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 100, by: 10)))
     func anEndpointThatIsLostAtAnyMomentReceivesItsKeysLater(moment: Int) throws {
         let cluster = try TestCluster.software(keys: 3, seed: UInt64(moment) + 700)
         let number = cluster.ask(cluster.order("HSM Keystore", 2), of: NodeID(1))

@@ -1,5 +1,6 @@
 import ClusterModel
 import NodeCore
+import TestSelection
 import Testing
 
 // Planned changes of leadership, asked of any node.
@@ -33,7 +34,7 @@ import Testing
         #expect(cluster.nodes[after]?.node.raft.term == term.next)
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...6 as ClosedRange<UInt64>, first: 1))
     func aRepeatedRequestMovesLeadershipOnceWhoeverIsAsked(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed + 40)
         let before = try #require(cluster.leader)

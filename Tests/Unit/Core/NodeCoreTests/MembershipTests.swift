@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import NodeCore
 import Raft
+import TestSelection
 import Testing
 
 // Nodes that come and go while the cluster works.
@@ -179,7 +180,7 @@ import Testing
         #expect(cluster.nodes[leader]?.node.peerRecords.map(\.id).contains(four) == false)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...4 as ClosedRange<UInt64>, first: 1))
     func aRemovedNodeSaysSoAndNeverCampaigns(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed)
         let leader = try #require(cluster.leader)
@@ -226,7 +227,7 @@ import Testing
         #expect(cluster.leader != nil)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...4 as ClosedRange<UInt64>, first: 1))
     func aLeaderThatIsRemovedHandsOver(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed)
         let leader = try #require(cluster.leader)
@@ -310,7 +311,7 @@ import Testing
         }
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 40, by: 2)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 40, by: 2)))
     func aChangeSurvivesTheDeathOfTheLeaderAtAnyMoment(moment: Int) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 300, adjust: Self.compact)
         let leader = try #require(cluster.leader)

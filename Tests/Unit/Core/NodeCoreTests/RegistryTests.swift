@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 // Endpoints that are added while the cluster runs: they get all keys first and serve then.
@@ -59,7 +60,7 @@ import Testing
         #expect(cluster.catalogsAgree)
     }
 
-    @Test(arguments: [2, 30, 80, 200])
+    @Test(arguments: TestSelection.sample([2, 30, 80, 200] as [Int64]))
     func aNewEndpointIsFilledThoughTheLeaderDies(moment: Int64) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 90)
         makeKeys(1...6, cluster)

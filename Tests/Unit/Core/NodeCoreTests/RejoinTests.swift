@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import Raft
+import TestSelection
 import Testing
 
 @testable import NodeCore
@@ -22,7 +23,7 @@ import Testing
         return node.raft.configuration.isVoter(id) && node.raft.commitIndex == node.raft.lastIndex
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...6 as ClosedRange<UInt64>, first: 1))
     func nodeWithoutItsVotesIsDemotedRepairedAndPromoted(seed: UInt64) throws {
         let cluster = TestCluster.ready(seed: seed)
         _ = cluster.generate(1, of: NodeID(1))

@@ -2,6 +2,7 @@ import ClusterModel
 import KeyCatalog
 import NodeCore
 import Raft
+import TestSelection
 import Testing
 
 // Bounded logs, followers that catch up by snapshot, and crashes at every step of it.
@@ -75,7 +76,7 @@ import Testing
         #expect(cluster.nodes[NodeID(3)]?.node.catalog.credentials.types.count == 51)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...4 as ClosedRange<UInt64>, first: 1))
     func aFollowerThatLagsBehindGetsASnapshotInChunks(seed: UInt64) throws {
         let (cluster, leader, away) = try lagging(seed: seed)
         var chunks = 0
@@ -92,7 +93,7 @@ import Testing
         expectAgreement(cluster)
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: TestSelection.cases(1...6 as ClosedRange<UInt64>, first: 1))
     func lostChunksAndAnswersAreSentAgain(seed: UInt64) throws {
         let (cluster, _, away) = try lagging(seed: seed)
         var dice = SeededGenerator(seed: seed)
@@ -139,7 +140,7 @@ import Testing
         expectAgreement(cluster)
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 60, by: 3)))
+    @Test(arguments: TestSelection.sample(stride(from: 0, to: 60, by: 3)))
     func anotherLeaderFinishesATransferThatItsPredecessorBegan(moment: Int) throws {
         let (cluster, leader, away) = try lagging(seed: UInt64(moment) + 10)
         cluster.restart(away)
@@ -152,7 +153,7 @@ import Testing
         #expect(cluster.nodes[away]?.node.catalog.credentials.types.count == 48)
     }
 
-    @Test(arguments: Array(stride(from: 0, to: 70, by: 2)) + [1, 31, 33, 35])
+    @Test(arguments: TestSelection.sample(Array(stride(from: 0, to: 70, by: 2)) + [1, 31, 33, 35], count: 2))
     func aFollowerThatCrashesAtAnyStepOfAnInstallationLosesNothing(step: Int) throws {
         let (cluster, _, away) = try lagging(seed: UInt64(step % 7) + 50)
         var isArriving = false

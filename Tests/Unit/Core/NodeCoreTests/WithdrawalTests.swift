@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import NodeCore
+import TestSelection
 import Testing
 
 // Endpoints that an operator drains, removes and enables while keys are made.
@@ -71,7 +72,7 @@ import Testing
         #expect(ask(cluster, .removeEndpoint(healthy, isForced: true)) == .done)
     }
 
-    @Test(arguments: [0, 3, 10, 40])
+    @Test(arguments: TestSelection.sample([0, 3, 10, 40] as [Int64]))
     func anEndpointIsRemovedAndComesBackWithEveryKeyThoughTheLeaderDies(moment: Int64) throws {
         let cluster = TestCluster.ready(seed: UInt64(moment) + 7)
         for number in 1...3 as ClosedRange<UInt64> { _ = try makeKey(number, cluster) }

@@ -3,6 +3,7 @@
 
 import ClusterModel
 import Foundation
+import TestSelection
 import Testing
 
 @testable import Raft
@@ -13,7 +14,9 @@ struct TortureTests {
 
     private static var seeds: ClosedRange<UInt64> {
         if let one = environment["HSMCLUSTER_RAFT_SEED"].flatMap(UInt64.init) { return one...one }
-        return 1...(environment["HSMCLUSTER_RAFT_SEEDS"].flatMap(UInt64.init) ?? 60)
+        return
+            1...(environment["HSMCLUSTER_RAFT_SEEDS"].flatMap(UInt64.init)
+            ?? (TestSelection.longSimulations ? 60 : 10))
     }
 
     @Test func noStormBreaksAGuaranteeAndEveryCalmBringsAgreement() {

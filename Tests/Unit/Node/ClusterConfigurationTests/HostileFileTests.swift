@@ -4,6 +4,7 @@
 import ClusterConfiguration
 import ClusterModel
 import Foundation
+import TestSelection
 import Testing
 
 @Suite struct HostileFileTests {
@@ -66,7 +67,7 @@ import Testing
         #expect(error(keys) != nil)
     }
 
-    @Test(arguments: 0..<8)
+    @Test(arguments: TestSelection.cases(0..<8, first: 1))
     func randomChangesNeverCrashAndNeverLoosenTheRules(seed: Int) {
         var random = SeededGenerator(seed: UInt64(seed))
         let spice = Array("{}[]:,-#&*!|>'\"%@`\n\t \\0aA~?é\u{0}".utf8)

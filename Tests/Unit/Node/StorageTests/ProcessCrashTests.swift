@@ -3,6 +3,7 @@ import Foundation
 import Glibc
 import Repository
 import Synchronization
+import TestSelection
 import Testing
 
 // A real process with the real stores is killed at its first write or sync, at its second, and so on to the last (the
@@ -40,7 +41,7 @@ struct ProcessCrashTests {
     func aProcessThatIsStoppedAtAnyWriteOrSyncLosesNothingItAcknowledged(mode: String) throws {
         let reference = try reference()
         #expect(reference.logs.count == 17 && reference.calls > 100)
-        for call in 1...reference.calls {
+        for call in TestSelection.sample(1...reference.calls, count: 12) {
             let scratch = try ScratchDirectory()
             let said = try Driver.run(
                 "run", scratch.path, ["CRASH_AT": "\(call)", "CRASH_MODE": mode], mustSucceed: false)

@@ -168,10 +168,9 @@ import Testing
             let script = try await Command.run(CommandLine.program, ["completion", shell], environment: [:])
             #expect(script.status == 0)
             #expect(script.standardOutput.contains("master-keys"))
+            guard shell == "bash" else { continue }
+            let bash = try await Command.run("/bin/bash", ["-n"], input: script.standardOutput)
+            #expect(bash.status == 0, "\(bash.standardError)")
         }
-        let bash = try await Command.run(
-            "/bin/bash", ["-c", "bash -n <('\(CommandLine.program)' completion bash)"],
-            environment: ["PATH": "/usr/bin:/bin"])
-        #expect(bash.status == 0, "\(bash.standardError)")
     }
 }

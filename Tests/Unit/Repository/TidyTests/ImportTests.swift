@@ -44,7 +44,8 @@ import Testing
 
     /// Every import in Sources: its place, the importing file, the imported module.
     private var imports: [(place: String, file: TextFile, module: String)] {
-        SourceTree.sources.flatMap { file in
+        let importLine = importLine
+        return SourceTree.sources.flatMap { file in
             file.lines.indices.compactMap { index in
                 guard file.lines[index].mentions("import "),
                     let match = file.lines[index].firstMatch(of: importLine)

@@ -118,7 +118,8 @@ enum VectorPackage {
         try run(["-m", "pip", "download", "--quiet", "--no-deps", "--dest", folder, requirement])
         let wheel = try FileManager.default.contentsOfDirectory(atPath: folder).first { $0.hasSuffix(".whl") }
         guard let wheel else { throw Missing(description: "pip brought no wheel of \(requirement)") }
-        try run(["-m", "zipfile", "-e", folder + "/" + wheel, folder])
+        let extract = "import sys, zipfile; zipfile.ZipFile(sys.argv[1]).extract(*sys.argv[2:])"
+        try run(["-c", extract, folder + "/" + wheel, "cryptography_vectors/" + name, folder])
         return try String(contentsOfFile: folder + "/cryptography_vectors/" + name, encoding: .utf8)
     }
 

@@ -32,7 +32,7 @@ private let seeds = seedCount.map { Array(1...$0) } ?? TestSelection.cases(1...U
         test.verify()
     }
 
-    @Test(arguments: engines, [3, 20, 45] as [Int64])
+    @Test(arguments: engines, TestSelection.sample([3, 20, 45] as [Int64]))
     func aLeaderPausedDuringAGenerationCannotCommitOrServeStaleReads(
         engine: ControlPlane.Engine, delay: Int64
     ) {

@@ -6,8 +6,8 @@ set -euo pipefail
 # shellcheck source=Tests/Support/packages.sh
 source "$REPOSITORY/Tests/Support/packages.sh"
 
-# Debian's Python has the modules that RUNNER_PACKAGES installs.
-readonly PYTEST=(/usr/bin/python3 -m pytest "$REPOSITORY/Tests/e2e")
+# Debian's Python has the modules that RUNNER_PACKAGES installs. Without -u, a pipe would delay its first lines.
+readonly PYTEST=(/usr/bin/python3 -u -m pytest "$REPOSITORY/Tests/e2e")
 # pytest's exit code if the selection is empty.
 readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4

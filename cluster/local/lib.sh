@@ -6,6 +6,9 @@
 # shellcheck shell=bash disable=SC2034,SC2119,SC2120 # used by the scripts that source this file; all arguments optional
 set -euo pipefail
 
+# Several packages install their programs in folders that Debian puts only in the PATH of root.
+export PATH=$PATH:/usr/sbin:/sbin
+
 REPOSITORY=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../.." && pwd -P)
 readonly REPOSITORY
 readonly USAGE_EXIT=64

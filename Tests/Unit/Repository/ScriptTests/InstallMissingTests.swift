@@ -43,6 +43,19 @@ import Testing
         #expect(result.errorOutput.contains("waiting up to 60 seconds for the package manager"))
     }
 
+    @Test func systemProgramsAreFoundWithThePathOfAnOrdinaryUser() async throws {
+        let script = """
+            PATH=/usr/bin:/bin
+            source "$1/cluster/local/lib.sh"
+            source "$1/cluster/local/packages.sh"
+            is_installed libc-bin ldconfig
+            env ldconfig --version
+            """
+        let result = try await ChildProcess.run(
+            "bash", ["-c", script, "script", Repository.root.path], limit: .seconds(120))
+        #expect(result.status == 0, "\(result.errorOutput)")
+    }
+
     @Test func waitingIsBounded() async throws {
         let result = try await run("install_one; echo continued", aptGet: Self.locked, lockSeconds: 1)
         #expect(result.status == 1)

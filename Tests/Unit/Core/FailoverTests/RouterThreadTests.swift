@@ -13,33 +13,38 @@ import Testing
         let endpoints = (0..<3).map { RouterEndpoint(name: "hsm-\($0)") }
         let router = Router(endpoints: endpoints)
         let served = Counters()
-        await withTaskGroup(of: Void.self) { group in
-            for _ in 0..<4 {
-                group.addTask {
-                    for number in 0..<5_000 {
-                        // One clock for all, and half a second in all: a hundred turns.
-                        let now = Self.at(Int64(served.clock.value.add(25_000, ordering: .relaxed).newValue))
-                        var call = router.begin(at: now)
-                        while case .send(let attempt, _) = router.next(&call, at: now) {
-                            let isBad = number % 97 == 0
-                            if router.ended(
-                                &call, on: attempt.endpoint, isBad ? .unsuitable : .success, at: now)
-                                == .finished
-                            {
-                                served.counts[attempt.endpoint].value.add(1, ordering: .relaxed)
-                                break
+        // The router avoids the endpoint of a thread that is preempted during a call. So the threads meet after each of
+        // a hundred turns, and the scheduler cannot keep one endpoint busy for much of the virtual time.
+        for _ in 0..<100 {
+            await withTaskGroup(of: Void.self) { group in
+                for _ in 0..<4 {
+                    group.addTask {
+                        for number in 0..<200 {
+                            // One clock for all, on which 800 calls take one turn.
+                            let now = Self.at(
+                                Int64(served.clock.value.add(125_000, ordering: .relaxed).newValue))
+                            var call = router.begin(at: now)
+                            while case .send(let attempt, _) = router.next(&call, at: now) {
+                                let isBad = number % 97 == 0
+                                if router.ended(
+                                    &call, on: attempt.endpoint, isBad ? .unsuitable : .success, at: now)
+                                    == .finished
+                                {
+                                    served.counts[attempt.endpoint].value.add(1, ordering: .relaxed)
+                                    break
+                                }
                             }
+                            router.finish(&call, at: now)
                         }
-                        router.finish(&call, at: now)
+                        served.finished.value.add(1, ordering: .relaxed)
                     }
-                    served.finished.value.add(1, ordering: .relaxed)
                 }
             }
         }
-        #expect(served.finished.value.load(ordering: .relaxed) == 4)
+        #expect(served.finished.value.load(ordering: .relaxed) == 400)
         for position in 0..<3 {
             #expect(router.outstanding(at: position) == 0)
-            #expect(served.counts[position].value.load(ordering: .relaxed) > 3_000)
+            #expect(served.counts[position].value.load(ordering: .relaxed) > 12_000)
         }
     }
 

@@ -151,7 +151,7 @@ struct Audit: ParsableCommand {
                         restoredAfter: signed.restores))
             }
             let end = chain.last.map { ", the last is \($0) with hash \(Hex.encode(chain.hash))" } ?? ""
-            print("\(signed.count) records are intact\(end)")
+            print("\(signed.count) \(signed.count == 1 ? "record is" : "records are") intact\(end)")
             print(
                 signed.signedUpTo.map { "signed by a key in the HSMs up to record \($0)" }
                     ?? "no signature was verified: the log is unsigned, or no key is available")

@@ -4,6 +4,7 @@
 
 import CCryptoki
 import OperationWire
+import TestSelection
 import Testing
 
 @testable import PKCS11Provider
@@ -142,7 +143,7 @@ private final class Hostile {
 
 extension ProviderTests {
     @Suite(.serialized) struct Fuzzing {
-        @Test(arguments: 1...8)
+        @Test(arguments: TestSelection.cases(1...UInt64(8), first: 2))
         func hostileArgumentsNeverCrash(seed: UInt64) throws {
             let network = try Stage.network(hedgeMilliseconds: 2)
             let application = try Application(network: network)

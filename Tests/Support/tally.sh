@@ -3,21 +3,25 @@
 # shellcheck shell=bash
 set -euo pipefail
 
-tally_passed=0 tally_failed=0 tally_summary=''
+tally_passed=0 tally_failed=0 tally_summary='' tally_log=''
+
+# pytest and SwiftPM handle Ctrl-C and exit with an ordinary failure, after which the script would start its next step.
+trap 'rm -f -- "$tally_log"; warn interrupted; exit 130' INT
 
 # tally NAME COMMAND...: adds the command's last line "N passed, N failed". Without one, it counts as one test.
 tally() {
-    local name=$1 log result status=0 passed failed causes began=$SECONDS
+    local name=$1 result status=0 passed failed causes began=$SECONDS
     shift
     step "$name"
-    log=$(mktemp)
-    "$@" </dev/null | tee -- "$log" || status=$?
-    if ! read -r passed _ failed _ < <(grep -aE '^[0-9]+ passed, [0-9]+ failed$' -- "$log" | tail -n 1); then
+    tally_log=$(mktemp)
+    # The command needs its output while it cleans up after an interruption.
+    "$@" </dev/null | tee --ignore-interrupts -- "$tally_log" || status=$?
+    if ! read -r passed _ failed _ < <(grep -aE '^[0-9]+ passed, [0-9]+ failed$' -- "$tally_log" | tail -n 1); then
         passed=$((status == 0)) failed=0
     fi
     # pytest's summary and the failed Swift tests, which are hard to find in a long log.
-    causes=$(awk '/^(FAILED|ERROR) [^ ]*\.py|^(failed|never ended): / && !seen[$0]++ && ++count <= 30' "$log")
-    rm -f -- "$log"
+    causes=$(awk '/^(FAILED|ERROR) [^ ]*\.py|^(failed|never ended): / && !seen[$0]++ && ++count <= 30' "$tally_log")
+    rm -f -- "$tally_log"
     if ((status != 0 && failed == 0)); then failed=1; fi
     tally_passed=$((tally_passed + passed)) tally_failed=$((tally_failed + failed))
     if ((failed == 0)); then result='ok    '; else result='FAILED'; fi

@@ -33,6 +33,11 @@ build_tests() {
     done
 }
 
+# require_build CONFIGURATION: ends the script if there is no build for --skip-build to use.
+require_build() {
+    if [[ ! -x $(swift_tests "$1") ]]; then fail "the tests are not built in .build/$1; omit --skip-build"; fi
+}
+
 # run_tests OPTION...: an empty selection is no failure here; report_tally fails if no test ran at all.
 run_tests() { "${PYTEST[@]}" --base-port="$DEFAULT_BASE_PORT" --durations=20 "$@" || (($? == NO_TESTS)); }
 
@@ -46,16 +51,19 @@ clean_up() { rm -rf -- "$scratch"; }
 list_tests() {
     local output status=0
     output=$("${PYTEST[@]}" --list --verbosity=-2 "$@" 2>&1) || status=$?
-    if ((status == PYTEST_USAGE_ERROR)); then usage_error "$output"; fi
+    if ((status == PYTEST_USAGE_ERROR)); then usage_error "$(grep . <<<"$output")"; fi
     if ((status != 0 && status != NO_TESTS)); then fail "$output"; fi
     sed -n '/\.py::/p' <<<"$output"
 }
 
-# require_tests OPTION...: like list_tests, and also ends the script if nothing is selected.
+# require_tests OPTION...: like list_tests, and also ends the script if nothing is selected. The caller can name a more
+# likely cause in $selection_hint.
 require_tests() {
     local tests
     tests=$(list_tests "$@") || exit
-    if [[ -z $tests ]]; then usage_error "no test is selected; for the long tests of a part, use Tests/release"; fi
+    if [[ -z $tests ]]; then
+        usage_error "no test is selected; ${selection_hint:-for the long tests of a part, use Tests/release}"
+    fi
     say "$tests"
 }
 

@@ -1,0 +1,31 @@
+"""How Tests/run selects Swift tests."""
+
+import subprocess
+
+import pytest
+
+from e2e.support.commands import REPOSITORY
+
+pytestmark = [pytest.mark.short, pytest.mark.unit]
+
+
+@pytest.fixture
+def list_tests(swift_program):
+    def list_tests(expression):
+        release = ["--release"] if swift_program.parent.name == "release" else []
+        command = [REPOSITORY / "Tests/run", *release, "--skip-build", "--list", "--filter", expression]
+        return subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+
+    return list_tests
+
+
+def test_a_listed_name_selects_its_test(list_tests, functions):
+    name = next(name for name in functions if name.endswith(":)"))
+    result = list_tests(name)
+    assert (result.returncode, result.stdout) == (0, name + "\n"), result.stderr
+
+
+def test_an_invalid_expression_is_a_usage_error(list_tests):
+    result = list_tests("(")
+    assert result.returncode == 64
+    assert "--filter is not a regular expression" in result.stderr

@@ -13,8 +13,10 @@ readonly NO_TESTS=5
 readonly PYTEST_USAGE_ERROR=4
 # Tests wait for much of their time, so this many keep two cores busy. More would delay elections.
 readonly WORKERS=4
-# Unit tests and unoptimized clusters compute for most of their time.
-readonly BUSY_WORKERS=3
+# Unit tests compute for most of their time.
+readonly UNIT_WORKERS=3
+# Two unoptimized clusters saturate two cores. Beside a third, nodes miss heartbeats and elect one leader after another.
+readonly DEBUG_CLUSTER_WORKERS=2
 # The workers' ports lie between those of the README's cluster and those of Tests/ClusterTests.
 readonly DEFAULT_BASE_PORT=7600
 

@@ -6,6 +6,7 @@ struct StatusAnswer: Decodable, Sendable {
         let id: Int
         let role: String
         let state: String
+        let links: [Int]?
     }
     struct Endpoint: Decodable, Sendable {
         let name: String
@@ -26,6 +27,8 @@ struct StatusAnswer: Decodable, Sendable {
     func state(of endpoint: String) -> String? { endpoints.first { $0.name == endpoint }?.state }
     var inService: [String] { endpoints.filter { $0.state == "in service" }.map(\.name).sorted() }
     var alive: [Int] { nodes.filter { $0.state == "alive" }.map(\.id).sorted() }
+    /// The peers to which the responding node has a link.
+    var links: [Int] { nodes.first { $0.id == node }?.links ?? [] }
 }
 
 struct MasterKeyAnswer: Decodable, Sendable, Equatable {

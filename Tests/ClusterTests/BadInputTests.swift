@@ -173,9 +173,7 @@ extension ClusterScenarios {
                     try files.moveItem(at: own.appendingPathExtension("own"), to: own)
                 }
                 try await cluster.start("node", "3")
-                try await eventually("node 3 is back") {
-                    try await cluster.status(at: 1).alive == [1, 2, 3] ? true : nil
-                }
+                try await cluster.allNodesLinked()
             }
         }
 

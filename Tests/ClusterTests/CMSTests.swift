@@ -80,7 +80,7 @@ extension LocalCluster {
         try await script("kill", what)
         try await Task.sleep(for: .seconds(2))
         try await script("start", what)
-        if what[0] == "endpoint" { try await endpointsInService() }
+        if what[0] == "endpoint" { try await endpointsInService() } else { try await allNodesLinked() }
         try await Task.sleep(for: .seconds(2))
     }
 }

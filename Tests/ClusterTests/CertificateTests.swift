@@ -102,9 +102,7 @@ extension ClusterScenarios {
                 // New links use the new certificates.
                 try await cluster.kill("node", "2")
                 try await cluster.start("node", "2")
-                try await eventually("all nodes are linked") {
-                    try await cluster.status(at: 2).alive == [1, 2, 3] ? true : nil
-                }
+                try await cluster.allNodesLinked()
                 #expect(try await cluster.status().warnings.allSatisfy { !$0.contains("certificate") })
             }
         }
@@ -126,10 +124,7 @@ extension ClusterScenarios {
                     for node in 1...3 {
                         try await cluster.kill("node", "\(node)")
                         try await cluster.start("node", "\(node)")
-                        try await eventually("node \(node) is back") {
-                            let status = try await cluster.status(at: node)
-                            return status.quorum && status.alive == [1, 2, 3] ? true : nil
-                        }
+                        try await cluster.allNodesLinked()
                     }
                     #expect(try await cluster.generate().isUsable)
                 }

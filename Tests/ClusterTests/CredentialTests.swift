@@ -175,6 +175,7 @@ extension ClusterScenarios {
                         "show", name.type, name.serial, as: CredentialAnswer.self)
                     #expect(!shown.updateNeeded && !shown.stuck)
                     try await cluster.start("node", "\(leader)")
+                    try await cluster.allNodesLinked()
                     try await cluster.endpointsInService()
                 }
             }
@@ -236,6 +237,7 @@ extension ClusterScenarios {
                     try await cluster.kill("node", "\(leader)")
                     try await cluster.newLeader(otherThan: leader)
                     try await cluster.start("node", "\(leader)")
+                    try await cluster.allNodesLinked()
                 }
                 let finished = try await eventually("the campaign's end", within: .seconds(120)) {
                     let campaigns = try await cluster.credentials(

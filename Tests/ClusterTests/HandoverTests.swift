@@ -34,11 +34,7 @@ extension ClusterScenarios {
                     #expect(roles.last?.contains("role is now follower") == true, "\(roles.suffix(3))")
                     try FileManager.default.removeItem(at: cluster.folder(ofNode: old).appending(path: "log"))
                     try await cluster.start("node", "\(old)")
-                    for node in 1...3 {
-                        try await eventually("node \(node) knows that all are alive") {
-                            try await cluster.status(at: node).alive == [1, 2, 3] ? true : nil
-                        }
-                    }
+                    try await cluster.allNodesLinked()
                 }
             }
         }
@@ -76,6 +72,7 @@ extension ClusterScenarios {
                     let own = try await membership(cluster, of: victim, at: victim)
                     return seen == "voter" && own == "voter" ? true : nil
                 }
+                try await cluster.allNodesLinked()
                 // Its vote counts: without one of the others there is a majority.
                 try await cluster.kill("node", "\(6 - leader - victim)")
                 #expect(try await cluster.generate(at: victim).isUsable)

@@ -19,9 +19,7 @@ extension ClusterScenarios {
                 try await eventually("node \(old) knows the new key") {
                     try await cluster.masterKeys(at: old).map(\.label) == before + next ? true : nil
                 }
-                try await eventually("all nodes are alive") {
-                    try await cluster.status().alive == [1, 2, 3] ? true : nil
-                }
+                try await cluster.allNodesLinked()
             }
         }
 
@@ -76,9 +74,7 @@ extension ClusterScenarios {
                     let made = keys.filter { $0.requestID?.lowercased() == request.uuidString.lowercased() }
                     #expect(made.map(\.label) == [key.label])
                     #expect(keys.allSatisfy { !$0.isUsable || $0.verified.count >= 2 })
-                    try await eventually("all nodes are alive") {
-                        try await cluster.status(at: asked).alive == [1, 2, 3] ? true : nil
-                    }
+                    try await cluster.allNodesLinked()
                 }
                 // On every token each label stands once: no attempt left a second key that anybody could use.
                 let usable = try await cluster.masterKeys().filter(\.isUsable).map(\.label)

@@ -258,6 +258,18 @@ struct LocalCluster: Sendable {
         }
     }
 
+    /// Waits until the cluster can lose any node. A restarted node is alive as soon as one peer has connected to
+    /// it, but each peer does that after its own backoff.
+    func allNodesLinked(within limit: Duration = .seconds(60)) async throws {
+        for node in 1...nodes {
+            try await eventually("node \(node) has a leader and all its links", within: limit) {
+                let status = try await status(at: node)
+                return status.quorum && status.leader != nil && status.alive == Array(1...nodes)
+                    && status.links.count == nodes - 1 ? true : nil
+            }
+        }
+    }
+
     /// Waits until exactly these endpoints are in service, all of them by default.
     func endpointsInService(_ names: [String]? = nil, at node: Int? = nil) async throws {
         try await eventually("\(names ?? endpoints) in service") {

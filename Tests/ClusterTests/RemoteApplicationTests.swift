@@ -71,7 +71,7 @@ extension ClusterScenarios {
                     #expect(try await servingNode(among: [1, 2, 3]) != node)
                     // The application returns to this node, so the next faults hit it as well.
                     try await cluster.start("node", "\(node)")
-                    try await cluster.newLeader(at: node)
+                    try await cluster.allNodesLinked()
                     _ = try await servingNode(among: [node])
                     try await cluster.awaitOperations(20)
                     // Both faults outlast the heartbeats of the application's links.

@@ -18,6 +18,7 @@ extension LocalCluster {
         let value = try await step()
         try await start("endpoint", endpoint)
         try await start("node", "\(leader)")
+        try await allNodesLinked()
         try await endpointsInService()
         return value
     }

@@ -13,10 +13,7 @@ actor SharedCluster {
     func get() async throws -> LocalCluster {
         if let cluster {
             do {
-                try await eventually("all nodes and endpoints of the shared cluster", within: .seconds(30)) {
-                    let status = try await cluster.status()
-                    return status.quorum && status.alive == [1, 2, 3] ? true : nil
-                }
+                try await cluster.allNodesLinked(within: .seconds(30))
                 try await cluster.endpointsInService()
                 return cluster
             } catch {

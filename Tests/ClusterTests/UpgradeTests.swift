@@ -31,9 +31,7 @@ extension ClusterScenarios {
                 for node in 1...3 {
                     try await old.kill("node", "\(node)")
                     try await new.start("node", "\(node)")
-                    try await eventually("all nodes are alive") {
-                        try await old.status().alive == [1, 2, 3] ? true : nil
-                    }
+                    try await old.allNodesLinked()
                     // A leader of either version, asked through nodes and by command lines of both.
                     for (leader, cluster) in [(1, old), (2, new), (3, old)] {
                         _ = try await new.hsmcluster("nodes", "transfer-leadership", "\(leader)")

@@ -68,7 +68,7 @@ def without_leader_and(cluster, hsm):
     yield
     cluster.script("start", "endpoint", hsm)
     cluster.script("start", "node", leader)
-    wait_for(hsm, lambda: sum(each["inService"] for each in cluster.try_json("endpoints", "list") or []) == 3)
+    cluster.settle()
 
 
 def await_check(cluster, text):

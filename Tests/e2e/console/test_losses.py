@@ -28,7 +28,7 @@ def test_lost_nodes_are_shown_and_the_page_fails_over(browser, cluster, token):
     page.until("the lost node", STATE, other)
     print(f"node {other} was shown as lost at most {time.monotonic() - begin:.1f} s after it was killed")
     killing.join()
-    cluster.script("start", "node", str(other))
+    cluster.start_and_link(other)
     page.until("the node that came back", STATE.replace("return row && ", "return row && !"), other)
 
     page.run("window.isTheSame = true")

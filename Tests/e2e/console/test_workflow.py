@@ -108,7 +108,7 @@ def generate_while_the_leader_dies(page, cluster, picture):
         "return document.body.innerText.includes('not responding')",
     )
     picture(page, "lost-node")
-    cluster.script("start", "node", str(leader))
+    cluster.start_and_link(leader)
 
 
 def update_cards(page, picture):

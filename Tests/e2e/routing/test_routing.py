@@ -191,6 +191,7 @@ def test_one_certificate_serves_500_workers_after_the_loss_of_a_node(cluster):
         barrier.wait(PATIENCE_SECONDS)
         for worker in workers:
             worker.join()
+    cluster.settle()
 
 
 def new_session_key(session):

@@ -427,6 +427,12 @@ class Cluster(ExitStack):
             "all endpoints to serve", lambda: (found := self.try_json("endpoints", "list")) and all(map(serves, found))
         )
 
+    def start_and_link(self, node):
+        """Starts the only stopped node, and waits until the cluster can lose another one."""
+        self.script("start", "node", node)
+        for one in self.nodes:
+            wait_for(f"the links of node {one}", lambda one=one: is_linked(self.status(one)))
+
     def settle(self):
         """Waits until the last fault has left no trace, so that the next one is the only one."""
         committed = wait_for("a status", self.status)["commitIndex"]
@@ -435,7 +441,7 @@ class Cluster(ExitStack):
 
     def _is_healthy(self, node, committed):
         status = self.status(node)
-        if not status or status["appliedIndex"] < committed:
+        if not is_linked(status) or status["appliedIndex"] < committed:
             return False
         usable = {
             (seen["node"], endpoint["name"])
@@ -568,6 +574,18 @@ class Cluster(ExitStack):
             "FAULTY_MODULE_CONTROL": str(self.folder / f"{name}.control"),
             "FAULTY_MODULE_LOG": str(self.folder / f"{name}.calls"),
         }
+
+
+def is_linked(status):
+    """Whether the node with this status has a leader and a link to every other voter.
+
+    A restarted node is `alive` as soon as one peer has connected to it. Each peer does that after its own backoff.
+    """
+    if not status or not status.get("leader"):
+        return False
+    peers = {one["id"] for one in status["nodes"] if not one["isLocal"] and one.get("membership", "voter") == "voter"}
+    # Releases before 0.4.0 report no links.
+    return any(one["isLocal"] and peers <= set(one.get("links", peers)) for one in status["nodes"])
 
 
 def is_running(process):

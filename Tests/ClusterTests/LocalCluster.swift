@@ -277,6 +277,17 @@ struct LocalCluster: Sendable {
         }
     }
 
+    /// Waits until `connections check` succeeds, and returns its report. Unlike the status, which shows a lost
+    /// endpoint as in service for a few seconds, this command calls the HSMs.
+    @discardableResult
+    func checked() async throws -> String {
+        try await eventually("all connections work") {
+            let outcome = try await hsmcluster("connections", "check")
+            guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
+            return outcome.output
+        }
+    }
+
     /// Waits until the key has a verified replica on each of these endpoints, all of them by default.
     @discardableResult
     func replicas(of label: String, on names: [String]? = nil) async throws -> MasterKeyAnswer {

@@ -11,10 +11,8 @@ extension ClusterScenarios {
                 func derive() async throws -> DiversifiedAnswer {
                     try await cluster.diversified(key.label, "an10922", "04782E21801D80")
                 }
-                /// An endpoint stays in service for three seconds after it was lost: what stands there right
-                /// afterwards says nothing.
                 func recovered() async throws {
-                    try await Task.sleep(for: .seconds(4))
+                    try await cluster.checked()
                     try await cluster.endpointsInService()
                 }
                 let wanted = try await derive()

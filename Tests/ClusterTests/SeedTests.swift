@@ -38,15 +38,6 @@ extension LocalCluster {
             return lines.joined(separator: "\n") + "\n"
         }
     }
-
-    /// What 'connections check' says, once it finds everything well.
-    fileprivate func checked() async throws -> String {
-        try await eventually("all connections are well") {
-            let outcome = try await hsmcluster("connections", "check")
-            guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
-            return outcome.output
-        }
-    }
 }
 
 extension ClusterScenarios {

@@ -91,10 +91,10 @@ extension ClusterScenarios {
             try await cluster.awaitOperations(50)
             for name in cluster.endpoints {
                 try await cluster.kill("tokenhost", name)
-                try await Task.sleep(for: .seconds(2))
+                try await cluster.checked()
                 try await cluster.endpointsInService()
+                try await cluster.awaitOperations(50)
             }
-            try await cluster.awaitOperations(50)
             try Data().write(to: cluster.loadEnd)
             let outcome = try await load
             let report = try cluster.decode(Load.self, from: outcome)

@@ -58,24 +58,24 @@ list_tests() {
     sed -n '/\.py::/p' <<<"$output"
 }
 
-# require_tests OPTION...: like list_tests, and also ends the script if nothing is selected. The caller can name a more
-# likely cause in $selection_hint.
+# require_tests HINT OPTION...: like list_tests, and also ends the script with this hint if nothing is selected.
 require_tests() {
     local tests
-    tests=$(list_tests "$@") || exit
-    if [[ -z $tests ]]; then
-        usage_error "no test is selected; ${selection_hint:-for the long tests of a part, use Tests/release}"
-    fi
+    tests=$(list_tests "${@:2}") || exit
+    if [[ -z $tests ]]; then usage_error "no test is selected; $1"; fi
     say "$tests"
 }
 
-# packages_for TESTS: prints the packages of the tests that list_tests has printed.
-packages_for() {
+# install_for_tests ASSUME_YES TESTS [LIST...]: installs these lists and those of the tests that list_tests has printed.
+install_for_tests() {
     local name list
+    local -a lists=("${@:3}")
     while read -r name; do
         list=${name^^}_PACKAGES
-        say "${!list}"
-    done < <(sed -n 's/.* (needs \(.*\))$/\1/p' <<<"$1" | tr ' ' '\n' | sort -u)
+        if [[ ! -v $list ]]; then fail "a test needs '$name', but Tests/Support/packages.sh has no list $list"; fi
+        lists+=("${!list}")
+    done < <(sed -n 's/.* (needs \(.*\))$/\1/p' <<<"$2" | tr ' ' '\n' | sort -u)
+    install_missing "$1" "${lists[@]}"
 }
 
 # unpack PACKAGE FOLDER ASSUME_YES: fills FOLDER/usr/bin with the programs, the provider and the fault module.

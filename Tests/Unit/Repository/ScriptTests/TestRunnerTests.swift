@@ -25,6 +25,20 @@ import Testing
         #expect(result.output.hasSuffix("\n3 passed, 1 failed\n"))
     }
 
+    @Test func aPassedCheckDoesNotHideThatNoTestRan() async throws {
+        let result = try await run("tally check true; tally tests echo '0 passed, 0 failed'; report_tally")
+        #expect(result.status == 1)
+        #expect(result.errorOutput.hasPrefix("script: no test ran"))
+        #expect(try await run("tally check true; report_tally").status == 0)
+    }
+
+    @Test func anUnknownPackageListEndsTheRun() async throws {
+        let result = try await run("install_for_tests no 'a.py::test_a (needs tokn)'; echo continued")
+        #expect(result.status == 1)
+        #expect(result.output.isEmpty)
+        #expect(result.errorOutput.contains("has no list TOKN_PACKAGES"))
+    }
+
     @Test func anInterruptionEndsTheRunAfterTheCurrentStepHasCleanedUp() async throws {
         let result = try await run(
             """

@@ -1,4 +1,4 @@
-"""How Tests/run selects Swift tests."""
+"""How Tests/run selects tests."""
 
 import subprocess
 
@@ -29,3 +29,9 @@ def test_an_invalid_expression_is_a_usage_error(list_tests):
     result = list_tests("(")
     assert result.returncode == 64
     assert "--filter is not a regular expression" in result.stderr
+
+
+def test_a_listed_file_selects_its_tests():
+    command = [REPOSITORY / "Tests/run", "--list", "test_style.py"]
+    listed = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL)
+    assert listed == "suites/test_style.py::test_swift_format\n"

@@ -25,10 +25,15 @@ def pytest_configure(config):
     config.pluginmanager.register(Runner(config))
 
 
+def part_name(name):
+    """Lets a user copy a name from the output of --list."""
+    return name.removeprefix("test_").removesuffix(".py").replace("_", "-")
+
+
 def parts_of(item):
     """The names that select a test: its folder, its file and its function."""
     names = item.path.parent.name, item.path.stem, item.originalname
-    return {name.removeprefix("test_").replace("_", "-") for name in names}
+    return set(map(part_name, names))
 
 
 class Runner:
@@ -44,7 +49,7 @@ class Runner:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, items):
-        wanted = {name.replace("_", "-") for name in self.config.option.part}
+        wanted = set(map(part_name, self.config.option.part))
         if unknown := wanted.difference(*map(parts_of, items)):
             raise pytest.UsageError(f"unknown part '{min(unknown)}'; --list shows the folders, files and functions")
         yield

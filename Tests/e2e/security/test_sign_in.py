@@ -196,8 +196,9 @@ def test_revocation_ends_a_pkcs11_session(cluster):
         cluster.cli("certificates", "revoke", "--holder", "client application", "--serial", serial)
         wait_for("the session to end", lambda: session.code("C_GenerateRandom", bytes(8)) != OK)
     cluster.script("kill", "node", 2)
-    cluster.start_and_link(2)
+    cluster.script("start", "node", 2)
     cluster.pkcs11_tool("-O", ok=False)
+    cluster.settle()
 
 
 def test_a_revoked_node_is_cut_off_until_it_has_a_new_certificate(cluster):

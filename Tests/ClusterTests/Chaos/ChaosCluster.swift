@@ -110,6 +110,7 @@ struct ChaosCluster: Sendable {
             try await eventually("node \(node) sees a whole cluster", within: .seconds(90)) {
                 let status = try await cluster.status(at: node)
                 return status.leader != nil && status.alive.count == cluster.nodes
+                    && status.links.count == cluster.nodes - 1
                     && status.inService == cluster.endpoints.sorted() ? true : nil
             }
         }

@@ -61,12 +61,15 @@ extension ClusterScenarios {
                     heard += notify.messages()
                     return heard.contains("WATCHDOG=1") ? true : nil
                 }
-                // One of two nodes has no quorum. A machine that boots does not wait for the others.
+                // One of two nodes has no quorum. Its machine must finish booting anyway.
                 try await eventually("an election that cannot be won") {
                     heard += notify.messages()
                     return heard.contains { $0.hasPrefix("STATUS=preCandidate") } ? true : nil
                 }
-                #expect(heard.contains("READY=1"))
+                try await eventually("READY without a quorum") {
+                    heard += notify.messages()
+                    return heard.contains("READY=1") ? true : nil
+                }
                 try await cluster.start("node", "2")
                 try await eventually("a status with role and term") {
                     heard += notify.messages()

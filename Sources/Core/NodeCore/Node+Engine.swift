@@ -9,9 +9,9 @@ extension Node {
     package var isLeader: Bool { log.role == .leader && removalNotice == nil }
 
     /// How many voters, this node included, can be reached now.
-    package var reachableVoters: Int {
-        voters.filter { $0 == settings.id || isReachable(peer: $0) }.count
-    }
+    package var reachableVoters: Int { voters.count - unreachableVoters.count }
+
+    package var unreachableVoters: [NodeID] { voters.filter { $0 != settings.id && !isReachable(peer: $0) } }
 
     /// True when enough voters for changes can be reached.
     package var reachesMajority: Bool { reachableVoters >= log.quorum(of: voters.count) }

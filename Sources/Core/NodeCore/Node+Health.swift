@@ -32,6 +32,9 @@ extension Node {
             || monitor.timeWithoutLeader >= settings.leaderPatience
     }
 
+    /// Whether this node reaches a leader and every voter. A quorum alone may end with the next node that stops.
+    package var isFullyConnected: Bool { hasLeader && unreachableVoters.isEmpty }
+
     var storageProblem: NodeHealth? {
         if monitor.isDiskFull { return .diskFull }
         return monitor.writeDelay >= settings.diskPatience ? .diskStalled : nil

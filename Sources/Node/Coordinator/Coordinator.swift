@@ -309,6 +309,11 @@ package final class Coordinator: Sendable {
                 }))
     }
 
+    /// Calls `completion` once, when the node has connected to the cluster or has waited a few seconds for that.
+    package func afterConnecting(_ completion: @escaping @Sendable () -> Void) {
+        loop.afterConnecting(completion)
+    }
+
     /// False when the node's own queue has not moved for a while: something it must never do blocks it. A
     /// node that has stopped taking part says so, and counts as responsive.
     package var isResponsive: Bool { loop.isResponsive }

@@ -108,11 +108,10 @@ struct NodeProgram: AsyncParsableCommand {
         let coordinator = try Coordinator(
             configuration: configuration, tokenHostProgram: program, tokenHostSocket: tokenHostSocket,
             etcd: etcd, logger: logger)
-        // Not only once there is a leader: that takes a majority, and a machine that boots must not wait for others.
         let server = try ManagementServer(
             configuration: Self.api(configuration), service: coordinator.service.hashingPasswords(),
             logger: logger,
-            onListening: { _ in notifier.ready() })
+            onListening: { _ in coordinator.afterConnecting { notifier.ready() } })
         try coordinator.start { summary in notifier.status(summary.statusLine) }
         coordinator.followCertificates { try server.reloadIdentity() }
         logger.info(

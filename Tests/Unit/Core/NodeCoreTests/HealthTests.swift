@@ -68,6 +68,24 @@ extension TestCluster {
         #expect(cluster.run(until: { cluster.isHealthy }, atMost: 10_000))
     }
 
+    @Test(arguments: engines)
+    func aRestartedNodeIsFullyConnectedOnlyWhenItReachesEveryVoter(engine: ControlPlane.Engine) throws {
+        let test = EngineCluster(engine)
+        let (cluster, followers) = (test.cluster, test.ids.filter { $0 != test.leader })
+        let (restarted, late) = (followers[0], followers[1])
+        for id in followers { cluster.crash(id) }
+        cluster.restart(restarted)
+        #expect(try !cluster.node(restarted).isFullyConnected)
+        test.write(through: test.leader)
+        cluster.run(milliseconds: 2_000)
+        #expect(try cluster.node(restarted).health == .healthy)
+        #expect(try cluster.node(restarted).unreachableVoters == [late])
+        #expect(try !cluster.node(restarted).isFullyConnected)
+
+        cluster.restart(late)
+        #expect(cluster.run(until: { cluster.nodes.values.allSatisfy { $0.node.isFullyConnected } }))
+    }
+
     @Test func anOrdinaryElectionMakesNoNodeUnhealthy() throws {
         let cluster = TestCluster.ready(seed: 2)
         let leader = try #require(cluster.leader)

@@ -139,13 +139,12 @@ extension ClusterScenarios {
                 #expect(status.exitCode == 0 || status.exitCode == 3)
                 #expect(status.output.lowercased().contains("no quorum"), "\(status.everything)")
 
-                // 'At once': well below any time-out of an election or a generation.
-                let clock = ContinuousClock()
-                var refusal: Outcome?
-                let duration = try await clock.measure { refusal = try await cluster.requestKey(at: 1) }
-                #expect(refusal?.exitCode == 3, "\(refusal?.everything ?? "")")
-                #expect(refusal?.everything.contains("quorum") == true, "\(refusal?.everything ?? "")")
-                #expect(duration < .seconds(10))
+                // A request that waited for an election or a deadline would name another cause. GenerationTests checks
+                // the delay in virtual time.
+                let refusal = try await cluster.requestKey(at: 1)
+                #expect(refusal.exitCode == 3, "\(refusal.everything)")
+                #expect(refusal.everything.contains("quorum"), "\(refusal.everything)")
+                #expect(refusal.everything.contains("1 of 3 nodes can be reached"), "\(refusal.everything)")
 
                 try await cluster.start("node", "2")
                 try await cluster.newLeader(at: 1)

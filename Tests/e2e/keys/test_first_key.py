@@ -131,3 +131,10 @@ def test_the_first_key_and_its_store_are_approved_separately(cluster):
     for command in ("key-stores", "add", "HSM"), GENERATE:
         run_approved(cluster, *command, by="bert", approvers=["carl"])
     assert list(master_keys(cluster)) == ["CMS MK 4099"]
+
+
+@pytest.mark.short
+def test_up_suggests_a_key_store_only_while_there_is_none(cluster):
+    assert "key-stores add" in cluster.script("up", "--no-key")
+    cluster.json("key-stores", "add", "HSM")
+    assert "key-stores add" not in cluster.script("up", "--no-key")

@@ -1,6 +1,8 @@
 """How Tests/run selects tests."""
 
+import re
 import subprocess
+import sys
 
 import pytest
 
@@ -35,3 +37,11 @@ def test_a_listed_file_selects_its_tests():
     command = [REPOSITORY / "Tests/run", "--list", "test_style.py"]
     listed = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL)
     assert listed == "suites/test_style.py::test_swift_format\n"
+
+
+def test_groups_outside_the_filter_do_not_count_as_passed(swift_program):
+    command = [sys.executable, "-m", "pytest", REPOSITORY / "Tests/e2e/suites/test_unit.py"]
+    command += [f"--swift-tests={swift_program}", "--swift-filter=aPreVoteChangesNothing"]
+    *_, summary, last = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).splitlines()
+    assert re.search(r"\b1 passed, \d+ deselected", summary)
+    assert last == "1 passed, 0 failed"

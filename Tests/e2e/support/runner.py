@@ -77,6 +77,13 @@ class Runner:
             self.config.get_terminal_writer().line(item.nodeid + (f" (needs {needs})" if needs else ""))
         return True
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_report_teststatus(self, report):
+        """A group of Swift tests in which --swift-filter selects nothing has not passed."""
+        if report.when == "call" and report.passed and ("counts", {"passed": 0}) in report.user_properties:
+            return "deselected", "", "DESELECTED"
+        return None
+
     def pytest_runtest_logreport(self, report):
         reports = self.reports[report.nodeid]
         reports.append(report)

@@ -72,7 +72,8 @@ def ceremony(cluster, pages, picture):
         page.click("Close")
         if page is bert:
             cluster.script("kill", "node", leader)
-    cluster.start_and_link(leader)
+    cluster.script("start", "node", leader)
+    cluster.settle()
     assert [key["kcv"] for key in cluster.json("masterkey", "list")] == [expected]
 
 
@@ -100,7 +101,8 @@ def enrolment(cluster, anna, bert):
     approve(bert, configuration)
     anna.sees("hsm-new has been added.")
     anna.click("Close")
-    cluster.start_and_link(leader)
+    cluster.script("start", "node", leader)
+    cluster.settle()
     view(anna, "Master keys")
     anna.until(
         "the new replica",

@@ -70,7 +70,8 @@ def check_before_adding(page, cluster, pin):
     page.until("the next answer", "return !document.querySelector('dialog .steps')")
     page.sees("no node will retry it")
     killer.join()
-    cluster.start_and_link(leader)
+    cluster.script("start", "node", leader)
+    cluster.settle()
     tries = [each for each in cluster.audit() if each["action"] == "endpoint.pin" and "rejected" in each["subject"]]
     assert len(tries) == 1, tries
     pin.write_text(right)

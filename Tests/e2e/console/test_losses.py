@@ -28,7 +28,8 @@ def test_lost_nodes_are_shown_and_the_page_fails_over(browser, cluster, token):
     page.until("the lost node", STATE, other)
     print(f"node {other} was shown as lost at most {time.monotonic() - begin:.1f} s after it was killed")
     killing.join()
-    cluster.start_and_link(other)
+    cluster.script("start", "node", other)
+    cluster.settle()
     page.until("the node that came back", STATE.replace("return row && ", "return row && !"), other)
 
     page.run("window.isTheSame = true")

@@ -108,7 +108,8 @@ def generate_while_the_leader_dies(page, cluster, picture):
         "return document.body.innerText.includes('not responding')",
     )
     picture(page, "lost-node")
-    cluster.start_and_link(leader)
+    cluster.script("start", "node", leader)
+    cluster.settle()
 
 
 def update_cards(page, picture):

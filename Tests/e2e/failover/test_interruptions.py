@@ -280,7 +280,8 @@ def test_a_stopping_node_lets_a_stream_finish(cluster, session):
         time.sleep(0.05)
     assert end(mac, "Sign") == hmac.digest(VALUE, PIECE * TOO_LONG_TO_REPLAY + BLOCK * 31 + PIECE, "sha256")
     wait_for(f"node {node} to stop", lambda: not cluster.processes(node, "node.yaml"))
-    cluster.start_and_link(node)
+    cluster.script("start", "node", node)
+    cluster.settle()
 
 
 @pytest.mark.long

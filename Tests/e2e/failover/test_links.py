@@ -2,7 +2,7 @@
 
 import pytest
 
-from e2e.support.cluster import is_linked
+from e2e.support.cluster import has_condition, is_linked
 from e2e.support.commands import wait_for
 from e2e.support.faults import peers_cut, powered_off
 
@@ -16,7 +16,7 @@ def test_the_leader_can_be_lost_once_the_followers_are_linked(cluster):
 
     def status_with_the_link_down():
         status = cluster.status(first)
-        return status and "link-down" in [condition["code"] for condition in status["conditions"]] and status
+        return has_condition(status, "link-down") and status
 
     with peers_cut(cluster, [first], [second], silent=False):
         assert not is_linked(wait_for("the broken link", status_with_the_link_down))

@@ -162,7 +162,8 @@ def test_each_custodian_enters_their_own_component(cluster):
         assert "waiting for carl, dora" in enter("bert", part)
     # The node that received the component gets it back from the others.
     cluster.script("kill", "node", 1)
-    cluster.start_and_link(1)
+    cluster.script("start", "node", 1)
+    cluster.settle()
     wait_for(
         "the ceremony on node 1",
         lambda: "waiting for carl, dora" in cluster.cli("ceremony", "list", node=1, ok=None).text,

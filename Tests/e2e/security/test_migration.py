@@ -23,7 +23,8 @@ def test_migration_needs_configuration_and_approval(cluster):
     cluster.script("start", "etcd", "all")
     for node in cluster.nodes:
         cluster.script("kill", "node", node)
-        cluster.start_and_link(node)
+        cluster.script("start", "node", node)
+        cluster.settle()
     wait_for(
         "the restarted nodes",
         lambda: "approval-needed" in cluster.cli(*migrate, "--output", "json", by="anna", ok=False).text,

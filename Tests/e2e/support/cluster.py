@@ -427,12 +427,6 @@ class Cluster(ExitStack):
             "all endpoints to serve", lambda: (found := self.try_json("endpoints", "list")) and all(map(serves, found))
         )
 
-    def start_and_link(self, node):
-        """Starts the only stopped node, and waits until the cluster can lose another one."""
-        self.script("start", "node", node)
-        for one in self.nodes:
-            wait_for(f"the links of node {one}", lambda one=one: is_linked(self.status(one)))
-
     def settle(self):
         """Waits until the last fault has left no trace, so that the next one is the only one."""
         committed = wait_for("a status", self.status)["commitIndex"]
@@ -574,6 +568,10 @@ class Cluster(ExitStack):
             "FAULTY_MODULE_CONTROL": str(self.folder / f"{name}.control"),
             "FAULTY_MODULE_LOG": str(self.folder / f"{name}.calls"),
         }
+
+
+def has_condition(status, code):
+    return bool(status) and any(one["code"] == code for one in status["conditions"])
 
 
 def is_linked(status):

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from e2e.support import faults
+from e2e.support.cluster import has_condition
 from e2e.support.commands import eventually, wait_for
 from e2e.support.session import outcome
 from e2e.visibility.prometheus import RULES, firing
@@ -25,10 +26,6 @@ pytestmark = [pytest.mark.cluster(faults=True, awkward=False, change=sign_prompt
 
 def fires(cluster, *alerts, work=lambda: None, unless=()):
     eventually(lambda: firing(cluster, work) & {*alerts, *unless}, set(alerts))
-
-
-def has_condition(cluster, code):
-    return any(one["code"] == code for one in cluster.call("/v1/status")[1]["conditions"])
 
 
 @pytest.mark.short
@@ -59,7 +56,7 @@ def test_alerts_of_an_outage(cluster):
             fires(cluster, "CallsFail", work=work)
         with faults.module_rules(cluster, routes, ["C_DeriveKey 0x30"]):
             fires(cluster, "KeysUnusable", work=lambda: work(2), unless=["NoLeader"])
-            assert has_condition(cluster, "calls-failing")
+            assert has_condition(cluster.call("/v1/status")[1], "calls-failing")
         with faults.peers_cut(cluster, [1], [3], silent=False):
             fires(cluster, "Condition", unless=["NodeDown", "KeysUnusable", "NoLeader"])
         with faults.corrupt(cluster, "hsm-a"):
@@ -103,7 +100,7 @@ def test_alerts_of_neglect(cluster):
     fires(cluster, "MemberBehind", unless=["AuditUnexported"])
     comment(cluster, 40_000)
     fires(cluster, "AuditUnexported", "LabelConflict")
-    assert has_condition(cluster, "audit-unexported")
+    assert has_condition(cluster.call("/v1/status")[1], "audit-unexported")
     fires(cluster, "ManyRefused", work=lambda: [cluster.call("/v1/me", token="hsmc_" + "0" * 64) for _ in range(120)])
 
 

@@ -11,6 +11,7 @@ import Synchronization
 /// Tells the service manager about this process. Any thread; no call blocks for long or fails loudly.
 package final class SystemdNotifier: Sendable {
     private let watchdog = Mutex<(any DispatchSourceTimer)?>(nil)
+    private let isStopping: Mutex<Bool> = Mutex(false)
     private let queue = DispatchQueue(label: "hsmcluster.systemd.watchdog")
 
     /// The longest status line, in bytes; more is cut off.
@@ -24,12 +25,12 @@ package final class SystemdNotifier: Sendable {
     /// Whether a service manager listens.
     package var isActive: Bool { getenv("NOTIFY_SOCKET") != nil }
 
-    /// Start-up is complete.
+    /// Start-up is complete. Does nothing after `stopping`, because a service can be stopped while it starts.
     /// - Parameter status: a line for `systemctl status`, if given.
     /// - Returns: whether the manager was told; false also when there is none.
     @discardableResult
     package func ready(status: String? = nil) -> Bool {
-        notify(["READY=1"] + SystemdNotifier.statusLine(status))
+        isStopping.withLock { !$0 && notify(["READY=1"] + SystemdNotifier.statusLine(status)) }
     }
 
     /// What the service is doing, in one line.
@@ -39,7 +40,8 @@ package final class SystemdNotifier: Sendable {
     /// The service is ending of its own accord.
     @discardableResult
     package func stopping(status: String? = nil) -> Bool {
-        notify(["STOPPING=1"] + SystemdNotifier.statusLine(status))
+        isStopping.withLock { $0 = true }
+        return notify(["STOPPING=1"] + SystemdNotifier.statusLine(status))
     }
 
     /// One sign of life for the watchdog. `startWatchdog` sends them on time by itself.

@@ -78,6 +78,7 @@ private final class FakeManager {
             #expect(manager.receive() == ["STATUS=leader in term 4"])
             notifier.stopping()
             #expect(manager.receive() == ["STOPPING=1"])
+            #expect(!notifier.ready())
             notifier.alive()
             #expect(manager.receive() == ["WATCHDOG=1"])
         }

@@ -146,20 +146,32 @@ def read_events(file):
     return {name: outcome for name in planned if (outcome := outcomes.get(name, default))}, issues
 
 
+def pattern_for(names):
+    """Matches these test functions. Each suite appears once, because the length of an argument is limited."""
+    suites = collections.defaultdict(list)
+    for name in names:
+        suite, slash, function = name.rpartition("/")
+        suites[suite + slash].append(re.escape(function))
+    return "|".join(f"{re.escape(suite)}(?:{'|'.join(functions)})" for suite, functions in suites.items())
+
+
 @pytest.fixture
 def swift_tests(execute, record_property, swift_program, functions, scratch, pytestconfig):
     """Runs the Swift test functions whose names start with a match of `pattern`, in one process."""
 
     def swift_tests(pattern, silence, **environment):
         events, only = scratch / "events.jsonl", pytestconfig.option.swift_filter
-        if only and not any(re.match(pattern, name) and re.search(only, name) for name in functions):
-            record_property("counts", {"passed": 0})
-            return []
+        if only:
+            # The test program would match the filter against the name and the source location, unlike --list.
+            pattern = pattern_for([name for name in functions if re.match(pattern, name) and re.search(only, name)])
+            if not pattern:
+                record_property("counts", {"passed": 0})
+                return []
         events.touch()
-        # Not swift test, which locks the build database: two of these can run at once. Several --filter options would
-        # select the union. The parenthesis restricts the match to functions; a matching suite includes all its tests.
+        # Not swift test, which locks the build database: two of these can run at once. The parenthesis restricts
+        # the match to functions; a matching suite includes all its tests.
         command = [swift_program, "--testing-library", "swift-testing", "--event-stream-output-path", events]
-        command += ["--filter", rf"^(?={pattern})(?=.*(?:{only or '.'})).*\("]
+        command += ["--filter", rf"^(?={pattern}).*\("]
         settings = {
             "HSMCLUSTER_TEST_DIR": scratch,
             "HSMCLUSTER_CLUSTER_TESTS": 1,

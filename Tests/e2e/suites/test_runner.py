@@ -13,9 +13,9 @@ pytestmark = [pytest.mark.short, pytest.mark.unit]
 
 @pytest.fixture
 def list_tests(swift_program):
-    def list_tests(expression):
+    def list_tests(expression, *options):
         release = ["--release"] if swift_program.parent.name == "release" else []
-        command = [REPOSITORY / "Tests/run", *release, "--skip-build", "--list", "--filter", expression]
+        command = [REPOSITORY / "Tests/run", *release, "--skip-build", "--list", "--filter", expression, *options]
         return subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
 
     return list_tests
@@ -27,21 +27,30 @@ def test_a_listed_name_selects_its_test(list_tests, functions):
     assert (result.returncode, result.stdout) == (0, name + "\n"), result.stderr
 
 
+def test_repeated_filters_add_up(list_tests, functions):
+    first, last = functions[0], functions[-1]
+    result = list_tests(first, f"--filter={last}")
+    assert sorted(result.stdout.splitlines()) == [first, last], result.stderr
+
+
 def test_an_invalid_expression_is_a_usage_error(list_tests):
     result = list_tests("(")
     assert result.returncode == 64
     assert "--filter is not a regular expression" in result.stderr
 
 
-def test_a_listed_file_selects_its_tests():
-    command = [REPOSITORY / "Tests/run", "--list", "test_style.py"]
+@pytest.mark.parametrize(
+    "part", ["test_style.py", "Tests/e2e/suites/test_style.py", "suites/test_style.py::test_swift_format"]
+)
+def test_a_listed_file_selects_its_tests(part):
+    command = [REPOSITORY / "Tests/run", "--list", part]
     listed = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL)
     assert listed == "suites/test_style.py::test_swift_format\n"
 
 
-def test_groups_outside_the_filter_do_not_count_as_passed(swift_program):
+def test_only_the_tests_whose_names_match_run_and_count(swift_program):
     command = [sys.executable, "-m", "pytest", REPOSITORY / "Tests/e2e/suites/test_unit.py"]
-    command += [f"--swift-tests={swift_program}", "--swift-filter=aPreVoteChangesNothing"]
+    command += [f"--swift-tests={swift_program}", r"--swift-filter=aPreVoteChangesNothing\(\)$"]
     *_, summary, last = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).splitlines()
     assert re.search(r"\b1 passed, \d+ deselected", summary)
     assert last == "1 passed, 0 failed"

@@ -2,6 +2,7 @@
 
 import collections
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -26,14 +27,16 @@ def pytest_configure(config):
 
 
 def part_name(name):
-    """Lets a user copy a name from the output of --list."""
     return name.removeprefix("test_").removesuffix(".py").replace("_", "-")
 
 
-def parts_of(item):
-    """The names that select a test: its folder, its file and its function."""
+def is_in_part(item, part):
+    """A part names a test's folder, file or function, or several of them as --list and the shell's completion do."""
+    path, bracket, parameters = part.removeprefix("Tests/e2e/").rstrip("/").partition("[")
+    if bracket and item.name != item.originalname + bracket + parameters:
+        return False
     names = item.path.parent.name, item.path.stem, item.originalname
-    return set(map(part_name, names))
+    return set(map(part_name, re.split("/|::", path))) <= set(map(part_name, names))
 
 
 class Runner:
@@ -49,11 +52,16 @@ class Runner:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, items):
-        wanted = set(map(part_name, self.config.option.part))
-        if unknown := wanted.difference(*map(parts_of, items)):
-            raise pytest.UsageError(f"unknown part '{min(unknown)}'; --list shows the folders, files and functions")
+        wanted = set()
+        for part in self.config.option.part:
+            if not (matching := {item for item in items if is_in_part(item, part)}):
+                raise pytest.UsageError(
+                    f"unknown part '{part}'; --list shows the folders, files and functions, "
+                    "and Tests/run --filter selects Swift tests"
+                )
+            wanted |= matching
         yield
-        selected = {without_group(item.nodeid): item for item in items if not wanted or wanted & parts_of(item)}
+        selected = {without_group(item.nodeid): item for item in items if not wanted or item in wanted}
         self.earlier = [name for name in selected if name in self.recorded]
         remaining = [item for name, item in selected.items() if name not in self.recorded]
         self.config.hook.pytest_deselected(items=[item for item in items if item not in remaining])

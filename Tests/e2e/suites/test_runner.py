@@ -54,3 +54,9 @@ def test_only_the_tests_whose_names_match_run_and_count(swift_program):
     *_, summary, last = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).splitlines()
     assert re.search(r"\b1 passed, \d+ deselected", summary)
     assert last == "1 passed, 0 failed"
+
+
+def test_a_part_selects_a_grouped_test_on_a_worker():
+    command = [sys.executable, "-m", "pytest", REPOSITORY / "Tests/e2e/visibility/test_alerts.py"]
+    command += ["--numprocesses=1", "--dist=loadgroup", "--part=every-rule-is-tested"]
+    assert subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).endswith("\n1 passed, 0 failed\n")

@@ -52,16 +52,16 @@ class Runner:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_collection_modifyitems(self, items):
-        wanted = set()
-        for part in self.config.option.part:
-            if not (matching := {item for item in items if is_in_part(item, part)}):
+        parts = self.config.option.part
+        for part in parts:
+            if not any(is_in_part(item, part) for item in items):
                 raise pytest.UsageError(
                     f"unknown part '{part}'; --list shows the folders, files and functions, "
                     "and Tests/run --filter selects Swift tests"
                 )
-            wanted |= matching
         yield
-        selected = {without_group(item.nodeid): item for item in items if not wanted or item in wanted}
+        wanted = [item for item in items if not parts or any(is_in_part(item, part) for part in parts)]
+        selected = {without_group(item.nodeid): item for item in wanted}
         self.earlier = [name for name in selected if name in self.recorded]
         remaining = [item for name, item in selected.items() if name not in self.recorded]
         self.config.hook.pytest_deselected(items=[item for item in items if item not in remaining])

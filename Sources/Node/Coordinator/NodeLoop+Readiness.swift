@@ -24,8 +24,8 @@ extension NodeLoop {
             guard DispatchTime.now() >= deadline else {
                 return afterConnecting(deadline: deadline, completion)
             }
-            let missing: [String] = node.unreachableVoters.map { "node \($0)" }
-            let peers: String = missing.isEmpty ? "a leader" : missing.joined(separator: ", ")
+            let missing: [NodeID] = node.unreachableVoters
+            let peers: String = missing.isEmpty ? "a leader" : missing.named
             logger.warning(
                 "started without a connection to \(peers); see 'hsmcluster status' before you stop another node"
             )

@@ -40,7 +40,7 @@ def test_a_node_is_ready_when_its_peers_have_connected(cluster):
 def test_a_node_without_a_quorum_becomes_ready_and_names_the_missing_peers(cluster):
     for node in cluster.nodes:
         cluster.script("kill", "node", node, "--process-only")
-    assert f"{WARNING} node 1, node 3;" in start_until_ready(cluster, 2)
+    assert f"{WARNING} nodes 1 and 3;" in start_until_ready(cluster, 2)
     for node in (1, 3):
         cluster.script("start", "node", node)
     cluster.settle()

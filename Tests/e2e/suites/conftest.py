@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from e2e.suites.patterns import pattern_for
 from e2e.support.commands import REPOSITORY
 
 # The Swift test program's exit code if no test matches.
@@ -146,15 +147,6 @@ def read_events(file):
     return {name: outcome for name in planned if (outcome := outcomes.get(name, default))}, issues
 
 
-def pattern_for(names):
-    """Matches these test functions. Each suite appears once, because the length of an argument is limited."""
-    suites = collections.defaultdict(list)
-    for name in names:
-        suite, slash, function = name.rpartition("/")
-        suites[suite + slash].append(re.escape(function))
-    return "|".join(f"{re.escape(suite)}(?:{'|'.join(functions)})" for suite, functions in suites.items())
-
-
 @pytest.fixture
 def swift_tests(execute, record_property, swift_program, functions, scratch, pytestconfig):
     """Runs the Swift test functions whose names start with a match of `pattern`, in one process."""
@@ -163,7 +155,8 @@ def swift_tests(execute, record_property, swift_program, functions, scratch, pyt
         events, only = scratch / "events.jsonl", pytestconfig.option.swift_filter
         if only:
             # The test program would match the filter against the name and the source location, unlike --list.
-            pattern = pattern_for([name for name in functions if re.match(pattern, name) and re.search(only, name)])
+            wanted = [name for name in functions if any(re.search(expression, name) for expression in only)]
+            pattern = pattern_for([name for name in wanted if re.match(pattern, name)])
             if not pattern:
                 record_property("counts", {"passed": 0})
                 return []

@@ -5,6 +5,8 @@ import re
 
 import pytest
 
+from e2e.suites.patterns import pattern_for
+
 # Suites and functions.
 BASIC = [
     "ChaosHistoryTests",
@@ -49,7 +51,7 @@ def run_shard(swift_tests, programs, functions):
             if matching.index(names[0]) * shards // len(matching) == shard:
                 selected += names
         assert selected, "the shard is empty; use fewer shards"
-        passed = swift_tests("|".join(map(re.escape, selected)), SILENCE, HSMCLUSTER_BIN=programs)
+        passed = swift_tests(pattern_for(selected), SILENCE, HSMCLUSTER_BIN=programs)
         return [name for name in selected if not any(name in test for test in passed)]
 
     return run_shard

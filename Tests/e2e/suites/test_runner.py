@@ -51,6 +51,7 @@ def test_a_listed_file_selects_its_tests(part):
 def test_only_the_tests_whose_names_match_run_and_count(swift_program):
     command = [sys.executable, "-m", "pytest", REPOSITORY / "Tests/e2e/suites/test_unit.py"]
     command += [f"--swift-tests={swift_program}", r"--swift-filter=aPreVoteChangesNothing\(\)$"]
+    command += ["--swift-filter=aLaterFilterThatMatchesNothing"]
     *_, summary, last = subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).splitlines()
     assert re.search(r"\b1 passed, \d+ deselected", summary)
     assert last == "1 passed, 0 failed"

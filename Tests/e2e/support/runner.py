@@ -19,7 +19,7 @@ def pytest_addoption(parser):
     add("--long-simulations", action="store_true", help="run all seeds; for an optimized Swift test program")
     add("--hours", type=int, metavar="N", help="the approximate total duration of chaos and seeds")
     add("--swift-tests", metavar="FILE", help="the Swift test program; default: that of the debug build")
-    add("--swift-filter", metavar="EXPRESSION", help="only the Swift tests whose names match")
+    add("--swift-filter", action="append", metavar="EXPRESSION", help="only the matching Swift tests; repeatable")
 
 
 def pytest_configure(config):

@@ -347,15 +347,18 @@ class Cluster(ExitStack):
 
     # The management API
 
+    def api_address(self, node):
+        return f"{HOST}:{self.port + 100 + node}"
+
     def url(self, node=1):
-        return f"https://{HOST}:{self.port + 100 + node}"
+        return f"https://{self.api_address(node)}"
 
     def connect(self, by="admin", node=1):
         """An HTTPS connection, without a client certificate if `by` is None."""
         trust = ssl.create_default_context(cafile=self.folder / "ca/ca.pem")
         if by:
             trust.load_cert_chain(self.folder / f"client/{by}.pem", self.folder / f"client/{by}.key")
-        return HTTPSConnection(HOST, self.port + 100 + node, context=trust, timeout=PATIENCE_SECONDS)
+        return HTTPSConnection(self.api_address(node), context=trust, timeout=PATIENCE_SECONDS)
 
     def call(self, path, body=None, by="admin", token=None, node=1, headers=()):
         """The status and JSON of a request; a POST if there is a body. A token replaces the certificate."""

@@ -67,16 +67,19 @@ struct ServiceModel {
     var canCommit: Bool {
         let voters = members.filter(\.value.votes)
         return hasLeader
-            && voters.contains { id, voter in
-                voters.keys.count { $0 == id || voter.links?.contains($0) != false } >= quorum
-            }
+            && voters.keys.contains { id in voters.keys.count { hears(id, $0) } >= quorum }
+    }
+
+    /// If a node's links are unknown, as just after it has failed, the other end of the link decides.
+    private func hears(_ id: NodeID, _ peer: NodeID) -> Bool {
+        id == peer || members[id]?.links?.contains(peer) ?? members[peer]?.links?.contains(id) ?? true
     }
 
     /// The HSMs on which the leader, or its best successor, can create keys.
     var writable: [EndpointName] {
         let relays = members.filter(\.value.servesApplications)
         func neighbours(_ id: NodeID) -> [NodeID] {
-            relays.keys.filter { $0 == id || relays[id]?.links?.contains($0) != false }
+            relays.keys.filter { hears(id, $0) }
         }
         let (usable, leading) = (usable, relays.keys.filter { $0 == leader })
         return (leading.isEmpty ? relays.keys.sorted() : leading).map { id -> [EndpointName] in

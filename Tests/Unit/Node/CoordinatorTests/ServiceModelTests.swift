@@ -32,6 +32,13 @@ import Testing
         }
     }
 
+    @Test func aNodeThatNobodyHearsIsNoPartOfAQuorum() {
+        var model = attached()
+        model.members[NodeID(1)]?.links = [NodeID(2)]
+        model.members[NodeID(2)]?.links = [NodeID(1)]
+        #expect(model.keyCreation == .yes && model.nextFailure.knownState == .keyCreation)
+    }
+
     @Test func stoppedKeyCreationIsNotReportedAsRedundant() {
         var model = attached()
         model.hasLeader = false

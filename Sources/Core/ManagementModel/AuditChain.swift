@@ -72,18 +72,26 @@ package struct AuditChain: Hashable, Sendable {
     package static let signingAction = "audit.sign"
 
     private mutating func signature(in record: AuditList.Record) throws(Fault) -> Signature? {
-        let parts = record.subject.split(separator: " ")
-        guard parts.count == 2, let number = UInt64(parts[0]), let signed = Hex.decode(String(parts[1])),
-            let bytes = Hex.decode(record.outcome)
-        else { throw Fault(number: record.number, problem: "contains an unreadable signature") }
-        // The signed record may lie before those that are at hand.
-        guard let known = recent[number] else { return nil }
-        guard known == String(parts[1]) else {
-            throw Fault(number: record.number, problem: "signs a different version of record \(number)")
+        guard let found = Signature(subject: record.subject, outcome: record.outcome) else {
+            throw Fault(number: record.number, problem: "contains an unreadable signature")
         }
-        let found = Signature(
-            record: number, message: ByteOrder.bigEndian(number) + signed, bytes: bytes)
+        // The signed record may lie before those that are at hand.
+        guard let known = recent[found.record] else { return nil }
+        guard record.subject.hasSuffix(" " + known) else {
+            throw Fault(number: record.number, problem: "signs a different version of record \(found.record)")
+        }
         signature = found
         return found
+    }
+}
+
+extension AuditChain.Signature {
+    /// Reads the members of a signature record.
+    package init?(subject: String, outcome: String) {
+        let parts = subject.split(separator: " ")
+        guard parts.count == 2, let number = UInt64(parts[0]), let signed = Hex.decode(String(parts[1])),
+            let bytes = Hex.decode(outcome)
+        else { return nil }
+        self.init(record: number, message: ByteOrder.bigEndian(number) + signed, bytes: bytes)
     }
 }

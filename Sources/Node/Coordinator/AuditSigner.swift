@@ -4,6 +4,7 @@ import KeyCatalog
 import ManagementModel
 import NodeCore
 import Synchronization
+import TransportSecurity
 
 // Signs the audit at intervals with a key in the HSMs, so that write access to the nodes' databases is not
 // enough to change what was signed. The signature is a record itself; where nothing has happened since the last one,
@@ -78,11 +79,12 @@ extension ClusterAccess {
     /// How long an endpoint may take to sign.
     fileprivate static let signingDeadline = Duration.seconds(10)
 
-    /// Signs the last record, unless it is a signature.
+    /// Signs the last record, unless it is a valid signature.
     func signAudit() async {
         let node = await onLoop { $0.snapshot }
         let trail = node.catalog.audit
-        guard let last = trail.line(trail.next - 1), last.record.action != AuditChain.signingAction else {
+        guard let last = trail.line(trail.next - 1), !Self.isSignature(last.record, by: node.catalog.auditKey)
+        else {
             return
         }
         let key: ManagedKey
@@ -99,6 +101,23 @@ extension ClusterAccess {
             .noteSignature(record: last.record.number, hash: last.hash, signature: signature),
             Identifier128.fresh())
     }
+
+    /// Earlier versions recorded signatures without verifying them.
+    private static func isSignature(_ record: AuditRecord, by key: ManagedKey?) -> Bool {
+        guard record.action == AuditChain.signingAction else { return false }
+        guard let signature = AuditChain.Signature(subject: record.subject, outcome: record.outcome) else {
+            return false
+        }
+        return key?.signatureKey?.verifies(signature.bytes, of: signature.message) != false
+    }
+}
+
+extension ManagedKey {
+    fileprivate var signatureKey: SignatureKey? {
+        application?.publicAttributes.value(CKA.EC_POINT).flatMap(AuditSigner.pem).flatMap {
+            SignatureKey(pem: $0)
+        }
+    }
 }
 
 extension ServicePart {
@@ -110,15 +129,16 @@ extension ServicePart {
         return try await ask(request, requestID: nil, for: \.key)
     }
 
-    /// Signs on the first HSM that can.
+    /// The first signature of an HSM that is valid. A record cannot be withdrawn, so it is verified in software.
     func sign(_ message: [UInt8], with key: ManagedKey, _ node: Node) async -> [UInt8]? {
-        guard let request = key.signing(message) else { return nil }
+        guard let request = key.signing(message), let publicKey = key.signatureKey else { return nil }
         for name in reachable(node) where key.replicas[name]?.isVerified == true {
-            if case .success(.computed(let signature)) = await call(
-                name, request, within: ClusterAccess.signingDeadline)
-            {
-                return signature
-            }
+            guard
+                case .success(.computed(let signature)) = await call(
+                    name, request, within: ClusterAccess.signingDeadline)
+            else { continue }
+            if publicKey.verifies(signature, of: message) { return signature }
+            handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
         }
         return nil
     }

@@ -8,6 +8,8 @@ import sys
 from datetime import datetime
 
 import pytest
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 from e2e.security.people import add_person, assert_not_stored, audit_records
 from e2e.support.commands import REPOSITORY, wait_for
@@ -139,6 +141,26 @@ def test_stripped_signatures_fail_verification(cluster):
     connection.request("GET", "/metrics")
     unexported = re.search(rb"\nhsmcluster_audit_unexported_records (\d+)", connection.getresponse().read())[1]
     assert int(unexported) <= cluster.json("audit", "list")["records"][-1]["number"] - len(records)
+
+
+@pytest.mark.short
+def test_a_later_signature_covers_an_invalid_one(cluster):
+    key = ec.generate_private_key(ec.SECP256R1())
+    pem = key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+    cluster.write("own.pem", pem.decode())
+
+    def signed(records, last, error=0):
+        message = last["number"].to_bytes(8, "big") + bytes.fromhex(last["hash"])
+        r, s = utils.decode_dss_signature(key.sign(message, ec.ECDSA(hashes.SHA256())))
+        parts = {"subject": f"{last['number']} {last['hash']}", "outcome": f"{r:064x}{s ^ error:064x}"}
+        return list(rechained([*records, last | parts | {"actor": "cluster", "action": "audit.sign"}]))
+
+    first = export(cluster)[0]
+    spoiled = signed([first], first, error=1)
+    for records in spoiled, signed(spoiled, first):
+        assert "no later signature covers it" in verify(cluster, records, "--signer", "own.pem", ok=False)
+    text = verify(cluster, signed(spoiled, spoiled[-1]), "--signer", "own.pem", ok=True)
+    assert "record 2 has an invalid signature; the valid one in record 3 covers it" in text
 
 
 @pytest.mark.long

@@ -140,6 +140,7 @@ struct Audit: ParsableCommand {
                 var signedUpTo: UInt64?
                 var unsigned: Int?
                 var restoredAfter: [UInt64]
+                var invalidSignatures: [SignedChain.CoveredSignature]
             }
             if options.output == .json {
                 return Output.json(
@@ -148,7 +149,7 @@ struct Audit: ParsableCommand {
                         hash: Hex.encode(chain.hash),
                         signedUpTo: signed.signedUpTo,
                         unsigned: signed.keys.isEmpty ? nil : signed.unsignedCount,
-                        restoredAfter: signed.restores))
+                        restoredAfter: signed.restores, invalidSignatures: signed.covered))
             }
             let end = chain.last.map { ", the last is \($0) with hash \(Hex.encode(chain.hash))" } ?? ""
             print("\(signed.count) \(signed.count == 1 ? "record is" : "records are") intact\(end)")
@@ -160,6 +161,11 @@ struct Audit: ParsableCommand {
                 print("starts at record \(first); earlier records were not checked")
             }
             if signed.unsignedCount > 0 { print("records that no signature covers: \(signed.unsignedCount)") }
+            for signature in signed.covered {
+                print(
+                    "record \(signature.record) has an invalid signature; the valid one in record \(signature.coveredBy) covers it"
+                )
+            }
             for fork in signed.restores {
                 print("a restore or recovery continued the log from record \(fork)")
             }

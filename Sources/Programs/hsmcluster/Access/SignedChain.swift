@@ -6,6 +6,12 @@ import ManagementModel
 import TransportSecurity
 
 struct SignedChain {
+    /// The numbers of two signature records.
+    struct CoveredSignature: Encodable {
+        var record: UInt64
+        var coveredBy: UInt64
+    }
+
     /// A restore from a backup without the signing key creates a new one, so there can be several.
     let keys: [SignatureKey]
     /// The current branch.
@@ -16,6 +22,10 @@ struct SignedChain {
     private(set) var signedUpTo: UInt64?
     /// The record before each restore or recovery.
     private(set) var restores: [UInt64] = []
+    /// Invalid signatures that a later valid one covers. Earlier versions recorded whatever an HSM returned.
+    private(set) var covered: [CoveredSignature] = []
+    /// The invalid signatures of the current branch that are not covered yet.
+    private var invalid: [UInt64] = []
     /// Unsigned records at the ends of earlier branches.
     private var abandoned = 0
     private var unsigned: [(number: UInt64, at: Int64)] = []
@@ -65,16 +75,24 @@ struct SignedChain {
             return unsigned.append((record.number, at))
         }
         guard keys.contains(where: { $0.verifies(signature.bytes, of: signature.message) }) else {
-            let hint =
-                restores.isEmpty ? "" : "; if the restore changed the key, give --signer once for each key"
-            throw AuditChain.Fault(number: record.number, problem: "is not signed by that key" + hint)
+            return invalid.append(record.number)
         }
+        covered += invalid.filter { $0 <= signature.record }.map {
+            CoveredSignature(record: $0, coveredBy: record.number)
+        }
+        invalid.removeAll { $0 <= signature.record }
         signedUpTo = signature.record
         unsigned.removeAll { $0.number <= signature.record }
     }
 
-    /// Throws if the current branch has no record that explains it.
+    /// Throws if the current branch ends with an invalid signature, or has no record that explains it.
     func finish() throws(AuditChain.Fault) {
+        if let number = invalid.first {
+            let hint =
+                restores.isEmpty ? "" : "; if the restore changed the key, give --signer once for each key"
+            throw AuditChain.Fault(
+                number: number, problem: "is not signed by that key, and no later signature covers it" + hint)
+        }
         guard let start = unexplainedBranch else { return }
         throw AuditChain.Fault(
             number: start, problem: "replaces an earlier record, but no restore is recorded")

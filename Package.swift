@@ -154,7 +154,8 @@ add(
         name: "RecoveryKit",
         dependencies: ["CGFShare", "COpenSSL", "ClusterModel", "PKCS11", "SoftwareVault"]),
     .target(
-        name: "TokenOperations", dependencies: ["ClusterModel", "Diversification", "PKCS11", "SoftwareVault"]),
+        name: "TokenOperations",
+        dependencies: ["ClusterModel", "Diversification", "PKCS11", "RecoveryKit", "SoftwareVault"]),
     .target(
         name: "TokenHost",
         dependencies: [

@@ -69,7 +69,7 @@ import WireFormat
             let record = try CBORDecoder.decode(ManagedKey.self, from: Hex.decode(key.record) ?? [])
             #expect(record == catalog.keys[key.id] && key.state == record.keyState.rawValue)
             let copy = try #require(key.copies[fingerprint]?.key)
-            let escrowed = try #require(catalog.recovery.escrow[key.id]?.copies[fingerprint])
+            let escrowed = try #require(catalog.recovery.escrow[key.id]?[fingerprint].first?.key)
             #expect(WrappedCopy(escrowed) == key.copies[fingerprint])
             let opened = try OpenedKey(copy, secretBytes: key.bytes, with: recoveryKey)
             if let master = record.master { checkValues[key.label] = opened.checkValue(master.algorithm) }

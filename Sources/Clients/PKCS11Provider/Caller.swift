@@ -18,6 +18,8 @@ struct Performed {
     var copies: [(endpoint: Int, reply: OperationReply)] = []
     /// The routes that agree on the result; empty if it was not compared.
     var confirmedBy = EndpointSet()
+    /// Every HSM has returned another result each time.
+    var isRandomized = false
 }
 
 extension Library {

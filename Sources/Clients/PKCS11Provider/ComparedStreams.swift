@@ -64,6 +64,11 @@ extension Library {
             guard operation.unreleased.prefix(count) == second.unreleased.prefix(count),
                 !step.isEnd || operation.unreleased.count == second.unreleased.count
             else {
+                if isRandomized(operation, session) {
+                    operation.comparison = []
+                    abandon(second, session)
+                    return try continueUnchecked(&operation)
+                }
                 reportDispute(operation, second, repeating: step, after: before, &state, session)
                 throw .device
             }
@@ -100,6 +105,24 @@ extension Library {
         operation.comparison = [second]
     }
 
+    /// Whether every HSM randomizes the operation, as a single-part call with other input shows.
+    private func isRandomized(_ operation: ActiveOperation, _ session: Session) -> Bool {
+        let mechanism = operation.mechanism.mechanism
+        guard mechanism.mayBeRandomized(in: operation.function), operation.sources.count == 1,
+            let view = operation.lastStep?.view
+        else { return false }
+        let check = CallCheck(rule: .sampled, role: .repetition, canProveFault: false, mayBeRandomized: true)
+        let trial = try? perform(
+            session: session.handle, in: view, sources: operation.sources, using: operation.mechanism,
+            check: check
+        ) {
+            .data(
+                operation.function, key: $0[0], mechanism, input: [UInt8](repeating: 0, count: 16),
+                signature: [])
+        }
+        return trial?.isRandomized == true
+    }
+
     /// Only one stream is left.
     private func continueUnchecked(_ operation: inout ActiveOperation) throws(Refusal) -> [UInt8] {
         guard let last = operation.lastStep, !operation.requiresComparison(in: last.view) else {
@@ -108,7 +131,7 @@ extension Library {
         if operation.isSampled {
             try admitUnconfirmed(operation.sources, last.receipt, from: last.route, of: last.view)
         } else {
-            report(unchecked: last.receipt, on: last.route, of: last.view)
+            try admit(unchecked: last.receipt, on: last.route, of: last.view)
         }
         (operation.avoidedHSMs, operation.isOptional) = ([], false)
         defer { operation.unreleased = [] }
@@ -161,5 +184,5 @@ extension ActiveOperation {
 }
 
 extension Refusal {
-    fileprivate var blamesInput: Bool { code == CKR_SIGNATURE_INVALID || code == CKR_ENCRYPTED_DATA_INVALID }
+    var blamesInput: Bool { CKR.blamesInput(UInt64(code)) }
 }

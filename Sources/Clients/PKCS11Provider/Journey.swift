@@ -73,6 +73,7 @@ struct Journey {
             sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.mechanism
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
+        way.mayBeRandomized = check.mayBeRandomized
         if check.isOptional { way.makeOptional(at: now) }
         if check.isConfirmation { way.makeConfirmation(at: now) }
     }
@@ -151,7 +152,7 @@ struct Journey {
     /// Cancels the requests that are still in flight.
     mutating func end() {
         for (endpoint, flight) in way.finish(at: library.network.now()) { letGo(flight, from: endpoint) }
-        guard way.vote.isDisputed else { return }
+        guard way.vote.isDisputed, !way.isRandomized else { return }
         library.report(dispute: zip(way.vote.answers, replies).map { ($0.route, $1.receipt) }, of: view)
     }
 
@@ -164,7 +165,7 @@ struct Journey {
             guard !reply.isInferred || check.rule != .paired || answers.count > 1 else { throw .device }
             throw Refusal(reply).final
         }
-        var done = Performed(reply: reply, endpoint: answers[position].route)
+        var done = Performed(reply: reply, endpoint: answers[position].route, isRandomized: way.isRandomized)
         for (index, answer) in answers.enumerated() {
             if index != position { done.copies.append((answer.route, replies[index])) }
             tried.remove(answer.route)
@@ -175,7 +176,7 @@ struct Journey {
             try library.admitUnconfirmed(sources, reply.receipt, from: done.endpoint, of: view)
         }
         if check.rule == .compared, done.confirmedBy.isEmpty {
-            library.report(unchecked: reply.receipt, on: done.endpoint, of: view)
+            try library.admit(unchecked: reply.receipt, on: done.endpoint, of: view)
         }
         // A session key may have been derived wrongly there.
         for route in way.vote.outvoted { forgetPlacements(on: route) }
@@ -224,10 +225,10 @@ struct Journey {
         let (endpoint, flight) = way.land(position)
         guard let reply = try land(flight, from: endpoint, answer) else { return nil }
         switch flight.step {
-        case .operation where check.rule != .first:
+        case .operation where way.vote.rule != .first:
             // The outputs of a paired call are not compared, and hashing them would take time after valid input only.
             let digest =
-                check.rule.compares
+                way.vote.rule.compares
                 ? reply.body.digest(ofDESKey: check.isOfDESKey) : ResultDigest(length: 0, hash: [])
             vote(digest.map { .result($0) } ?? .abstention, with: reply, on: endpoint)
         case .operation:
@@ -269,6 +270,12 @@ struct Journey {
         } catch { return try failed(error, on: endpoint, origin: .module) }
         switch placement {
         case .missing(let object, let creation):
+            // An HSM that accepts no plaintext key needs many requests for this, and the import has a longer deadline.
+            if case .createObject = creation, object.becomesTokenKey {
+                way.allow(
+                    silence: .zero,
+                    inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
+            }
             try send(creation, as: .placement(object), session: object.owner, to: endpoint)
         case .complete(let references):
             let operation = operation(references)
@@ -454,7 +461,8 @@ struct Journey {
         guard let classification = view.failureTables[endpoint].classify(UInt(refusal.code)) else { return }
         // What a token host rejects is final: another may only be behind with a revocation.
         if let reply, origin == .module, classification.failureClass == .badRequest,
-            reply.isInferred || check.rule != .first
+            reply.isInferred || way.vote.rule != .first
+                || reply.returnValue == check.valueForBadInput && CKR.blamesInput(reply.returnValue)
         {
             let stated: ResultVote.Ballot =
                 reply.returnValue == check.valueForBadInput ? .invalidInput : .abstention

@@ -9,6 +9,11 @@ internal import Synchronization
 // only wrapped, for the other tokens. When the host is lost, the object is made anew elsewhere and the same request
 // repeated there. It belongs to a session of its own, with whose end it goes, whatever becomes of the request.
 
+extension SessionObject {
+    /// Only the object of `Library.keep` has a session but no handle.
+    var becomesTokenKey: Bool { handle == 0 && owner != 0 }
+}
+
 extension Library {
     /// Has the cluster keep a key.
     /// - Parameters:

@@ -19,6 +19,7 @@ struct CallCheck {
     var valueForBadInput: UInt64?
     var isOfDESKey = false
     var canProveFault = true
+    var mayBeRandomized = false
 }
 
 extension DirectoryView {
@@ -80,6 +81,7 @@ extension Library {
         var check = CallCheck(
             mechanism: operation.mechanism?.type ?? 0, valueForBadInput: operation.valueForBadInput)
         check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
+        check.mayBeRandomized = operation.mayBeRandomized
         guard view.directory.resultChecks != nil, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
         var isComparable = operation.isComparable
@@ -173,9 +175,13 @@ extension Library {
         throw .device
     }
 
-    func report(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) {
+    /// Has the token host count an unchecked master key result. Throws if it finds that the replica is damaged.
+    func admit(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) throws(Refusal) {
         guard !receipt.isEmpty else { return }
-        tell(.reportResult(receipt: receipt, isDisputed: false), session: 0, to: route, of: view)
+        let reply = try? exchange(
+            .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
+            until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
+        if let reply, reply.withholdsResult { throw Refusal(reply) }
     }
 }
 

@@ -98,7 +98,11 @@ extension Library {
                 var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
                 defer { operation.lastStep = record }
                 timesOutAt = stream.deadline(from: network.now())
-                return try send(next, &operation.stepSize, stream, session, &record.receipt)
+                let output = try send(next, &operation.stepSize, stream, session, &record.receipt)
+                guard rejection?.blamesInput == true else { return output }
+                // Either HSM may be the faulty one.
+                rejection = Refusal(CKR_DEVICE_ERROR, "one HSM has rejected input that another accepts")
+                break
             } catch { refusal = error }
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
@@ -113,7 +117,14 @@ extension Library {
             }
             if refusal.isInferred {
                 operation.blamingHSMs.append(stream.view.table.routes[stream.endpoint].name.endpoint)
-                guard !operation.hasInvalidInput else { throw refusal.final }
+                guard !operation.hasInvalidInput(in: stream.view) else { throw refusal.final }
+                continue
+            }
+            // A compared stream has its second opinion already.
+            if refusal.blamesInput, rejection == nil, operation.kept != nil, operation.role == nil {
+                rejection = refusal
+                lost = lost.union(stream.view.router.device(at: stream.endpoint))
+                guard !operation.routes(in: stream.view).subtracting(lost).isEmpty else { throw refusal }
                 continue
             }
             if refusal.isAboutLength, operation.kept != nil {
@@ -304,7 +315,21 @@ extension ActiveOperation {
     static var failuresOfBadInput: Int { 3 }
 
     /// Whether the device errors so far show that the input is to blame.
-    var hasInvalidInput: Bool { Set(blamingHSMs).count > 1 || blamingHSMs.count >= Self.failuresOfBadInput }
+    func hasInvalidInput(in view: DirectoryView) -> Bool {
+        let (hsms, unasked) = (
+            Set(blamingHSMs).count, routes(in: view).subtracting(view.routes(toHSMs: blamingHSMs))
+        )
+        return hsms > 1 && view.router.healthy(among: unasked).isEmpty
+            || blamingHSMs.count - hsms >= Self.failuresOfBadInput - 1
+    }
+
+    /// The routes on which it could run.
+    func routes(in view: DirectoryView) -> EndpointSet {
+        sources.reduce(view.usable.subtracting(view.routes(toHSMs: avoidedHSMs))) {
+            $0.intersection(view.able($1))
+        }
+        .intersection(view.endpoints(for: mechanism))
+    }
 }
 
 extension DirectoryView {

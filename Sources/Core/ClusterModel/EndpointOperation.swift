@@ -149,6 +149,8 @@ package struct TransportPublicKey: Hashable, Sendable, Codable {
     package var requiresTrust: Bool?
     /// True in a request for an HSM, which unlike the recovery tools cannot remove zeros that the source has appended.
     package var needsExactLength: Bool?
+    /// True in a request for a recovery key. Nobody can check the result, so the HSM must also wrap a test key.
+    package var requiresWrapTest: Bool?
     package init(modulus: [UInt8], publicExponent: [UInt8], wraps: [KeyWrap]? = nil) {
         self.modulus = modulus
         self.publicExponent = publicExponent

@@ -12,14 +12,16 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case describeForeign(ForeignObject, challenge: [UInt8])
     /// Copy another application's key to a replica on the same token.
     case adoptObject(ObjectSpecification, from: ForeignKey)
-    /// Compute published test vectors with a temporary key.
-    case testVectors
+    /// Run the known-answer test with temporary keys. A thorough test is repeated, to find an intermittent fault.
+    case testVectors(isThorough: Bool? = nil)
+    /// Destroy the objects of a key that fail its proof. Given a wrapped key, first make sure that one passes it.
+    case repairReplica(ReplicaSpecification, WrappedKey?, challenge: [UInt8], proof: KeyProof)
     case sealing(SealingRequest)
 
     package var mayHaveEffect: Bool {
         switch self {
         case .qualify(let usesTokenObjects): usesTokenObjects
-        case .adoptObject: true
+        case .adoptObject, .repairReplica: true
         case .sealing(let request): request == .prepare
         case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors: false
         }
@@ -33,6 +35,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .describeForeign: "examine"
         case .adoptObject: "adopt"
         case .testVectors: "known-answer test"
+        case .repairReplica: "repair"
         case .sealing: "sealed replication"
         }
     }
@@ -41,7 +44,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         switch (self, reply) {
         case (.qualify, .hsm(.qualified)), (.inventory, .hsm(.inventory)), (.packageRandomKey, .packaged),
             (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
-            (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made),
+            (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made), (.repairReplica, .made),
             (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)):
             true
         default: false

@@ -73,3 +73,10 @@ extension WrappedKey {
 
     package var isUndeliverable: Bool { encryptedKey.isEmpty }
 }
+
+extension WrappedKey {
+    /// Identifies a wrapped copy in the catalog and in backups.
+    package var digest: String {
+        Hex.encode(Array(SHA256.hash(encryptedWrappingKey + encryptedKey).prefix(8)))
+    }
+}

@@ -32,9 +32,9 @@ package struct ResultReport: Hashable, Sendable, Codable {
     package enum Finding: Hashable, Sendable, Codable {
         /// One of the differing results of a call. `call` is equal in all reports about it.
         case disputed(call: [UInt8], ResultDigest)
-        /// The HSM is known to have computed a wrong result, for this reason.
+        /// What earlier versions send in place of `suspect`.
         case wrong(String)
-        /// A result was wrong, but the request may be the cause.
+        /// A result was wrong, but the request or the replica may be the cause.
         case suspect
         /// This many master key results were used without a second HSM.
         case unchecked(count: Int)

@@ -45,7 +45,9 @@ extension HSMRequest {
     fileprivate var destinations: [TransportPublicKey] {
         switch self {
         case .packageRandomKey(let packaging): packaging.destinations
-        case .qualify, .inventory, .listForeign, .describeForeign, .adoptObject, .testVectors, .sealing: []
+        case .qualify, .inventory, .listForeign, .describeForeign, .adoptObject, .testVectors, .repairReplica,
+            .sealing:
+            []
         }
     }
 }

@@ -6,7 +6,7 @@ import ClusterModel
 package struct ResultVote: Sendable {
     /// What a call needs before it ends.
     package enum Rule: Hashable, Sendable {
-        /// The first result. An abstention is confirmed on a second HSM.
+        /// The first result. A rejection of the input is compared like a sample.
         case first
         /// Two answers of any kind, so that the duration does not depend on the kind.
         case paired
@@ -54,7 +54,7 @@ package struct ResultVote: Sendable {
         var device: EndpointSet
     }
 
-    package let rule: Rule
+    package private(set) var rule: Rule
     /// In the order of their arrival.
     package private(set) var answers: [Answer] = []
 
@@ -62,6 +62,8 @@ package struct ResultVote: Sendable {
 
     mutating func add(_ ballot: Ballot, from route: Int, of device: EndpointSet) {
         answers.append(Answer(route: route, ballot: ballot, device: device))
+        // A damaged replica or a faulty HSM rejects correct input.
+        if rule == .first, ballot == .invalidInput { rule = .sampled }
     }
 
     /// The position of the first answer that another HSM confirms.
@@ -76,6 +78,15 @@ package struct ResultVote: Sendable {
     package var isDisputed: Bool {
         guard rule.compares, let best else { return false }
         return answers.contains { !$0.ballot.abstains && $0.ballot != answers[best].ballot }
+    }
+
+    /// Whether every HSM has responded repeatedly, and no two results are equal.
+    var variesEverywhere: Bool {
+        Set(answers.map { $0.ballot }).count == answers.count
+            && answers.allSatisfy { one in
+                guard case .result = one.ballot else { return false }
+                return answers.count { $0.device == one.device } > 1
+            }
     }
 
     /// The routes whose results a majority has shown to be wrong.
@@ -97,7 +108,11 @@ package struct ResultVote: Sendable {
 
     /// How many more HSMs must answer at least.
     var missing: Int {
-        switch rule {
+        // Several HSMs can have the same device error, so it is blamed on the input only after all have been asked.
+        if rule != .paired, hasOnlyAbstentions, answers.contains(where: { $0.ballot == .inference }) {
+            return 1
+        }
+        return switch rule {
         case .first: hasOnlyAbstentions && answers.count < 2 ? 1 : 0
         case .paired: max(0, 2 - answers.count)
         case .sampled, .compared, .required:

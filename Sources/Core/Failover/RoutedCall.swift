@@ -87,7 +87,9 @@ package struct RoutedCall: Sendable {
     /// When it must have ended.
     package private(set) var deadline: Instant
     /// Which endpoints can do it at all, such as those with a verified replica of the key.
-    package let eligible: EndpointSet
+    package internal(set) var eligible: EndpointSet
+    /// The routes to HSMs that were outvoted recently. Their results count only if another HSM confirms them.
+    var distrusted = EndpointSet()
     /// Who can do it with less effort, such as those where a session object stands already. They are asked
     /// first, while one of them is available and not busy.
     package var preferred = EndpointSet()

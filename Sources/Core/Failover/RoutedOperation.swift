@@ -27,6 +27,8 @@ package struct RoutedOperation<Flight> {
     package private(set) var vote: ResultVote
     /// False if the input can make a correct HSM differ from the others.
     package var distrustsOutvoted = true
+    /// Whether an HSM may add randomness of its own to the result.
+    package var mayBeRandomized = false
     private let router: Router
     private var call: RoutedCall
     /// The HSMs that disagreed have been asked a second time.
@@ -42,12 +44,16 @@ package struct RoutedOperation<Flight> {
         self.router = router
         vote = ResultVote(rule)
         self.call.width = vote.missing
+        if rule.compares { self.call.eligible = call.eligible.union(call.distrusted) }
         self.call.marksSilence = rule != .sampled
         self.call.insistsOnConfirmation = rule == .compared || rule == .required
     }
 
     /// When it must have ended.
     package var deadline: Instant { call.deadline }
+
+    /// All HSMs randomize the result, so their differences are no dispute, and the result is unchecked.
+    package var isRandomized: Bool { mayBeRandomized && isRepeated && vote.variesEverywhere }
 
     /// False if a new operation would lose something: a disagreement, the count of crashes, or the work of a route
     /// that is only slow.
@@ -86,7 +92,7 @@ package struct RoutedOperation<Flight> {
             return .fail(.confirmationOverdue)
         }
         guard let best = vote.best else { return .fail(failure) }
-        if vote.isDisputed {
+        if vote.isDisputed, !isRandomized {
             guard !isRepeated, failure != .crashedHosts, now < call.deadline else {
                 return .fail(.disagreement)
             }
@@ -97,18 +103,19 @@ package struct RoutedOperation<Flight> {
             return nil
         }
         guard vote.hasOnlyAbstentions else {
+            guard !call.distrusted.contains(vote.answers[best].route) else { return .fail(.disagreement) }
             // An error needs no confirmation.
             return vote.rule == .required && vote.answers[best].ballot != .invalidInput
                 ? .fail(.unconfirmed) : .accept(best)
         }
         // The HSM that has not answered in time may have a result.
-        if case .deadlineExceeded = failure { return .fail(failure) }
+        if case .deadlineExceeded = failure, vote.answers.count < 2 { return .fail(failure) }
         return .accept(best)
     }
 
     /// Limits the wait for further answers, because the caller can do without them.
     package mutating func makeOptional(at now: Instant) {
-        let hedges = vote.rule == .sampled ? 1 : RouterSettings.confirmationHedges
+        let hedges = vote.rule == .sampled && !call.marksSilence ? 1 : RouterSettings.confirmationHedges
         router.board.limit(&call, to: router.settings.hedgeAfter * hedges, at: now)
     }
 
@@ -126,7 +133,9 @@ package struct RoutedOperation<Flight> {
             return
         }
         call.excluded = call.excluded.union(router.device(at: endpoint))
-        guard call.insistsOnConfirmation, !vote.isDisputed, !vote.hasOnlyAbstentions else {
+        guard call.insistsOnConfirmation || call.distrusted.contains(endpoint), !vote.isDisputed,
+            !vote.hasOnlyAbstentions
+        else {
             return makeOptional(at: now)
         }
         // An earlier abstention has made further answers optional.

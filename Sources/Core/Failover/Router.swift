@@ -129,10 +129,15 @@ package final class Router: Sendable {
     package func begin(
         eligible: EndpointSet = .all, deadline: Instant? = nil, rounds: Int? = nil, at now: Instant
     ) -> RoutedCall {
-        RoutedCall(
-            eligible: eligible.subtracting(board.distrusted(at: now)),
+        // One damaged replica can lose a vote, which must not stop the keys that no other HSM has.
+        let outvoted = board.distrusted(at: now).intersection(eligible)
+        let distrusted = outvoted == eligible ? EndpointSet() : outvoted
+        var call = RoutedCall(
+            eligible: eligible.subtracting(distrusted),
             deadline: deadline ?? Instant(nanoseconds: now.nanoseconds + settings.deadlineNanoseconds),
             rounds: rounds ?? settings.rounds, turn: board.turns.present(at: now.nanoseconds), begunAt: now)
+        call.distrusted = distrusted
+        return call
     }
 
     /// What the call is to do now.

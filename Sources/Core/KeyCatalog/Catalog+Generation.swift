@@ -168,6 +168,7 @@ extension Catalog {
         replica.problem = cut(problem)
         key.replicas[endpoint] = replica
         store(key, &changes)
+        if replica.isDamaged { suspectEscrow(of: [operation], &changes) { $0.source == endpoint } }
         return .key(key)
     }
 

@@ -66,5 +66,6 @@ extension Catalog {
         guard endpoint.fault == nil else { return }
         (endpoint.fault, endpoint.reason) = (fault, cut(fault.reason))
         store(endpoint, &changes)
+        suspectEscrow(of: recovery.escrow.keys.sorted(), &changes) { $0.source == name }
     }
 }

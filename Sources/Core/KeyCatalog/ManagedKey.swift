@@ -106,6 +106,11 @@ package struct ManagedKey: Hashable, Sendable {
         package var problem: String?
         /// Whether the object has the attributes of sealed replication; nil until that has been checked.
         package var isSealed: Bool?
+
+        /// The stored value of `problem` for an object that exists and fails its proof.
+        package static let damaged: String = "damaged: it does not reproduce the key's proof"
+
+        package var isDamaged: Bool { !isVerified && problem == Self.damaged }
     }
 
     /// The label on every token.
@@ -146,6 +151,11 @@ extension ManagedKey {
     package var master: MasterKey? {
         guard case .master(let keyStore, let algorithm, let usage) = kind else { return nil }
         return MasterKey(record: self, keyStore: keyStore, algorithm: algorithm, usage: usage)
+    }
+
+    /// Whether its results are checked as those of a master key, which includes the master keys of partitions.
+    package var countsAsMasterKey: Bool {
+        application.map { $0.kind?.isPair == false && KeyLabel.names($0.effectiveTemplate) } ?? true
     }
 
     /// The templates of an application key; nil for a master key. Assigning nil has no effect.

@@ -45,6 +45,8 @@ package struct BackupKey: Hashable, Sendable, Codable {
     package var sealable: Bool?
     /// By the fingerprint of the recovery key.
     package var copies: [String: WrappedCopy]
+    /// The copies of other HSMs, in the same way.
+    package var otherCopies: [String: [WrappedCopy]]?
     /// The key's catalog record in CBOR.
     package var record: String
 
@@ -87,6 +89,8 @@ package struct WrappedCopy: Hashable, Sendable, Codable {
     package var oaepHash: String
     package var encryptedWrappingKey: String
     package var encryptedKey: String
+    package var wrappedBy: EndpointName?
+    package var suspect: Bool?
 
     package init(_ key: WrappedKey) {
         wrap = key.way

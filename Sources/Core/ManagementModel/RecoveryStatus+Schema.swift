@@ -6,6 +6,9 @@ extension RecoverySummary: DocumentedType {
         .member("keysStranded", "Keys that lack a replica and have no source."),
         .member(
             "labelConflicts", "Master key labels under which an HSM holds a key other than the cluster's."),
+        .member(
+            "backupVerifiedAt",
+            "When a recovery key last opened every key of a backup, in seconds since 1970."),
         .member("rotationDueAt", "When the current master key is due for rotation, in seconds since 1970."),
     ]
 }
@@ -23,6 +26,8 @@ extension RecoveryKeyInfo: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("keys", "The number of keys that are wrapped for it."),
         .member("pendingKeys", "The number of keys that can be wrapped for it and have not been yet."),
+        .member("keysWrappedTwice", "The number of keys that two different HSMs have wrapped for it."),
+        .member("lastVerification", "When a backup was last opened with it."),
     ]
 }
 

@@ -16,6 +16,7 @@ package struct RecoverySummary: Hashable, Sendable, Codable {
     package var rotationDueAt: Int64?
     /// Master key labels under which an HSM holds a key other than the cluster's.
     package var labelConflicts: Int?
+    package var backupVerifiedAt: Int64?
 
     package init() {
     }
@@ -49,6 +50,8 @@ package struct RecoveryKeyInfo: Hashable, Sendable, Codable {
     package var keys: Int
     /// The number of keys that can be wrapped for it and have not been yet.
     package var pendingKeys: Int?
+    package var keysWrappedTwice: Int?
+    package var lastVerification: BackupVerificationInfo?
 
     package init(name: String, fingerprint: String, enrolledAt: String, keys: Int) {
         self.name = name

@@ -52,7 +52,9 @@ extension Node {
         leading?.continuedAt = moment.now
         careForMembers { $0.advance($1, &$2) }
         establishIdentity()
-        stepCustody(.continued(ObservedView(gossip, of: settings.id)))
+        var view = ObservedView(gossip, of: settings.id)
+        view.hasOlderMembers = !members(olderThan: KeyEscrow.sourcesVersion).isEmpty
+        stepCustody(.continued(view))
     }
 
     mutating func stepCustody(_ event: KeyCustody.Event) {

@@ -65,6 +65,7 @@ package struct NodeSettings: Sendable {
     package var reconcilePeriod = Duration.seconds(10)
     /// The time between two known-answer tests of an endpoint.
     package var knownAnswerPeriod = Duration.seconds(300)
+    package var replicaChecks = ReplicaCheckBudget()
     /// How long an endpoint must be unusable for every live node before the view takes it out.
     package var serviceGrace = Duration.seconds(3)
     /// How long an unanswered permission to try a PIN stands.
@@ -133,7 +134,9 @@ package struct NodeSettings: Sendable {
     func deadline(of request: EndpointRequest) -> Duration {
         switch request {
         case .generate(.application(let object)): callDeadline + primeSearch(for: object.key)
-        case .transportKey, .hsm(.qualify), .hsm(.sealing(.prepare)): callDeadline * 6
+        case .transportKey, .hsm(.qualify), .hsm(.sealing(.prepare)), .hsm(.testVectors): callDeadline * 6
+        case .hsm(.repairReplica): callDeadline * 3
+        case .exportKey(_, let destination) where destination.requiresWrapTest == true: callDeadline * 2
         default: callDeadline
         }
     }

@@ -16,6 +16,8 @@ extension CKA {
     package static let checkedRule: UInt64 = 0x8000_F005
     /// In a private key's rules: the part of its public key that the HSM does not store.
     package static let publicValueRule: UInt64 = 0x8000_F006
+    /// In a master key's rules: its `ExpectedProof` in CBOR.
+    package static let proofRule: UInt64 = 0x8000_F007
 }
 
 extension [ObjectAttribute] {

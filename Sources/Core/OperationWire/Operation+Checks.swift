@@ -30,6 +30,15 @@ extension Operation {
         }
     }
 
+    /// Whether results that differ at each repetition on every HSM may all be right.
+    package var mayBeRandomized: Bool {
+        switch self {
+        case .data(let function, _, let mechanism, _, _): mechanism.mayBeRandomized(in: function)
+        case .wrap(_, let mechanism, _): mechanism.mayBeRandomized(in: .encrypt)
+        default: false
+        }
+    }
+
     /// Whether a result that differs from those of other HSMs shows a fault, whatever the input.
     package var canProveFault: Bool { !mayHideInvalidPadding && mechanism?.isAmbiguous != true }
 
@@ -105,6 +114,13 @@ extension Operation {
         default: return nil
         }
         return SHA256.hash(writer.bytes)
+    }
+}
+
+extension CKR {
+    /// Whether a return value states that a signature, a ciphertext or a wrapped key is invalid.
+    package static func blamesInput(_ value: UInt64) -> Bool {
+        value == SIGNATURE_INVALID || value == ENCRYPTED_DATA_INVALID || value == WRAPPED_KEY_INVALID
     }
 }
 

@@ -21,6 +21,18 @@ extension WireMechanism {
         }
     }
 
+    /// Whether an HSM could use an IV of its own although the parameter does not ask for that.
+    package func mayBeRandomized(in function: DataFunction) -> Bool {
+        guard function == .encrypt || function == .sign else { return false }
+        return switch family {
+        case .authenticated, .keyWrap, .paddedKeyWrap: true
+        case .cipher, .paddedCipher, .ambiguous: function == .encrypt && layout?.ignoresOthers == false
+        case .unsupported, .generation, .digest, .signature, .mac, .randomizedKeyWrap, .rawRSA, .rsaPKCS,
+            .rsaOAEP, .derivation, .keyAgreement, nil:
+            false
+        }
+    }
+
     /// Whether decryption removes padding. Some tokens return arbitrary data for invalid padding.
     var isPadded: Bool {
         switch family {

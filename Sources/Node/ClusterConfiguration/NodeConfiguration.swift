@@ -41,6 +41,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     /// Rules for the use of keys by applications.
     package var keyProtection = KeyProtection()
     package var resultChecks = ResultChecks.standard
+    package var replicaChecks = ReplicaCheckBudget()
     /// The names of the clients whose certificates have every role without an account; nil where nothing is said.
     package var bootstrap: [String]?
     /// How many requests a second one client of the management API may send to this node; nil for any number.
@@ -310,6 +311,7 @@ extension NodeConfiguration {
         let importers = try UserRules.clients(&root, "importMasterKeys")
         let keyProtection = try KeyProtection(&root)
         let resultChecks = try ResultChecks(&root)
+        let replicaChecks = try ReplicaCheckBudget(&root)
         let bootstrap = try UserRules.bootstrap(&root)
         let limits = try UserRules.limits(&root)
         let auditInterval = try auditInterval(&root)
@@ -332,6 +334,7 @@ extension NodeConfiguration {
         configuration.importers = importers
         configuration.keyProtection = keyProtection
         configuration.resultChecks = resultChecks
+        configuration.replicaChecks = replicaChecks
         configuration.bootstrap = bootstrap
         configuration.requestsPerSecond = limits.requests
         configuration.applicationConnections = limits.connections

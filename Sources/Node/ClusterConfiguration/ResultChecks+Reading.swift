@@ -1,6 +1,6 @@
 import ClusterModel
 
-// The `resultChecks` section of node.yaml.
+// The `resultChecks` and `replicaChecks` sections of node.yaml.
 
 extension ResultChecks {
     init(_ root: inout MappingReader) throws(ConfigurationError) {
@@ -31,6 +31,23 @@ extension ResultChecks {
             throw section.failure(
                 "otherKeys", at: nil, "'required' has no effect with 'sample: 0'",
                 "Write 'sample: 1' to check every result.")
+        }
+        try section.finish()
+    }
+}
+
+extension ReplicaCheckBudget {
+    init(_ root: inout MappingReader) throws(ConfigurationError) {
+        self.init()
+        guard let value = root.optional("replicaChecks") else { return }
+        var section = try MappingReader(
+            value, file: root.file, key: "replicaChecks",
+            expected: "'replicaChecks: { intervalMinutes: 1440 }'")
+        if let minutes = try section.optionalNumber("intervalMinutes", in: 1...525_600, example: "1440") {
+            intervalSeconds = Int64(minutes) * 60
+        }
+        if let number = try section.optionalNumber("perHour", in: 0...3_600, example: "12") {
+            perHour = Int64(number)
         }
         try section.finish()
     }

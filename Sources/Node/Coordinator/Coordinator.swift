@@ -188,6 +188,7 @@ package final class Coordinator: Sendable {
             id: configuration.node, voters: voters, endpoints: configuration.endpoints.map(\.name))
         settings.nodes = records(of: configuration)
         settings.site = configuration.site
+        settings.replicaChecks = configuration.replicaChecks
         settings.proposedIdentity = TokenOwner(
             cluster: configuration.cluster, clusterID: .random(in: 1 ... .max),
             incarnation: Clock.wallClockMilliseconds)

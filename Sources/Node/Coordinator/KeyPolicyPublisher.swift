@@ -7,6 +7,7 @@ import NodeCore
 import OperationWire
 import Synchronization
 import TokenHostLink
+import WireFormat
 
 // The key policy is separate from the directory because applications read the directory, and the policy names keys
 // that they must not see.
@@ -174,9 +175,10 @@ extension KeyPolicy {
             {
                 rules.append(ObjectAttribute(CKA.publicValueRule, value))
             }
-            if application.kind?.isPair == false, KeyLabel.names(application.effectiveTemplate) {
-                rules.append(ObjectAttribute(CKA.checkedRule, true))
-            }
+            if key.countsAsMasterKey { rules.append(ObjectAttribute(CKA.checkedRule, true)) }
+        }
+        if key.countsAsMasterKey, let proof = key.expectedProof.flatMap({ try? CBOREncoder.encode($0) }) {
+            rules.append(ObjectAttribute(CKA.proofRule, proof))
         }
         if key.keyState != .active {
             // A copy or an export would escape the key's state.
@@ -207,6 +209,18 @@ extension KeyPolicy {
 }
 
 extension ManagedKey {
+    fileprivate var expectedProof: ExpectedProof? {
+        guard let generated else { return nil }
+        // A proof depends only on the key's length and uses, and the size of a key's rules is limited.
+        var bare = self
+        bare.application?.template.removeAll { $0.value.count > 8 }
+        // Every result of a key on a single HSM is unchecked, and frequent checks would use up its usage limit.
+        return ExpectedProof(
+            replica: bare.specification(generated.identity).reference, challenge: challenge,
+            proof: generated.proof,
+            lifetimeMilliseconds: replicas.count > 1 || minimumReplicas > 1 ? 1_000 : 86_400_000)
+    }
+
     /// The template that the key was created with, or the equivalent of its uses if it had none.
     var requestedAttributes: [ObjectAttribute] {
         application?.effectiveTemplate ?? template

@@ -40,6 +40,11 @@ package final class OpenedKey {
         }
     }
 
+    /// Whether two copies of a secret key differ. HSMs encode private keys differently, and may set parity bits.
+    package func contradicts(_ other: OpenedKey) -> Bool {
+        !isPrivateKey && !value.elementsEqual(other.value) { $0 | 1 == $1 | 1 }
+    }
+
     /// The modulus of an RSA key.
     package var modulus: [UInt8]? { try? RSAKey(privateDER: value).publicKey.modulus }
 

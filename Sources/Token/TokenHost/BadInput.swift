@@ -2,10 +2,42 @@ import ClusterModel
 import OperationWire
 import PKCS11
 import RingLink
+import TokenOperations
 
 // Tokens answer a wrong padding or tag, or a point that is on no curve, with anything up to CKR_GENERAL_ERROR, which
-// otherwise means a broken device. Such an error is blamed on the input only if it recurs on a token that works. The
-// reply says that this is inferred, so that the caller confirms it on another HSM.
+// otherwise means a broken device. Such an error is blamed on the input only if it recurs on a token that accepts valid
+// input of the same kind. The reply says that this is inferred, so that the caller asks the other HSMs.
+
+/// Input that another party chooses.
+struct UntrustedInput {
+    var kind: InputKind
+    /// What an application is told if it is invalid.
+    var returnValue: UInt64
+}
+
+extension UntrustedInput {
+    init?(of function: DataFunction, _ mechanism: UInt64) {
+        switch function {
+        case .decrypt: self.init(kind: .ciphertext, returnValue: CKR.ENCRYPTED_DATA_INVALID)
+        case .verify, .verifyRecover:
+            let isMAC = [.mac, .authenticated, .ambiguous].contains(MechanismTable.row(mechanism)?.family)
+            self.init(kind: isMAC ? .mac : .signature, returnValue: CKR.SIGNATURE_INVALID)
+        case .encrypt, .sign, .signRecover, .digest: return nil
+        }
+    }
+}
+
+extension OperationWire.Operation {
+    var untrustedInput: UntrustedInput? {
+        guard let value = valueForBadInput else { return nil }
+        return switch self {
+        case .data(let function, _, let mechanism, _, _): UntrustedInput(of: function, mechanism.type)
+        case .unwrap: UntrustedInput(kind: .wrappedKey, returnValue: value)
+        case .createObject: UntrustedInput(kind: .object, returnValue: value)
+        default: UntrustedInput(kind: .publicValue, returnValue: value)
+        }
+    }
+}
 
 extension DataWorker {
     /// How often an operation must fail before its input is blamed.
@@ -55,17 +87,56 @@ extension DataWorker {
     }
 
     /// The reply to a failure on a token that works; nil if the token does not, or the failure is of another kind.
-    /// - Parameter blamed: The return value for invalid input, if the input can be the cause.
-    func reply(to number: UInt64, failedWith value: ReturnValue, blaming blamed: UInt64?) -> OperationReply? {
+    /// - Parameter input: Set if the input can be the cause.
+    func reply(to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?)
+        -> OperationReply?
+    {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
-        // Also where the token has named the cause, so that each answer takes the same time.
-        guard isTrouble || code == blamed, stillWorks() else { return nil }
+        guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
+        let test = input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
+        switch test {
+        case .tokenFails: return nil
+        case .rejected:
+            service.receipts.note(.suspect, [], by: nil)
+            var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+            reply.reason = "the HSM also rejects valid input"
+            return reply
+        case .accepted, .inconclusive: break
+        }
         guard isTrouble else { return OperationReply(number: number, returnValue: code) }
-        guard let blamed, RingClock.now() >= service.unreliableUntil.load(ordering: .relaxed) else {
+        guard let input, test == .accepted,
+            RingClock.now() >= service.unreliableUntil.load(ordering: .relaxed)
+        else {
             // Another endpoint may succeed.
             return OperationReply(number: number, returnValue: code, origin: .tokenHost)
         }
-        return OperationReply(number: number, returnValue: blamed, body: .number(code))
+        return OperationReply(number: number, returnValue: input.returnValue, body: .number(code))
+    }
+
+    /// What the HSM does with input that is known to be valid.
+    enum InputTest {
+        case accepted
+        /// It calls that input invalid.
+        case rejected
+        /// It returns another error, but passes a health check.
+        case inconclusive
+        case tokenFails
+    }
+
+    func testInput(like input: UntrustedInput) -> InputTest {
+        do {
+            try tokenOperator().submitValidInput(input.kind)
+            return .accepted
+        } catch let error as PKCS11Error where CKR.blamesInput(UInt64(error.returnValue.rawValue)) {
+            return .rejected
+        } catch {
+            // The HSM may have closed the session of the test while it was idle.
+            if (error as? PKCS11Error)?.returnValue == .sessionHandleInvalid {
+                performer = nil
+                if (try? tokenOperator().submitValidInput(input.kind)) != nil { return .accepted }
+            }
+            return stillWorks() ? .inconclusive : .tokenFails
+        }
     }
 
     /// Refuses data that is longer than the modulus it is calculated with: SoftHSM 2.6.1 ends its process for such.

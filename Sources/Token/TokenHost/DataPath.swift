@@ -45,12 +45,13 @@ final class DataPath: Sendable {
     }
 
     /// Begins to serve. Once.
-    func start() {
+    /// - Parameter submit: Queues a request for the threads that serve the node.
+    func start(submit: @escaping @Sendable (EndpointJob) -> Bool) {
         let incarnation = UInt64.random(in: 1 ... .max)
         let service = DataService(
             custodian: custodian, incarnation: incarnation,
             login: DataLogin(users: UserDirectory(configured: users, policy: policy)), desk: desk,
-            nodes: nodes, endpoint: endpoint, vendor: vendor, policy: policy, gate: gate)
+            nodes: nodes, endpoint: endpoint, vendor: vendor, policy: policy, gate: gate, submit: submit)
         self.service.change { $0 = service }
         do throws(RingServerError) {
             let server = try RingServer(
@@ -155,6 +156,7 @@ final class DataService: RingService {
     /// The earliest time at which the cluster is asked for the storage key again.
     let storageKeyRetry = Monitor(HostInstant.now)
     let receipts: ResultReceipts
+    let proofs: ReplicaProofs
     /// Counts the signatures of cluster keys, for their sample.
     let signatures = Atomic<UInt64>(0)
     /// Until this time of `RingClock`, device errors are not blamed on the input.
@@ -168,12 +170,13 @@ final class DataService: RingService {
     init(
         custodian: Custodian, incarnation: UInt64, login: DataLogin, desk: ObjectDesk,
         nodes: Monitor<[UInt64: Int32]>, endpoint: EndpointName, vendor: String?, policy: KeyPolicyFile?,
-        gate: ServiceGate
+        gate: ServiceGate, submit: @escaping @Sendable (EndpointJob) -> Bool
     ) {
         self.gate = gate
         self.endpoint = endpoint
         self.vendor = vendor
         receipts = ResultReceipts(endpoint: endpoint)
+        proofs = ReplicaProofs(receipts: receipts, submit: submit)
         self.policy = policy
         self.nodes = nodes
         self.login = login

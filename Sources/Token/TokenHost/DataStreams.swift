@@ -23,7 +23,7 @@ final class DataStream {
     /// Set if the caller compares the output with that of another HSM.
     var transcript: Transcript?
     /// The master key of a stream that is not compared, until its first step has been admitted.
-    var uncheckedKey: [UInt8]?
+    var uncheckedKey: Lineage?
     /// Set for a sampled signature, unless the HSM fails to verify.
     var verifier: StreamVerifier?
 
@@ -87,10 +87,10 @@ final class DataStream {
     }
 }
 
-/// A device error in a step of a stream whose input may be the cause.
+/// An error in a step of a stream whose input may be the cause.
 struct StreamFailure: Error {
     var value: ReturnValue
-    var blamed: UInt64
+    var input: UntrustedInput
 }
 
 extension DataWorker {
@@ -201,11 +201,16 @@ extension DataWorker {
             return try stream.look { stream in Result { try step(stream) } }.get()
         } catch {
             client.removeStream(number)
-            guard stream.look({ $0.function == .decrypt }), let failure = error as? PKCS11Error,
-                failure.function != .getAttributeValue,
-                service.custodian.meaning.isDeviceTrouble(failure.returnValue)
+            guard
+                let input = stream.look({
+                    UntrustedInput(of: DataFunction($0.function), UInt64($0.mechanism.type.rawValue))
+                }),
+                let failure = error as? PKCS11Error, failure.function != .getAttributeValue,
+                UInt64(failure.returnValue.rawValue) == input.returnValue
+                    || input.kind == .ciphertext
+                        && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
-            throw StreamFailure(value: failure.returnValue, blamed: CKR.ENCRYPTED_DATA_INVALID)
+            throw StreamFailure(value: failure.returnValue, input: input)
         }
     }
 }

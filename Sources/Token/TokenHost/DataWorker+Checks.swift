@@ -35,7 +35,10 @@ extension DataWorker {
         var lineage =
             known.first(where: \.isMasterKey) ?? known.first ?? Lineage(key: [], isMasterKey: false)
         let digests = known.compactMap(\.digest)
-        lineage.digest = needsDigest && digests.count == keys.count ? operation.digest(with: digests) : nil
+        // A report names one key. Damage to the replica of another must not count against the HSM.
+        let isEvidence = digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
+        lineage.digest = needsDigest && isEvidence ? operation.digest(with: digests) : nil
+        lineage.since = known.map(\.since).min() ?? lineage.since
         switch operation {
         case .derive(_, _, let template), .deriveValue(_, _, let template), .unwrap(_, _, _, let template):
             lineage.isDESKey = template.describesDESKey
@@ -67,7 +70,7 @@ extension DataWorker {
     }
 
     /// The master key behind a request whose caller does not compare results; nil if that needs no action.
-    func uncheckedKey(of request: OperationRequest, _ client: DataClient) -> [UInt8]? {
+    func uncheckedKey(of request: OperationRequest, _ client: DataClient) -> Lineage? {
         guard request.check == nil,
             request.operation.objects.contains(where: { keyLineage($0, client)?.isMasterKey == true }),
             (service.policy?.current.resultChecks?.masterKeys ?? .off) != .off,
@@ -77,15 +80,43 @@ extension DataWorker {
         else { return nil }
         // A master key's attributes are not computed.
         if case .getAttributes(.clusterKey, _) = request.operation { return nil }
-        return lineage.key
+        return lineage
     }
 
     /// Counts a master key result that is about to be returned unchecked, or refuses it.
-    func admitUnchecked(_ key: [UInt8], _ client: DataClient) throws(DataRefusal) {
+    func admitUnchecked(_ lineage: Lineage, _ client: DataClient) throws(DataRefusal) {
         guard service.policy?.current.resultChecks?.masterKeys != .required else {
             throw DataRefusal(.deviceError, "resultChecks requires a second HSM to confirm this result")
         }
-        service.receipts.noteUnchecked(key, by: client.caller(among: service.nodes))
+        try demandProof(of: lineage.key, usedAt: lineage.since)
+        service.receipts.noteUnchecked(lineage.key, by: client.caller(among: service.nodes))
+    }
+
+    /// Takes a receipt back. A node counts its own unchecked results, and sends only the key's CKA_ID.
+    func redeem(_ receipt: [UInt8], isDisputed: Bool, _ client: DataClient) throws {
+        if KeyIdentity(bytes: receipt) != nil, client.isNode(among: service.nodes) {
+            return try demandProof(of: receipt, usedAt: RingClock.now())
+        }
+        let isValid = try service.receipts.redeem(
+            receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes)
+        ) {
+            try demandProof(of: $0.key, usedAt: $0.since)
+        }
+        guard isValid else { throw DataRefusal(.argumentsBad) }
+    }
+
+    private func demandProof(of key: [UInt8], usedAt since: Int64) throws(DataRefusal) {
+        guard let rule = service.policy?.current.keys[key]?.value(CKA.proofRule) else { return }
+        switch service.proofs.verdict(on: key, rule: rule, usedAt: since, until: deadline) {
+        case .usable: return
+        case .damaged:
+            throw DataRefusal(
+                .deviceError,
+                "the master key has failed its check on the only available HSM; see 'hsmcluster status'")
+        case .unknown:
+            throw DataRefusal(
+                .deviceError, "the only available HSM is still checking the master key; repeat the call")
+        }
     }
 
     /// Empty unless the request is compared and has a result.

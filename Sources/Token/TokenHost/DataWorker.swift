@@ -25,7 +25,7 @@ final class DataWorker: RingWorker {
     /// A thread that replaces a stuck one also finds old requests, but must not report that the HSM makes progress.
     private var hasServed = false
     /// Carries out what the node asks for as a whole.
-    private var performer: (any EndpointPerformer)?
+    var performer: (any EndpointPerformer)?
 
     init(_ service: DataService) { self.service = service }
 
@@ -39,6 +39,9 @@ final class DataWorker: RingWorker {
 
     /// The cluster key that the current request computes with, and how many times.
     var usedKey: (identifier: [UInt8], count: Int)?
+
+    /// Of the current request, by `RingClock`.
+    private(set) var deadline: Int64 = 0
 
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
@@ -123,7 +126,7 @@ final class DataWorker: RingWorker {
         var state = Recovery()
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
-                (usedKey, streamReceipt) = (nil, [])
+                (usedKey, streamReceipt, self.deadline) = (nil, [], deadline)
                 let body = try releasingIfUnwanted(request, client) {
                     try perform(request, client, until: deadline)
                 }
@@ -133,13 +136,15 @@ final class DataWorker: RingWorker {
                         isCheck: request.check == .repetition)
                 }
                 // So that the time does not tell whether the padding was right.
-                if request.operation.removesPadding { _ = stillWorks() }
+                if request.operation.removesPadding, let input = request.operation.untrustedInput {
+                    _ = testInput(like: input)
+                }
                 var answer = reply(.ok, .module, body)
                 answer.receipt =
                     streamReceipt.isEmpty ? receipt(for: body, of: request, client) : streamReceipt
                 return answer
             } catch let failure as StreamFailure {
-                return self.reply(to: request.number, failedWith: failure.value, blaming: failure.blamed)
+                return self.reply(to: request.number, failedWith: failure.value, blaming: failure.input)
                     ?? reply(failure.value, .module)
             } catch let refusal as DataRefusal {
                 var last = reply(refusal.returnValue, .tokenHost)
@@ -158,7 +163,7 @@ final class DataWorker: RingWorker {
                 let last = reply(value, .module)
                 state.wasLoggedIn = false
                 // A handle that could not be verified says nothing about the input.
-                let blamed = request.operation.valueForBadInput
+                let blamed = request.operation.untrustedInput
                 if error.function != .getAttributeValue || blamed == nil,
                     let answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {
@@ -289,7 +294,7 @@ final class DataWorker: RingWorker {
     func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
         if let known = handles[reference], known.isValid { return known }
-        handles[reference] = nil
+        if handles.removeValue(forKey: reference) != nil { service.proofs.invalidate(identifier) }
         let objectClass = ObjectClass(rawValue: UInt(objectClass))
         guard let found = try ownSession().session.findReplica(of: identifier, objectClass) else {
             return nil
@@ -374,10 +379,7 @@ final class DataWorker: RingWorker {
             return .none
         case .fingerprint(let reference): return .bytes(try fingerprint(of: reference, client))
         case .reportResult(let receipt, let isDisputed):
-            let caller = client.caller(among: service.nodes)
-            guard service.receipts.redeem(receipt, isDisputed: isDisputed, for: caller) else {
-                throw DataRefusal(.argumentsBad)
-            }
+            try redeem(receipt, isDisputed: isDisputed, client)
             return .none
         case .report(let report):
             service.record(report, of: client)

@@ -55,7 +55,11 @@ final class ResultReceipts: Sendable {
     private func tag(of bytes: [UInt8]) -> [UInt8] { SHA256.hash(secret + SHA256.hash(bytes)) }
 
     /// False if this process has not issued the receipt, or has issued it too long ago.
-    func redeem(_ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller) -> Bool {
+    /// - Parameter admit: Throws if an unchecked result must not be used.
+    func redeem(
+        _ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller,
+        admit: (Content) throws -> Void
+    ) rethrows -> Bool {
         let bytes = Array(receipt.dropFirst(Self.hashBytes))
         // Hashing both sides again hides how much of a forged tag is right.
         guard tag(of: Array(receipt.prefix(Self.hashBytes))) == tag(of: tag(of: bytes)),
@@ -63,6 +67,7 @@ final class ResultReceipts: Sendable {
             RingClock.now() - time < Self.lifetimeNanoseconds
         else { return false }
         if !isDisputed {
+            try admit(content)
             noteUnchecked(content.key, by: caller)
         } else {
             let finding: ResultReport.Finding =

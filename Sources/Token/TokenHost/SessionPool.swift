@@ -155,7 +155,11 @@ final class SessionPool: Sendable {
             let failure: EndpointFailure? = if case .failure(let failure) = result { failure } else { nil }
             dataPath.count(job.request, nanoseconds: RingClock.now() - begin, failure: failure)
             shared.change { $0.workers[number]?.job = nil }
-            inbox.post(.finished(number: job.number, result: result))
+            if let completion = job.completion {
+                completion(result)
+            } else {
+                inbox.post(.finished(number: job.number, result: result))
+            }
         }
     }
 }

@@ -39,7 +39,7 @@ extension DataWorker {
         guard isValid(signature) == false else { return signature }
         let second = try sign()
         guard isValid(second) == true else { throw suspicion(identifier, client) }
-        note(.wrong("a signature did not match the public key"), identifier, client)
+        noteSuspicion(identifier, client)
         return second
     }
 
@@ -71,13 +71,13 @@ extension DataWorker {
 
     /// Some tokens sign unusual input that they cannot verify, so a known-answer test must decide.
     private func suspicion(_ identifier: [UInt8], _ client: DataClient) -> DataRefusal {
-        note(.suspect, identifier, client)
+        noteSuspicion(identifier, client)
         return DataRefusal(.deviceError)
     }
 
-    private func note(_ finding: ResultReport.Finding, _ identifier: [UInt8], _ client: DataClient) {
+    private func noteSuspicion(_ identifier: [UInt8], _ client: DataClient) {
         let caller = client.isNode(among: service.nodes) ? nil : client.caller(among: service.nodes)
-        service.receipts.note(finding, identifier, by: caller)
+        service.receipts.note(.suspect, identifier, by: caller)
     }
 
     private func publicKey(of key: ObjectHandle, _ identifier: [UInt8]) throws -> Template? {

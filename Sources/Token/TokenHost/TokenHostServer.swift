@@ -87,7 +87,7 @@ package final class TokenHostServer {
                 meaning: custodian.meaning)
             try custodian.start(keeper: keeper)
             try pool.start()
-            dataPath.start()
+            dataPath.start(submit: pool.submit)
         } catch {
             log.line("cannot serve \(configuration.socketPath): \(error)")
             return ExitStatus.cannotServe
@@ -341,7 +341,9 @@ package final class TokenHostServer {
         self.status = status
         dataPath.stop()
         drainUntil = HostInstant.now.adding(milliseconds: timing.drainMilliseconds)
-        for job in pool.stop() { handle(.finished(number: job.number, result: .failure(Self.stopping))) }
+        for job in pool.stop() where job.completion == nil {
+            handle(.finished(number: job.number, result: .failure(Self.stopping)))
+        }
     }
 
     private var isDrained: Bool {

@@ -249,7 +249,7 @@ extension TokenOperator {
         }
     }
 
-    private func agreement(_ key: ObjectHandle, with point: [UInt8]) throws -> [UInt8] {
+    func agreement(_ key: ObjectHandle, with point: [UInt8]) throws -> [UInt8] {
         let raw = ECPoint.bare(point)
         // CK_ECDH1_DERIVE_PARAMS with CKD_NULL.
         let mechanism = Mechanism(

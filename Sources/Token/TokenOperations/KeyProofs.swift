@@ -52,7 +52,7 @@ extension TokenOperator {
         return value.count == Self.checkValueBytes ? value : []
     }
 
-    private func checkValueByEncryption(_ key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8] {
+    func checkValueByEncryption(_ key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8] {
         let zeros = [UInt8](repeating: 0, count: algorithm.blockBytes)
         // The whole block is what CMAC starts from, so only three bytes of it stay.
         var block = try session.encrypt(zeros, with: key, using: algorithm.codebook)

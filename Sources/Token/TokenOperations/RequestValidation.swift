@@ -83,6 +83,10 @@ extension EndpointRequest {
                 query.labels.count + query.identities.count <= InventoryQuery.searches, "too many searches")
             for label in query.labels { try validate(label: label) }
             for identity in query.identities { try validate(identity) }
+        case .repairReplica(let replica, let wrapped, let challenge, _):
+            try validate(replica)
+            try validate(challenge: challenge)
+            if let wrapped { try validate(wrapped) }
         case .packageRandomKey(let packaging): try validate(packaging)
         case .describeForeign(_, let challenge): try validate(challenge: challenge)
         case .adoptObject(let specification, _): try validate(specification)

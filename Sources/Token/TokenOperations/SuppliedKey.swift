@@ -72,26 +72,31 @@ extension TokenOperator {
     package func createByUnwrapping(
         _ template: Template, _ attributes: [ObjectAttribute], in owner: inout Session
     ) throws -> ObjectHandle? {
-        guard let value = SuppliedKey.value(in: attributes),
-            try unlessPolicyRefuses(createPlaintextKey) == nil,
-            var destination = try publicHalves().first
-        else { return nil }
+        guard let value = SuppliedKey.value(in: attributes) else { return nil }
         let isPair = template[.objectClass] == .privateKey
         // An HSM need not check the length of what it unwraps.
         let lengths = KeyAlgorithm.allCases.filter { $0.keyType == template[.keyType] }.map(\.keyBytes)
         guard lengths.isEmpty || lengths.contains(value.count) else { return nil }
-        destination.wraps = try wrapsOpened()
         var bare = template
         for type in Self.components { bare[AttributeKey<[UInt8]>(AttributeType(rawValue: UInt(type)))] = nil }
-        for hash in OAEPHash.allCases {
-            destination.hashes = [hash]
-            var key: ObjectHandle?
-            _ = try rejection {
-                key = try unwrapSessionKey(
+        func create(for destination: TransportPublicKey) throws -> ObjectHandle? {
+            try unlessRejected {
+                try unwrapSessionKey(
                     wrapInSoftware(value, isPair: isPair, for: destination), template: bare,
                     secretBytes: isPair ? nil : value.count, publicHalf: [], in: &owner)
             }
-            if let key { return key }
+        }
+        if let known = cache.importDestination.withLock({ $0 }), let key = try create(for: known) {
+            return key
+        }
+        guard try unlessPolicyRefuses(createPlaintextKey) == nil, var destination = try publicHalves().first
+        else { return nil }
+        destination.wraps = try wrapsOpened()
+        for hash in OAEPHash.allCases {
+            destination.hashes = [hash]
+            guard let key = try create(for: destination) else { continue }
+            cache.importDestination.withLock { $0 = destination }
+            return key
         }
         return nil
     }

@@ -1,59 +1,60 @@
 import ClusterModel
 import PKCS11
 
-// A known-answer test of the functions that a key's proof does not use. The vectors are the first AES-128 examples of
-// NIST SP 800-38A (F.1.1) and SP 800-38B (D.1).
+// The inputs and results of the cluster's own tests. The AES values are the first AES-128 examples of NIST SP 800-38A
+// (F.1.1) and SP 800-38B (D.1). The others were computed with OpenSSL for the same plaintext.
+
+enum TestVectors {
+    static let key: [UInt8] = bytes("2b7e151628aed2a6abf7158809cf4f3c")
+    static let plaintext: [UInt8] = bytes("6bc1bee22e409f96e93d7e117393172a")
+    static let ciphertext: [UInt8] = bytes("3ad77bb40d7a3660a89ecaf32466ef97")
+    static let cmac: [UInt8] = bytes("070a16b46b4d4144f79bdd9dd04a287c")
+    /// HMAC-SHA-256 under two copies of `key`.
+    static let hmac: [UInt8] = bytes("69479c26b06115d64a9f33b51ab352cec1e0d45d077bb9e78da12a93a998eab6")
+    static let tripleDESKey: [UInt8] = bytes("0123456789abcdef23456789abcdef01456789abcdef0123")
+    /// A public key on P-256, and its signature of the plaintext's SHA-256.
+    static let point: [UInt8] = bytes(
+        "04c978910fdbc192fe68b818ba73abda3f18db30dcf7972fef05b28898482b7a44"
+            + "7628cd7da0b774f3f5355e18151614077b1b28635170d5503133cd8679a9af5a")
+    static let signature: [UInt8] = bytes(
+        "816588390918ba0ac5d9bd9e442b457419f8e40661f4789025545ec5b9c8ef33"
+            + "ec185c63fa45de0574fcc9b6b27fa436a2b2659b3e72d5dd7db4aeac77facabd")
+
+    private static func bytes(_ text: String) -> [UInt8] { Hex.decode(text) ?? [] }
+
+    /// A session key with these uses.
+    static func template(_ type: KeyType, uses: [AttributeKey<Bool>]) -> Template {
+        var template: Template = DerivedTemplate.unreadable(type)
+        template[.encrypt] = false
+        for use in uses { template[use] = true }
+        return template
+    }
+}
 
 extension TokenOperator {
-    private static let key = Hex.decode("2b7e151628aed2a6abf7158809cf4f3c") ?? []
-    private static let plaintext = Hex.decode("6bc1bee22e409f96e93d7e117393172a") ?? []
-    private static let ciphertext = Hex.decode("3ad77bb40d7a3660a89ecaf32466ef97") ?? []
-    private static let cmac = Hex.decode("070a16b46b4d4144f79bdd9dd04a287c") ?? []
+    /// Runs `body` with a random AES-256 session key.
+    func withTestKey<Value>(uses: [AttributeKey<Bool>], _ body: (ObjectHandle) throws -> Value) throws
+        -> Value
+    {
+        var template: Template = TestVectors.template(.aes, uses: uses)
+        template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
+        return try withTemporary(try session.generateKey(.aesKeyGeneration, template: template), body)
+    }
 
-    /// The functions that return a wrong result. One that fails has no result, and is skipped.
-    func wrongFunctions() throws -> [String] {
-        // Closing the session destroys the keys.
-        var own = try token.openSession(readWrite: true)
-        var template = Template {
-            $0[.objectClass] = .secretKey
-            $0[.keyType] = .aes
-            $0[.token] = false
-            $0[.private] = true
+    /// Runs `body` with the private and the public key of a P-256 session pair.
+    func withTestPair<Value>(use: AttributeKey<Bool>, _ body: (ObjectHandle, ObjectHandle) throws -> Value)
+        throws -> Value
+    {
+        let pair: (publicKey: ObjectHandle, privateKey: ObjectHandle) = try generateKeyPair(
+            .ecKeyPairGeneration,
+            publicTemplate: Template {
+                ($0[.token], $0[.ecParameters]) = (false, KeyTypeDescriptor.p256.value)
+            },
+            privateTemplate: Template {
+                ($0[.token], $0[.private], $0[.sensitive], $0[use]) = (false, true, true, true)
+            })
+        return try withTemporary(pair.publicKey) { publicKey in
+            try withTemporary(pair.privateKey) { try body($0, publicKey) }
         }
-        var derived = template
-        (derived[.valueLength], derived[.sensitive], derived[.extractable]) = (16, false, true)
-        for use in [AttributeKey<Bool>.encrypt, .decrypt, .sign, .derive] { template[use] = true }
-        template[.value] = Self.key
-        let key: ObjectHandle
-        do {
-            key = try own.createObject(template)
-        } catch {
-            let attributes = [
-                ObjectAttribute(CKA.CLASS, number: CKO.SECRET_KEY), ObjectAttribute(CKA.VALUE, Self.key),
-            ]
-            guard let unwrapped = try createByUnwrapping(template, attributes, in: &own) else { throw error }
-            key = unwrapped
-        }
-        var wrong: [String] = []
-        func expect(_ expected: [UInt8], of name: String, _ result: [UInt8]?) {
-            if let result, result != expected { wrong.append(name) }
-        }
-        expect(Self.ciphertext, of: "C_Encrypt", try? own.encrypt(Self.plaintext, with: key, using: .aesECB))
-        expect(Self.plaintext, of: "C_Decrypt", try? own.decrypt(Self.ciphertext, with: key, using: .aesECB))
-        expect(Self.cmac, of: "C_Sign", try? own.sign(Self.plaintext, with: key, using: .aesCMAC))
-        let made = try? own.deriveKey(from: key, using: .aesECBEncryptData(Self.plaintext), template: derived)
-        if let made { expect(Self.ciphertext, of: "C_DeriveKey", try? own.attribute(.value, of: made)) }
-        if (try? own.begin(.encrypt, with: key, using: .aesECB)) != nil,
-            let first = try? own.update(.encrypt, Self.plaintext),
-            let last = try? own.finish(.encrypt, signature: [])
-        {
-            expect(Self.ciphertext, of: "C_EncryptUpdate", first + last)
-        }
-        if (try? own.begin(.sign, with: key, using: .aesCMAC)) != nil,
-            (try? own.update(.sign, Self.plaintext)) != nil
-        {
-            expect(Self.cmac, of: "C_SignFinal", try? own.finish(.sign))
-        }
-        return wrong
     }
 }

@@ -14,6 +14,8 @@ package final class TokenCache: Sendable {
     let derivations = Mutex<[ApplicationKey.Kind: Bool]>([:])
     /// Whether the token wraps correctly with RSA-OAEP and SHA-256. Cleared by `expireTrials`.
     let wrapsWithSHA256 = Mutex<Bool?>(nil)
+    /// How a key value last entered a token that accepts no plaintext key. It is found again if the token rejects it.
+    let importDestination = Mutex<TransportPublicKey?>(nil)
     /// Held for a whole scan, so that scans do not mix their listings.
     let inventory = Mutex(Inventory())
     /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.

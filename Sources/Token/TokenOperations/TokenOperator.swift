@@ -126,7 +126,7 @@ package final class TokenOperator {
         case .transportKey:
             return .transportKey(try transportKey())
         case .exportKey(.master(let identity, _), let destination):
-            return .wrapped(try exportKey(identity: identity, for: destination))
+            return .wrapped(try tested(exportKey(identity: identity, for: destination), for: destination))
         case .importKey(.master(let specification), let wrapped):
             return .made(adopted: try importKey(specification, wrapped))
         case .verify(.master(let identity, let algorithm), let challenge):
@@ -164,7 +164,7 @@ package final class TokenOperator {
         case .generate(.application(let specification)):
             return .made(adopted: try generateObject(specification))
         case .exportKey(.application(let specification), let destination):
-            return .wrapped(try exportObject(specification, for: destination))
+            return .wrapped(try tested(exportObject(specification, for: destination), for: destination))
         case .importKey(.application(let specification), let wrapped):
             return .made(adopted: try importObject(specification, wrapped))
         case .packageObject(let packaging):
@@ -192,7 +192,11 @@ package final class TokenOperator {
                 .qualified(try TrialRun(self, listed: profile, usesTokenObjects: usesTokenObjects).run()))
         case .inventory(let query): return .hsm(.inventory(try inventory(query)))
         case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
-        case .testVectors: return .hsm(.wrongFunctions(try wrongFunctions()))
+        case .testVectors(let isThorough):
+            return .hsm(
+                .wrongFunctions(try KnownAnswerTest(self, isThorough: isThorough == true).wrongFunctions()))
+        case .repairReplica(let replica, let wrapped, let challenge, let proof):
+            return .made(adopted: try repair(replica, wrapped, challenge: challenge, proof: proof))
         case .sealing(let request): return .hsm(.sealing(try carryOut(request)))
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge):

@@ -45,11 +45,7 @@ extension TokenOperator {
     ) throws {
         let identity = Hex.encode(replica.identity)
         let remaining = existing.first { !obsolete.contains($0) }
-        guard remaining != nil || obsolete.count <= Self.unfinishedLimit else {
-            throw EndpointFailure(
-                .keyMismatch,
-                detail: "\(obsolete.count) objects have the CKA_ID \(identity); remove the unusable ones")
-        }
+        if remaining == nil { try demandRoom(besides: obsolete, of: replica) }
         let kept = try remaining ?? create()
         do {
             let proof = try proof(of: kept, replica, challenge)
@@ -66,7 +62,16 @@ extension TokenOperator {
         for object in obsolete { try session.destroyObject(object) }
     }
 
-    private func proofUnlessValueless(
+    func demandRoom(besides obsolete: [ObjectHandle], of replica: ReplicaSpecification) throws {
+        guard obsolete.count > Self.unfinishedLimit else { return }
+        throw EndpointFailure(
+            .keyMismatch,
+            detail:
+                "\(obsolete.count) objects have the CKA_ID \(Hex.encode(replica.identity)); remove the unusable ones"
+        )
+    }
+
+    func proofUnlessValueless(
         _ object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]
     ) throws -> KeyProof? {
         for _ in 0..<ErrorEvidence.repetitions {

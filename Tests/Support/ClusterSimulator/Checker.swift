@@ -269,7 +269,10 @@ struct Checker {
     private mutating func committed(
         _ command: CatalogCommand, _ outcome: CatalogOutcome, _ simulation: Simulation
     ) {
+        if case .key(let key) = outcome { simulation.checkBackup(of: key, in: catalog) }
         switch (command, outcome) {
+        case (.dropReplica(_, let name, ManagedKey.Replica.damaged), .key(let key)):
+            simulation.checkExclusion(of: key, on: name)
         case (.beginKey(let intent), .key(let key)), (.beginImport(let intent, _), .key(let key)),
             (.beginSealed(let intent, _, _, _), .key(let key)):
             guard key.operation == intent.operation, intents.insert(key.operation).inserted else { return }
@@ -348,7 +351,11 @@ struct Checker {
         let secrets = Set(
             simulation.tokens.flatMap { token in
                 (token.objects[generated.identity.bytes] ?? []).map(\.secret).filter {
-                    key.replicas[token.name]?.isVerified == true || !corruption.wrongSecrets.contains($0)
+                    if let damage = corruption.damage[key.operation], damage == (token.number, $0) {
+                        return false
+                    }
+                    return key.replicas[token.name]?.isVerified == true
+                        || !corruption.wrongSecrets.contains($0)
                 }
             })
         if secrets.count > 1 { simulation.fail("the replicas of \(key.label) are not the same key") }

@@ -130,7 +130,7 @@ extension Simulation {
                 }
             }
         }
-        if let reason = whySourcesAreMissing(in: catalog) { return reason }
+        if let reason = whySourcesAreMissing(in: catalog) ?? whyDamageRemains(in: catalog) { return reason }
         if let disagreement = gossipDisagreement(core.filter(isMember)) { return disagreement }
         if let orphan = checker.unreportedOrphans.first { return "orphan \(orphan) is not reported" }
         if let orphan = checker.orphanSince.keys.min() { return "orphan \(orphan) still stands" }

@@ -3,8 +3,8 @@ import KeyCatalog
 import NodeCore
 
 // In some seeds, one HSM starts to miscalculate: it returns wrong proofs, wrapped keys and derived keys, and unwraps
-// wrong keys. No wrong replica may count, and no other HSM may be blamed. An operator repairs it when the other faults
-// stop. If the fault returns and lasts, the HSM must leave service.
+// wrong keys, or it only wraps wrongly. No wrong replica may count, and no other HSM may be blamed. An operator repairs
+// it when the other faults stop. If the fault returns and lasts, the HSM must leave service.
 
 /// The corrupt HSM of a run, and what it has produced.
 struct Corruption {
@@ -14,6 +14,13 @@ struct Corruption {
     /// Set when the fault begins, and kept after the repair.
     var endpoint: Int?
     var isRepaired = false
+    var affectsOnlyWrapping = false
+    /// Unlike `share`, this does not change during the run.
+    var isIntermittent = false
+    /// Whether stored replicas change their values; see Damage.swift.
+    var damagesReplicas = false
+    /// The endpoint with the damaged replica of each key, and its value.
+    var damage: [OperationID: (endpoint: Int, secret: UInt64)] = [:]
     var wrongSecrets: Set<UInt64> = []
     var wrongProbes: Set<String> = []
 
@@ -21,7 +28,11 @@ struct Corruption {
     init(seed: UInt64, minimumReplicas: Int) {
         dice = Dice(seed: seed)
         if minimumReplicas > 1 { share = dice.pick([0, 0, 0, 0, 0.3, 1]) }
+        (isIntermittent, affectsOnlyWrapping) = (share > 0 && share < 1, dice.chance(0.4))
+        damagesReplicas = minimumReplicas > 1 && dice.chance(0.25)
     }
+
+    var isPlanned: Bool { share > 0 || damagesReplicas }
 }
 
 extension Simulation {
@@ -29,6 +40,7 @@ extension Simulation {
     static let knownAnswerPeriod: VirtualTime = 15_000_000
 
     func planCorruption() {
+        if corruption.isPlanned { planSuspicions() }
         guard corruption.share > 0 else { return }
         plan(after: corruption.dice.between(1, swarm.safetyPhase - 1), "corruption") { simulation in
             let endpoint = simulation.corruption.dice.below(simulation.tokens.count)
@@ -39,8 +51,9 @@ extension Simulation {
 
     // MARK: Wrong results
 
-    func miscalculates(_ endpoint: Int) -> Bool {
+    func miscalculates(_ endpoint: Int, isWrapping: Bool = false) -> Bool {
         guard corruption.endpoint == endpoint, !corruption.isRepaired,
+            isWrapping || !corruption.affectsOnlyWrapping,
             corruption.dice.chance(corruption.share)
         else { return false }
         count("wrong result")
@@ -48,8 +61,8 @@ extension Simulation {
     }
 
     /// The key that the HSM computes with in place of `secret`.
-    func secretInUse(_ secret: UInt64, on endpoint: Int) -> UInt64 {
-        guard miscalculates(endpoint) else { return secret }
+    func secretInUse(_ secret: UInt64, on endpoint: Int, isWrapping: Bool = false) -> UInt64 {
+        guard miscalculates(endpoint, isWrapping: isWrapping) else { return secret }
         let wrong = secret &+ 1 << 40
         corruption.wrongSecrets.insert(wrong)
         return wrong
@@ -65,11 +78,10 @@ extension Simulation {
 
     /// Whether unwrapping detects that the key is wrong, as a mechanism with an integrity check does.
     ///
-    /// It always does after the repair, which would otherwise have to be repeated for late calls. It also does if
-    /// objects can be invisible: a wrong one could then hide the right one on a healthy HSM.
+    /// It always does if objects can be invisible: a wrong one could then hide the right one on a healthy HSM.
     func rejectsWrapped(_ secret: UInt64) -> Bool {
         corruption.wrongSecrets.contains(secret)
-            && (corruption.isRepaired || swarm.invisibility > 0 || corruption.dice.chance(0.5))
+            && (swarm.invisibility > 0 || corruption.dice.chance(0.5))
     }
 
     // MARK: Checks
@@ -83,27 +95,17 @@ extension Simulation {
         guard let endpoint = corruption.endpoint else { return }
         note("\(tokens[endpoint].name) is repaired")
         corruption.isRepaired = true
-        // The cluster never replaces an object that has a key's identity and another value, so the operator does.
-        for position in tokens.indices {
-            tokens[position].objects = tokens[position].objects.compactMapValues { objects in
-                let right = objects.filter { !corruption.wrongSecrets.contains($0.secret) }
-                return right.isEmpty ? nil : right
-            }
-        }
     }
 
     /// Makes the HSM corrupt again once the cluster has converged, and expects a known-answer test to find it.
-    ///
-    /// The routine test needs a replica of the current master key, which an HSM
-    /// cannot receive while it is corrupt. The leader must also know that every member understands the result.
+    /// The leader must know that every member understands the result.
     func checkCorruptionIsDetected() {
         let members = nodes.indices.filter(isMember)
         guard violation == nil, let endpoint = corruption.endpoint, let member = members.first,
-            members.allSatisfy({ nodes[$0].node != nil }),
-            let key = checker.catalog.activeKeyStore?.activeKey
+            members.allSatisfy({ nodes[$0].node != nil })
         else { return }
         let name = tokens[endpoint].name
-        guard checker.catalog.keys[key]?.replicas[name]?.isVerified == true else { return }
+        guard checker.catalog.endpoints[name]?.isInService == true else { return }
         func wait(for what: String, _ isDone: (EndpointRecord) -> Bool) {
             let end = now + 4 * Self.knownAnswerPeriod
             while violation == nil, checker.catalog.endpoints[name].map(isDone) != true {

@@ -68,7 +68,10 @@ extension Simulation {
             result.hashes = [.sha1]
             return .success(.hsm(.qualified(result)))
         case .testVectors:
-            return .success(.hsm(.wrongFunctions(miscalculates(endpoint) ? ["C_Encrypt"] : [])))
+            return .success(
+                .hsm(.wrongFunctions(miscalculates(endpoint, isWrapping: true) ? ["C_WrapKey"] : [])))
+        case .repairReplica(let replica, let wrapped, let challenge, let proof):
+            return repair(replica, wrapped, endpoint, number) { Self.proof(of: $0, challenge) == proof }
         case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         }

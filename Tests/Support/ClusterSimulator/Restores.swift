@@ -20,7 +20,7 @@ struct BackupSample {
 }
 
 extension Simulation {
-    private static let recoveryKey = TransportPublicKey(
+    static let recoveryKey = TransportPublicKey(
         modulus: [UInt8](repeating: 0xFF, count: 256), publicExponent: [1, 0, 1])
 
     func endWithRestore() {
@@ -211,10 +211,11 @@ extension Simulation {
         isFaulty = true
     }
 
-    private func send(_ request: ClientRequest) {
-        nodes[0].lastRequest += 1
-        let id = ClientRequestID(nodes[0].lastRequest)
-        post(.request(request, id: id, freshIdentifier: freshIdentifier(of: 3, nil)), to: 0)
+    /// Nobody waits for the response.
+    func send(_ request: ClientRequest, to number: Int = 0) {
+        nodes[number].lastRequest += 1
+        let id = ClientRequestID(nodes[number].lastRequest)
+        post(.request(request, id: id, freshIdentifier: freshIdentifier(of: 3, nil)), to: number)
     }
 
     private func repeating(_ command: RecoveryCommand, until isDone: (Catalog) -> Bool) {

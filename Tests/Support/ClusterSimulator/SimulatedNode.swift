@@ -54,6 +54,9 @@ extension Simulation {
         settings.generationDeadline = swarm.generationDeadline
         settings.minimumReplicas = swarm.minimumReplicas
         if corruption.share > 0 { settings.knownAnswerPeriod = .microseconds(Self.knownAnswerPeriod) }
+        if corruption.isPlanned {
+            (settings.replicaChecks.intervalSeconds, settings.replicaChecks.perHour) = (10, 3_600)
+        }
         if swarm.snapshotEntries > 0 { settings.snapshotEntries = swarm.snapshotEntries }
         settings.snapshotChunkBytes = swarm.snapshotChunkBytes
         settings.snapshotPatience = swarm.snapshotPatience

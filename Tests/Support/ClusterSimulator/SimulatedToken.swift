@@ -334,7 +334,10 @@ extension Simulation {
                 guard object.specification.isExtractable else {
                     return .failure(EndpointFailure(.keyNotExtractable, detail: "not extractable"))
                 }
-                let secret = secretInUse(object.secret, on: endpoint)
+                let secret = secretInUse(object.secret, on: endpoint, isWrapping: true)
+                if destination.requiresWrapTest == true, miscalculates(endpoint, isWrapping: true) {
+                    return .failure(EndpointFailure(.keyMismatch, detail: "a test key was wrapped wrongly"))
+                }
                 return .success(
                     .wrapped(
                         WrappedKey(
@@ -462,11 +465,13 @@ extension Simulation {
         guard wrapped.encryptedWrappingKey == tokens[endpoint].modulus else {
             return .failure(EndpointFailure(.invalidRequest, detail: "wrapped for another token"))
         }
-        var secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        var secret = wrapped.secret
         if options.bug == .skippedProof, dice.chance(0.05) { secret &+= 1 }
         secret = secretInUse(secret, on: endpoint)
         guard !rejectsWrapped(secret) else {
-            return .failure(EndpointFailure(.invalidRequest, detail: "the wrapped key is damaged"))
+            return .failure(
+                EndpointFailure(
+                    .invalidRequest, function: "C_UnwrapKey", detail: "the wrapped key is damaged"))
         }
         return find(specification.identity, endpoint, number).flatMap { existing in
             guard let existing else {
@@ -484,6 +489,37 @@ extension Simulation {
             }
             return .success(.made(adopted: true))
         }
+    }
+
+    /// As `TokenOperator.repair`.
+    func repair(
+        _ replica: ReplicaSpecification, _ wrapped: WrappedKey?, _ endpoint: Int, _ number: Int,
+        isIntact: (UInt64) -> Bool
+    ) -> Answer {
+        func isVisible(_ object: SimulatedToken.Object) -> Bool {
+            object.hiddenUntil <= now || object.maker == number
+        }
+        let specification =
+            switch replica {
+            case .master(let key): key
+            case .application(let object): object.simulated
+            }
+        let secret = wrapped.map { secretInUse($0.secret, on: endpoint) }
+        guard secret.map(isIntact) != false,
+            wrapped.map({ $0.encryptedWrappingKey == tokens[endpoint].modulus }) != false
+        else { return .failure(EndpointFailure(.keyMismatch, detail: "the copy is not the same key")) }
+        let all = tokens[endpoint].objects[replica.identity] ?? []
+        var kept = all.filter { isIntact($0.secret) || !isVisible($0) }
+        if kept.count < all.count {
+            count(wrapped == nil ? "failed copy destroyed" : "damaged replica replaced")
+        }
+        let wasPresent = kept.contains(where: isVisible)
+        for position in kept.indices where wrapped != nil && isVisible(kept[position]) {
+            kept[position].specification = specification
+        }
+        tokens[endpoint].objects[replica.identity] = kept.isEmpty ? nil : kept
+        if let secret, !wasPresent { add(specification, secret, endpoint, number) }
+        return .success(.made(adopted: wasPresent))
     }
 
     // MARK: What befalls a token
@@ -535,4 +571,8 @@ extension ObjectSpecification {
             identity: identity, label: label, algorithm: .aes256, usage: .derive, isExtractable: isExtractable
         )
     }
+}
+
+extension WrappedKey {
+    var secret: UInt64 { encryptedKey.reduce(0) { $0 << 8 | UInt64($1) } }
 }

@@ -1,6 +1,7 @@
 // An HSM that chooses the IV of AES-GCM when the caller passes zeros, and writes it into the caller's parameter during
 // C_Encrypt or C_WrapKey. SoftHSM 2.6 cannot wrap with AES-GCM, so the model encrypts the value of a readable key.
 // If the caller passes no IV at all, the HSM appends its own to the ciphertext instead, as a Luna in FIPS mode does.
+// It does the same for an IV of 13 bytes, which stands for a behaviour that the cluster does not know.
 
 enum { GENERATED_IV_BYTES = 12, WRAPPED_VALUE_BYTES = 64, PENDING_IVS = 256 };
 
@@ -15,6 +16,8 @@ static CK_FUNCTION_LIST without_ivs;
 static pending_iv_t pending_ivs[PENDING_IVS];
 static pthread_mutex_t iv_lock = PTHREAD_MUTEX_INITIALIZER;
 
+static int appends_iv(const CK_GCM_PARAMS *given) { return given->ulIvLen == 0 || given->ulIvLen == 13; }
+
 static int asks_for_iv(const CK_MECHANISM *mechanism) {
     static const CK_BYTE zeros[GENERATED_IV_BYTES];
     if (mechanism == NULL || mechanism->mechanism != CKM_AES_GCM || mechanism->pParameter == NULL
@@ -22,13 +25,13 @@ static int asks_for_iv(const CK_MECHANISM *mechanism) {
         return 0;
     }
     const CK_GCM_PARAMS *given = mechanism->pParameter;
-    if (given->ulIvLen == 0) return 1;
+    if (appends_iv(given)) return 1;
     return given->pIv != NULL && given->ulIvLen == sizeof zeros && memcmp(given->pIv, zeros, sizeof zeros) == 0;
 }
 
 static CK_RV begin_with_new_iv(S, MECHANISM, KEY, pending_iv_t *pending) {
     CK_GCM_PARAMS own = *(CK_GCM_PARAMS *)mechanism->pParameter;
-    *pending = (pending_iv_t){.session = session, .target = own.ulIvLen == 0 ? NULL : own.pIv};
+    *pending = (pending_iv_t){.session = session, .target = appends_iv(&own) ? NULL : own.pIv};
     own.pIv = pending->iv;
     own.ulIvLen = sizeof pending->iv;
     return without_ivs.C_GenerateRandom(session, pending->iv, sizeof pending->iv)

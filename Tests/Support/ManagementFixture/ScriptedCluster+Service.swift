@@ -209,6 +209,7 @@ extension ScriptedCluster {
         service.handle(API.removeRecoveryKey) { [self] in try await changeRecovery($0.id) }
         service.handle(API.takeOverEndpoints) { [self] in try await changeRecovery($0.id) }
         service.handle(API.refillEndpoints) { [self] in try await changeRecovery($0.id) }
+        service.handle(API.recordBackupVerification) { [self] in try await changeRecovery($0.id) }
         service.handle(API.reserveLabels) { [self] in try await changeRecovery($0.id) }
         service.handle(API.setLifecyclePolicy) { [self] in try await changeRecovery($0.id) }
         ScriptedPartitions.register(in: &service)

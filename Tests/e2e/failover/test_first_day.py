@@ -233,7 +233,7 @@ def test_no_card_gets_a_wrong_key_on_the_first_day(cluster, hsms, saturated):
             check_keys(token, values)
 
 
-@pytest.mark.long
+@pytest.mark.short
 @pytest.mark.parametrize("hsms", [2])
 def test_cms_is_configured_on_hsms_in_another_region(cluster):
     cluster.model = ["distance 20"]

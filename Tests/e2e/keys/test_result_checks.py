@@ -214,11 +214,8 @@ def test_corrupt_hsm_gives_no_wrong_result_and_leaves_service(cluster, cms, use,
     with corrupt(cluster, FAULTY, [function], share):
         fault = await_fault(cluster, work)
     enable(cluster)
-    if use != encrypt_with_session_key:
-        assert fault["keys"]
-    else:
-        # A session key has no name. If its package was damaged, a known-answer test with the master key may come first.
-        assert fault["keys"] == ([FIRST_KEY] if "recorded proof" in fault["reason"] else [])
+    # A session key has no name.
+    assert bool(fault["keys"]) == (use != encrypt_with_session_key)
 
 
 def test_hsm_that_damages_the_packages_of_its_session_keys_leaves_service(cluster, cms):
@@ -260,10 +257,14 @@ def test_fault_record_names_the_cards(cluster):
     enable(cluster)
 
 
-def test_failed_check_takes_the_hsm_out_of_service(cluster):
-    with corrupt(cluster, FAULTY):
+@pytest.mark.parametrize("function", ["C_Encrypt", "C_WrapKey"])
+def test_failed_check_keeps_the_hsm_out_of_service_until_it_is_repaired(cluster, function):
+    with corrupt(cluster, FAULTY, [function]):
         assert cluster.cli("endpoints", "check", FAULTY, ok=None).returncode != 0
-        wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
+        fault = wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
+        assert function in fault["reason"]
+        assert cluster.error("endpoints", "enable", FAULTY) == "endpoint-faulty"
+        assert cluster.endpoint(FAULTY)["fault"] == fault
     enable(cluster)
 
 
@@ -317,6 +318,20 @@ def test_device_error_is_no_verdict_on_the_input(cluster, cms, share):
         end = time.monotonic() + 1.5
         while time.monotonic() < end:
             assert check_correct_input(cms) == {"OK"}
+
+
+@pytest.mark.parametrize("stated", [False, True], ids=["audit-log-full", "stated"])
+def test_hsms_that_reject_everything_make_no_input_invalid(cluster, cms, stated):
+    """0x80000035 is Luna's CKR_LOG_FULL."""
+    codes = {"C_Verify": "0xC0", "C_Decrypt": "0x40", "C_UnwrapKey": "0x110"}
+    rules = [f"{function} {code if stated else '0x80000035'}" for function, code in codes.items()]
+    with together(module_rules(cluster, cluster.routes_to(name), rules) for name in HEALTHY):
+        for _ in range(10):
+            assert check_correct_input(cms) == {"OK"}
+        with module_rules(cluster, cluster.routes_to(FAULTY), rules):
+            assert not [code for code in check_correct_input(cms) if "INVALID" in code or code == "OK"]
+    cluster.settle()
+    assert outcome(cms.session.verify, "AES_CMAC", cms.other, bytes(16)) == "SIGNATURE_INVALID"
 
 
 def test_required_check_refuses_results_of_one_hsm(cluster):

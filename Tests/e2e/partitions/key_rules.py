@@ -202,7 +202,7 @@ REQUESTS_WITHOUT_RULE = {
     "listPartitions createPartition getPartition changePartition removePartition listUsers addUser importUsers "
     "getUsage listApplications hashPassword "
     "setUserPassword changeUser disableUser enableUser removeUser getStatus getOperation decideNumbering "
-    "reserveLabels setLifecyclePolicy listMechanisms declareMechanism removeMechanism",
+    "recordBackupVerification reserveLabels setLifecyclePolicy listMechanisms declareMechanism removeMechanism",
     "creates a key without using one": "generateKey generateMasterKey importMasterKey listCeremonies startCeremony "
     "enterComponent cancelCeremony",
     "replicates keys in every state": "addEndpoint enableEndpoint shareEndpoint removeEndpoint createKeyStore "

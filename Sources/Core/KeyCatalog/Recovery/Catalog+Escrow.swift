@@ -4,9 +4,19 @@ import ClusterModel
 // node can write a complete backup without an HSM or a quorum.
 
 extension Catalog {
-    /// The recovery keys for which the key has not been wrapped.
+    package func escrow(of key: ManagedKey) -> KeyEscrow { recovery.escrow[key.operation] ?? KeyEscrow() }
+
+    /// The recovery keys for which the key has no copy, or only suspect ones.
     package func missingEscrow(of key: ManagedKey) -> [RecoveryKey] {
-        recovery.recoveryKeys.filter { recovery.escrow[key.operation]?.copies[$0.fingerprint] == nil }
+        recovery.recoveryKeys.filter { !escrow(of: key).covers($0.fingerprint) }
+    }
+
+    /// The endpoints from which a further copy for this recovery key is wanted.
+    package func escrowCandidates(of key: ManagedKey, for recoveryKey: RecoveryKey) -> [EndpointName] {
+        let done = escrow(of: key).sources(for: recoveryKey.fingerprint)
+        guard done.count < KeyEscrow.wantedSources else { return [] }
+        let able = key.sources.filter { endpoints[$0]?.fault == nil } + (key.sealed == nil ? [] : [.vault])
+        return able.filter { !done.contains($0) }
     }
 
     /// Why the key cannot be wrapped; nil if it can.
@@ -59,10 +69,12 @@ extension Catalog {
         guard let fingerprint = recovery.recoveryKeys.first(where: { $0.name == name })?.fingerprint else {
             return
         }
-        let wrapped = recovery.escrow.filter { $0.value.copies[fingerprint] != nil }.sorted {
+        let wrapped = recovery.escrow.filter { !$0.value[fingerprint].isEmpty }.sorted {
             $0.key < $1.key
         }
-        let dependent = wrapped.filter { $0.value.copies.count == 1 }.compactMap { keys[$0.key] }
+        let dependent = wrapped.filter { _, escrow in
+            !escrow.fingerprints.contains { $0 != fingerprint && escrow.covers($0) }
+        }.compactMap { keys[$0.key] }
         guard isForced || dependent.isEmpty else {
             throw .rule(
                 .conflict,
@@ -70,28 +82,60 @@ extension Catalog {
                 "Add another recovery key and wait until it covers them, or use --force.")
         }
         for (operation, var escrow) in wrapped {
-            escrow.copies[fingerprint] = nil
+            escrow[fingerprint] = []
             store(escrow: escrow == KeyEscrow() ? nil : escrow, of: operation, &changes)
         }
         updateSettings(&changes) { $0.recoveryKeys.removeAll { $0.name == name } }
     }
 
     mutating func recordEscrow(
-        _ identity: KeyIdentity, _ fingerprint: String, _ wrapped: WrappedKey, _ changes: inout [RowChange]
+        _ identity: KeyIdentity, _ fingerprint: String, _ wrapped: WrappedKey, by source: EndpointName?,
+        _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> ManagedKey {
         let key = try liveKey(identity)
-        guard let recoveryKey = missingEscrow(of: key).first(where: { $0.fingerprint == fingerprint }) else {
-            return key
-        }
+        var escrow = escrow(of: key)
+        let isFirst = !escrow.covers(fingerprint)
+        guard let recoveryKey = recovery.recoveryKeys.first(where: { $0.fingerprint == fingerprint }),
+            source.map(escrowCandidates(of: key, for: recoveryKey).contains) ?? isFirst
+        else { return key }
         guard (1...EndpointLimits.blobBytes).contains(wrapped.encryptedKey.count),
             wrapped.encryptedWrappingKey.count <= EndpointLimits.blobBytes
         else { throw .outOfBounds("the wrapped key has an invalid length") }
-        var copies = recovery.escrow[key.operation]?.copies ?? [:]
-        copies[fingerprint] = wrapped
-        store(escrow: KeyEscrow(copies: copies), of: key.operation, &changes)
+        escrow.add(EscrowCopy(key: wrapped, source: source), for: fingerprint)
+        store(escrow: escrow, of: key.operation, &changes)
+        guard isFirst else { return key }
         let event = KeyEvent(.wrapped, "\(recoveryKey.name) (\(fingerprint))", recovery.cause)
         store(history: history(of: key) + [event], of: key.operation, &changes)
         return key
+    }
+
+    /// Marks copies as possibly wrong, so that the leader has their keys wrapped again.
+    mutating func suspectEscrow(
+        of operations: [OperationID], _ changes: inout [RowChange], where isSuspect: (EscrowCopy) -> Bool
+    ) {
+        for operation in operations {
+            guard var escrow = recovery.escrow[operation] else { continue }
+            for fingerprint in escrow.fingerprints {
+                escrow[fingerprint] = escrow[fingerprint].map {
+                    EscrowCopy(key: $0.key, source: $0.source, isSuspect: $0.isSuspect || isSuspect($0))
+                }
+            }
+            if escrow != recovery.escrow[operation] { store(escrow: escrow, of: operation, &changes) }
+        }
+    }
+
+    mutating func record(
+        _ verification: BackupVerification, with fingerprint: String, damaged: Set<String>,
+        _ changes: inout [RowChange]
+    ) throws(CatalogRefusal) {
+        guard let position = recovery.recoveryKeys.firstIndex(where: { $0.fingerprint == fingerprint }) else {
+            throw .rule(
+                .conflict, "The recovery key \(fingerprint.quoted) is not enrolled.",
+                "Verify a backup with a key from 'hsmcluster recovery-keys list'.")
+        }
+        updateSettings(&changes) { $0.recoveryKeys[position].verification = verification }
+        guard !damaged.isEmpty else { return }
+        suspectEscrow(of: recovery.escrow.keys.sorted(), &changes) { damaged.contains($0.key.digest) }
     }
 
     mutating func recordUnexportable(

@@ -19,7 +19,7 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     /// The new value of `RecoverySettings.elapsedSeconds`.
     case recordElapsed(seconds: Int64)
     case recordOwnership(EndpointName, serialNumber: String, TokenOwnership)
-    case recordEscrow(KeyIdentity, fingerprint: String, WrappedKey)
+    case recordEscrow(KeyIdentity, fingerprint: String, WrappedKey, source: EndpointName? = nil)
     case recordUnexportable(KeyIdentity, reason: String)
     /// Stops counting a standby source, before it is restricted on its HSM.
     case demoteSource(OperationID, EndpointName)
@@ -39,6 +39,8 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case refill([EndpointName])
     case enrolRecoveryKey(name: String, TransportPublicKey)
     case removeRecoveryKey(name: String, isForced: Bool)
+    /// A custodian has opened a backup. `damagedCopies` are values of `WrappedKey.digest`.
+    case recordVerification(fingerprint: String, backupAt: Int64, failedKeys: Int, damagedCopies: [String])
     case setPolicy(deletionDelay: Int64?, deletedKeyLimit: Int?, rotationPeriod: Int64?)
     case transition(OperationID, KeyTransition, reason: String, isForced: Bool)
     /// Authorizes a wrapped import, before an HSM uses the wrapping key.
@@ -58,11 +60,18 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
 
     var description: CommandDescription {
         switch self {
-        case .establish, .noteRecovery, .recordOwnership, .recordEscrow, .recordUnexportable, .demoteSource,
+        case .establish, .noteRecovery, .recordOwnership, .recordUnexportable, .demoteSource,
             .sourceRestricted, .confirmDestruction:
             .internalStep(version: 11)
         case .noteRecoveryAndLostLabels, .finishLabelSearch, .recordElapsed: .internalStep(version: 13)
         case .enableKeySafeguards, .recordKeyActivity: .internalStep(version: 15)
+        case .recordEscrow(_, _, _, let source):
+            .internalStep(version: source == nil ? 11 : KeyEscrow.sourcesVersion)
+        case .recordVerification(let fingerprint, let backupAt, let failedKeys, let damaged):
+            .init("backup.verify", version: 17, .byState, .exempt("it removes no copy of a key")) { _ in
+                "backup of \(Timestamp.text(secondsSince1970: backupAt)), recovery key \(fingerprint): "
+                    + "\(failedKeys) keys failed, \(damaged.count) copies damaged"
+            }
         case .recordLabelConflicts(let name, let labels):
             .init("labels.conflict", version: 13, .byState, .automatic, audit: .always) { _ in
                 "\(name): \(labels.isEmpty ? "none" : Catalog.summary(labels))"
@@ -197,8 +206,11 @@ extension Catalog {
             try record(ownership, of: name, serialNumber: serialNumber, &changes)
         case .takeOver(let names): try takeOver(names, &changes)
         case .refill(let names): try refill(names, &changes)
-        case .recordEscrow(let identity, let fingerprint, let wrapped):
-            return .key(try recordEscrow(identity, fingerprint, wrapped, &changes))
+        case .recordEscrow(let identity, let fingerprint, let wrapped, let source):
+            return .key(try recordEscrow(identity, fingerprint, wrapped, by: source, &changes))
+        case .recordVerification(let fingerprint, let backupAt, let failedKeys, let damaged):
+            let verification = BackupVerification(at: time, backupAt: backupAt, failedKeys: failedKeys)
+            try record(verification, with: fingerprint, damaged: Set(damaged), &changes)
         case .recordUnexportable(let identity, let reason): try recordUnexportable(identity, reason, &changes)
         case .enrolRecoveryKey(let name, let key): try enrolRecoveryKey(name, key, at: time, &changes)
         case .removeRecoveryKey(let name, let isForced): try removeRecoveryKey(name, isForced, &changes)

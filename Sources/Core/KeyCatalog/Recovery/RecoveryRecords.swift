@@ -63,16 +63,17 @@ package struct RecoveryKey: Hashable, Sendable, Codable {
     package var fingerprint: String
     package var publicKey: TransportPublicKey
     package var enrolledAt: Int64
+    /// The latest one.
+    package var verification: BackupVerification?
 
     static let limit = 4
 }
 
-/// The wrapped copies of one key.
-package struct KeyEscrow: Hashable, Sendable, Codable {
-    /// By the fingerprint of the recovery key.
-    package var copies: [String: WrappedKey] = [:]
-    /// Why the HSMs refuse to wrap the key.
-    package var problem: String?
+/// A custodian's report that a recovery key has opened a backup. Times are in seconds since 1970.
+package struct BackupVerification: Hashable, Sendable, Codable {
+    package var at: Int64
+    package var backupAt: Int64
+    package var failedKeys: Int
 }
 
 /// What the cluster knows about the ownership of one token.

@@ -23,7 +23,7 @@ extension ManagementError.Code {
         .diskFull,
         .endpointExists,
         .endpointNeeded,
-        .endpointReadOnly,
+        .endpointFaulty, .endpointReadOnly,
         .endpointTokenTaken,
         .endpointUnknown,
         .endpointWithdrawn,

@@ -21,6 +21,11 @@ extension ManagementError.Code {
         meaning: "Keys depend on this endpoint's replicas. Bring back a failed HSM, or add another.",
         whatToDo: "Bring back or remove any failed HSM, or add another and wait until it has the keys.")
 
+    package static let endpointFaulty = Self(
+        "endpoint-faulty", status: 409, topic: .endpoints, title: "The HSM has not passed its test",
+        meaning: "A faulty HSM still returns wrong results, or cannot be tested.",
+        whatToDo: "Have the HSM repaired or replace it; 'hsmcluster endpoints check' repeats the test.")
+
     package static let endpointReadOnly = Self(
         "endpoint-read-only", status: 409, topic: .endpoints, title: "The HSM is read-only",
         meaning: "Another cluster or incarnation manages the HSMs.",

@@ -56,7 +56,7 @@ extension API {
 
     package static let enableEndpoint = ManagementOperation<EndpointName, NoBody, EndpointStatus>(
         "enableEndpoint", .post, "/v1/endpoints/{name}/enable", .endpoint(example: "hsm-d"),
-        for: .administrator, "Enable an endpoint", errors: [.endpointUnknown])
+        for: .administrator, "Enable an endpoint", errors: [.endpointUnknown, .endpointFaulty])
 
     package static let qualifyEndpoint = ManagementOperation<EndpointName, NoBody, EndpointCheck>(
         "qualifyEndpoint", .post, "/v1/endpoints/{name}/qualify", .endpoint(example: "hsm-a"),

@@ -8,6 +8,7 @@ extension API {
         [
             getRecovery, addRecoveryKey, removeRecoveryKey, takeOverEndpoints, refillEndpoints, restoreKey,
             listKeyStates, changeKeyState, setLifecyclePolicy, getKeyHistory, recoverKeys, reserveLabels,
+            recordBackupVerification,
         ])
 
     package static let getRecovery = ManagementOperation<Void, NoBody, RecoveryStatus>(
@@ -21,6 +22,10 @@ extension API {
     package static let removeRecoveryKey = ManagementOperation<Void, RemoveRecoveryKey, RecoveryStatus>(
         "removeRecoveryKey", .post, "/v1/recovery/keys/remove", .none, for: .custodian,
         "Remove a recovery key", errors: [.recoveryConflict], examples: [#"{"name": "vault-2026"}"#])
+
+    package static let recordBackupVerification = ManagementOperation<Void, VerifiedBackup, RecoveryStatus>(
+        "recordBackupVerification", .post, "/v1/recovery/verifications", .none, for: .custodian,
+        "Record that a recovery key has opened a backup", errors: [.recoveryConflict])
 
     package static let takeOverEndpoints = ManagementOperation<Void, EndpointSelection, RecoveryStatus>(
         "takeOverEndpoints", .post, "/v1/recovery/take-over", .none, for: .administrator,

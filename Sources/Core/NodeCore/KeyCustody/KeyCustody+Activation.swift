@@ -76,13 +76,14 @@ extension KeyCustody {
             || key.verifiedEndpoints.contains { !catalog.otherPaths(of: $0).isEmpty }
     }
 
-    /// The origin's refusal, if it has refused every copy that was started.
+    /// The origin's failure, if it has refused every copy that was started, or each was repeatedly wrong.
     private func exportRefusal(of key: ManagedKey) -> StepFailure? {
         let started = catalog.presentEndpoints.compactMap {
             copies[CopyKey(operation: key.operation, endpoint: $0)]
         }.filter { $0.identity == key.generated?.identity }
         let isRefused = started.allSatisfy {
-            !$0.isUnderWay && $0.failedStage == .exporting && $0.failure?.failure.isFinal == true
+            !$0.isUnderWay
+                && ($0.wrongKeys > 2 || $0.failedStage == .exporting && $0.failure?.failure.isFinal == true)
         }
         return isRefused ? started.first?.failure : nil
     }
@@ -100,6 +101,12 @@ extension KeyCustody {
         if key.sealed == nil, verified == [generated.endpoint],
             catalog.endpoints[generated.endpoint]?.fault != nil
         {
+            return discard(generated, of: key)
+        }
+        if key.sealed == nil, verified.isEmpty, key.replicas[generated.endpoint]?.isDamaged == true {
+            let failure = EndpointFailure(.keyMismatch, detail: ManagedKey.Replica.damaged)
+            let repeated = stepFailure(after: work.failures[generated.endpoint], failure)
+            works[key.operation]?.failures[generated.endpoint] = repeated
             return discard(generated, of: key)
         }
         if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty

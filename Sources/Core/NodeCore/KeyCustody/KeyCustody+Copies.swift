@@ -4,6 +4,7 @@ import KeyCatalog
 // Copies of a key to the endpoints that lack it: export (wrapped inside the source HSM for the target's pinned
 // transport key), import (unwrapped inside the target), prove, record. Used for keys in the making and for
 // the repair of usable ones alike. Every step can be repeated: an import adopts what already stands there.
+// An object that fails the proof is replaced by a repair, or destroyed if the copy itself has created it.
 
 extension KeyCustody {
     mutating func advanceCopies() {
@@ -42,6 +43,7 @@ extension KeyCustody {
         if copy.identity != generated.identity { copy = Copy() }
         if let failure = copy.failure, moment.now < failure.retryAt { return }
         guard hasRoomForCopy(on: target), key.state != .pending || !copy.isBlockedByTarget else { return }
+        copy.isExpendable = false
         func begin(_ stage: Copy.Stage, _ request: EndpointRequest, isExtractable: Bool) {
             (copy.stage, copy.identity, copy.isExtractable) = (stage, generated.identity, isExtractable)
             copies[copyKey] = copy
@@ -62,14 +64,12 @@ extension KeyCustody {
         else { return }
         let canBeSource = catalog.canBeSource(key, on: target)
         let vault = key.sealed == nil ? [] : [EndpointName.vault]
-        let sources =
-            vault
-            + key.sources.filter { known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: target) }
+        let sources = vault + self.sources(of: key, for: target)
         let mayNotLeave = sources.isEmpty || copy.failure?.failure.isPolicyRefusal == true
-        if mayNotLeave, let wrapped = package(of: key, for: target) {
+        if mayNotLeave || copy.wrongKeys % 2 == 1, let wrapped = package(of: key, for: target) {
             guard let isSource = canBeSource ? staysWrappable(key, on: target) : false else { return }
             return begin(
-                .importing, key.importing(generated.identity, wrapped, isExtractable: isSource),
+                .importing, placing(key, generated, wrapped, copyKey, isExtractable: isSource),
                 isExtractable: isSource)
         }
         if mayNotLeave || catalog.profile(of: target).has(.noImport),
@@ -80,7 +80,7 @@ extension KeyCustody {
         }
         guard !sources.isEmpty else { return adoptStanding(key, copyKey, copy, generated) }
         // After a failure another source may do better.
-        let others = copy.failure == nil ? [] : sources.filter { $0 != copy.source }
+        let others = copy.failure == nil ? [] : sources.drop { $0 != copy.source }.dropFirst()
         guard let source = others.first ?? sources.first,
             let destination = catalog.destination(of: key, on: target)?.forReplicas,
             let isWrappable = canBeSource ? staysWrappable(key, on: target) : false
@@ -95,6 +95,17 @@ extension KeyCustody {
         call(source, request, for: .copy(copyKey))
         copy.stage = .exporting
         copies[copyKey] = copy
+    }
+
+    private func placing(
+        _ key: ManagedKey, _ generated: ManagedKey.Generated, _ wrapped: WrappedKey, _ copyKey: CopyKey,
+        isExtractable: Bool
+    ) -> EndpointRequest {
+        let isOccupied =
+            key.replicas[copyKey.endpoint]?.isDamaged == true || copies[copyKey]?.wrongKeys ?? 0 > 0
+        return isOccupied && !hasOlderMembers
+            ? key.repairing(generated, with: wrapped, isExtractable: isExtractable)
+            : key.importing(generated.identity, wrapped, isExtractable: isExtractable)
     }
 
     /// Another path to the target's store on which the key is verified; a reachable one if possible.
@@ -158,15 +169,17 @@ extension KeyCustody {
         switch (copy.stage, result.map(\.asWrapped)) {
         case (.comparing(let original), .success(let reply)) where key.isSameKey(as: reply) != false:
             call(copyKey.endpoint, key.adopting(generated.identity, original), for: .copy(copyKey))
+            copy.isExpendable = key.isSameKey(as: reply) == true
             copy.stage = .importing
         case (.comparing, .success):
             let detail = "the object with the name of its original is another key, or has other uses"
             fail(&copy, copyKey, EndpointFailure(.keyMismatch, detail: detail))
         case (.exporting, .success(.wrapped(let wrapped))):
-            let request = key.importing(generated.identity, wrapped, isExtractable: copy.isExtractable)
+            let request = placing(key, generated, wrapped, copyKey, isExtractable: copy.isExtractable)
             call(copyKey.endpoint, request, for: .copy(copyKey))
             copy.stage = .importing
-        case (.importing, .success(.made)):
+        case (.importing, .success(.made(let wasPresent))):
+            if !wasPresent { copy.isExpendable = true }
             let request = key.proving(generated.identity)
             call(copyKey.endpoint, request, for: .copy(copyKey))
             copy.stage = .proving
@@ -177,20 +190,20 @@ extension KeyCustody {
             noteCopy(to: copyKey.endpoint, problem: nil)
             recordReplica(copyKey, generated, generated.proof, isExtractable: copy.isExtractable)
             return
-        case (.proving, .success(.proof)), (.proving, .success(.objectProof)):
-            for name in [copyKey.endpoint, copy.source].compactMap(\.self) { suspect(name, with: nil) }
-            // The proof of a new key may itself be wrong.
-            if key.state == .pending { suspect(generated.endpoint, with: key.operation) }
+        case (.proving, _) where generated.proof.isReproduced(by: result) == false:
+            noteWrongKey(in: &copy, of: key, on: copyKey.endpoint)
             fail(
                 &copy, copyKey,
                 EndpointFailure(.keyMismatch, detail: "the copy on \(copyKey.endpoint) is not the same key"))
+            guard copy.isExpendable, !hasOlderMembers else { break }
+            call(
+                copyKey.endpoint, key.repairing(generated, with: nil, isExtractable: false),
+                for: .copy(copyKey))
+            copy.stage = .discarding
+        // If this has failed, the next attempt replaces the object.
+        case (.discarding, _): copy.stage = .idle
         case (_, .failure(let failure)):
-            // The source may have wrapped the key wrongly. A damaged key is reported without a return value.
-            if copy.stage == .importing, copy.failure == nil, failure.function != nil,
-                !failure.isFinal, let source = copy.source
-            {
-                suspect(source, with: nil)
-            }
+            if failure.showsWrongKey { noteWrongKey(in: &copy, of: key, on: copyKey.endpoint) }
             fail(&copy, copyKey, failure)
         case (_, .success):
             fail(
@@ -198,6 +211,14 @@ extension KeyCustody {
                 EndpointFailure(.invalidRequest, detail: "the token host returned an unexpected response"))
         }
         copies[copyKey] = copy
+    }
+
+    /// The cause may be the target, the source, its replica, or the proof of a new key.
+    private mutating func noteWrongKey(in copy: inout Copy, of key: ManagedKey, on target: EndpointName) {
+        copy.wrongKeys += 1
+        // A copy that keeps failing must not keep using the intact replicas.
+        guard copy.wrongKeys.nonzeroBitCount == 1 else { return }
+        for name in [target] + key.verifiedEndpoints { suspect(name, with: key.operation) }
     }
 
     private mutating func recordReplica(
@@ -246,7 +267,7 @@ extension KeyCustody {
 /// One copy of a key to an endpoint, step by step.
 struct Copy: Sendable {
     enum Stage: Equatable, Sendable {
-        case idle, exporting, importing, proving, recording
+        case idle, exporting, importing, proving, recording, discarding
         /// Takes the place of the export if the replica is copied from another application's object on the target.
         case comparing(ForeignKey)
     }
@@ -260,6 +281,10 @@ struct Copy: Sendable {
     var failedStage = Stage.idle
     /// How many of the last failures in a row were refusals.
     var refusals = 0
+    /// How many attempts have met a damaged wrapped key or an object that fails the proof.
+    var wrongKeys = 0
+    /// This attempt has created the object on the target, or has found its intact original there.
+    var isExpendable = false
     /// Whether the target has refused it or is full.
     var isBlockedByTarget: Bool { failure?.failure.isFinal == true && failedStage != .exporting }
     /// Whether the target, or one source after another, has refused it.

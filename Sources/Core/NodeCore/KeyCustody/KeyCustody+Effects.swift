@@ -64,7 +64,8 @@ extension KeyCustody {
         case scan(EndpointName, askedAt: Instant, InventoryQuery?)
         case qualify(EndpointName)
         /// The proof of this key, or the test vectors.
-        case knownAnswer(EndpointName, OperationID?)
+        case knownAnswer(EndpointName, KeyIdentity?)
+        case replicaCheck(EndpointName, OperationID)
         case generate(OperationID, ManagedKey.Attempt)
         case proveGenerated(OperationID, ManagedKey.Attempt)
         case copy(CopyKey)

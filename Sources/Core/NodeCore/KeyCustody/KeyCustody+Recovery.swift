@@ -38,7 +38,8 @@ enum RecoveryErrand: Sendable {
 }
 
 enum KeyMaintenance: Sendable {
-    case escrow(fingerprint: String)
+    case escrow(fingerprint: String, source: EndpointName)
+    case proveEscrowSource(fingerprint: String, source: EndpointName, WrappedKey)
     case exportForPromotion(EndpointName)
     case promote(EndpointName)
     /// The sources that remain must show that they can export before another is restricted.
@@ -95,6 +96,7 @@ extension KeyCustody {
             for name in names { recovery.ownershipDue[name] = nil }
         case .recovery(.refill(let names), _):
             for name in names { endpointChanged(name) }
+        case .recovery(.recordVerification, _): recovery.examined = nil
         case .recovery(.recover(let key), _): changed = key.operation
         case .recovery(.recordRestored(let identity, _, _, _), _): changed = identity.operation
         default: break
@@ -166,12 +168,16 @@ extension KeyCustody {
         if key.isDestroyed { resumeDestruction(key, identity) }
         let round = recovery.retries[operation]?.count ?? 0
         let steps = [
-            escrowStep(key, identity, round: round), sourceStep(key, identity, round: round),
+            escrowStep(key, identity, for: catalog.missingEscrow(of: key), round: round),
+            sourceStep(key, identity, round: round),
             sealingStep(key, identity, round: round),
         ].compactMap(\.self)
         let isConverting = steps.isEmpty && !finishSealing(of: key)
         // Alternating keeps a step that always fails from blocking the others.
-        guard let step = steps.rotated(round / max(1, key.sources.count)) else {
+        guard
+            let step = steps.rotated(round / max(1, key.sources.count))
+                ?? secondEscrowStep(key, identity, round: round)
+        else {
             // The copy that is to become a missing source may fail without changing the key's record.
             let awaitsCopy =
                 key.state == .usable && !key.sources.isEmpty
@@ -223,52 +229,19 @@ extension KeyCustody {
                 generated.identity == identity
             else { return }
             if case .failure = result, count == 1 { noteTransferFailure(of: key) }
+            if case .failure(let failure) = result, failure.showsWrongKey {
+                for name in key.verifiedEndpoints { suspect(name, with: operation) }
+            }
             switch purpose {
-            case .escrow(let fingerprint): escrowAnswered(key, identity, fingerprint, failures: count, result)
+            case .escrow(let fingerprint, let source):
+                escrowAnswered(key, identity, fingerprint, from: source, failures: count, result)
+            case .proveEscrowSource(let fingerprint, let source, let wrapped):
+                escrowProofAnswered(key, generated, fingerprint, from: source, wrapped, result)
             case .exportForPromotion, .promote, .confirmSources, .restrict:
                 sourceAnswered(key, generated, purpose, failures: count, result)
             case .inspectSeal, .exportForSealing, .seal, .excludeOriginals:
                 sealingAnswered(key, generated, purpose, failures: count, result)
             }
-        }
-    }
-
-    // MARK: Wrapping for recovery keys
-
-    private func escrowStep(_ key: ManagedKey, _ identity: KeyIdentity, round: Int) -> MaintenanceStep? {
-        guard key.state == .usable || key.state == .pending else { return nil }
-        // Nothing can verify a wrapped copy until it is needed, so an HSM that has miscalculated must not make one.
-        let trusted = key.sources.filter { known.canGiveCopies($0) && catalog.endpoints[$0]?.fault == nil }
-        let sources = trusted + (key.sealed == nil ? [] : [.vault])
-        guard let source = sources.rotated(round),
-            let recoveryKey = catalog.missingEscrow(of: key).rotated(round / sources.count)
-        else { return nil }
-        let destination = key.sealing == nil ? recoveryKey.publicKey : recoveryKey.publicKey.forSealedKeys
-        let request =
-            source == .vault ? packaging(key, for: destination) : key.export(identity, to: destination)
-        return request.map { (source, $0, .escrow(fingerprint: recoveryKey.fingerprint)) }
-    }
-
-    private mutating func escrowAnswered(
-        _ key: ManagedKey, _ identity: KeyIdentity, _ fingerprint: String, failures: Int,
-        _ result: Result<EndpointReply, EndpointFailure>
-    ) {
-        let refusals = (recovery.escrowRefusals.removeValue(forKey: key.operation) ?? 0) + 1
-        switch result.map(\.asWrapped) {
-        case .success(.wrapped(let wrapped)):
-            proposeRecovery(maintenanceName(key), .recordEscrow(identity, fingerprint: fingerprint, wrapped))
-        case .success: break
-        case .failure(let failure):
-            if failures == 1 {
-                notice(
-                    .warning,
-                    "cannot wrap \(catalog.qualifiedName(of: key)) for a recovery key: \(failure.detail)")
-            }
-            // A source that has only failed may still be able to wrap the key.
-            guard failure.isPolicyRefusal else { return }
-            recovery.escrowRefusals[key.operation] = refusals
-            guard refusals >= key.sources.count, catalog.escrowProblem(of: key) == nil else { return }
-            proposeRecovery(maintenanceName(key), .recordUnexportable(identity, reason: failure.detail))
         }
     }
 }

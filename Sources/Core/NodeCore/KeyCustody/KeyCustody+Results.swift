@@ -1,8 +1,8 @@
 import ClusterModel
 import KeyCatalog
 
-// The leader takes an HSM out of service when it has computed a wrong result. The evidence is either a majority among
-// the reports about one call, or a failed known-answer test.
+// Reports about wrong results are only suspicions, because an application's input or one damaged replica can cause
+// them. They schedule the tests in `KeyCustody+Tests`, which reach the verdict.
 
 /// The leader's volatile state for this work.
 struct ResultWork: Sendable {
@@ -12,22 +12,35 @@ struct ResultWork: Sendable {
         var results: [(endpoint: EndpointName, digest: ResultDigest)] = []
     }
 
+    /// A result that two other HSMs have contradicted.
+    struct LostVote: Sendable {
+        var key: OperationID?
+        var majority: [EndpointName]
+    }
+
     struct Endpoint: Sendable {
         /// Ahead of the catalog until it is recorded.
         var record: ResultCheckRecord
         var testDue: Instant
-        /// The next test also includes the test vectors, and uses the key of the disputed result.
+        var test: EndpointTest?
+        var testEndedAt: Instant?
+        /// The next test is thorough.
         var isSuspect = false
-        var disputedKey: OperationID?
-        /// The next test includes the test vectors, because the HSM was repaired or has computed unchecked results.
-        var needsFullTest = false
+        /// How many tests of a suspicion have ended with an error in a row.
+        var failedTests = 0
+        /// It was enabled after a removal, which has erased any fault from its record.
+        var awaitsEntryTest = false
+        /// The keys whose replicas the next tests check.
+        var keysToProve: [OperationID] = []
+        /// Each counts against the HSM once its replica has been found intact.
+        var lostVotes: [LostVote] = []
+        var provenLostVotes = 0
+        /// How often each replica has been found damaged.
+        var damageCounts: [OperationID: Int] = [:]
+        /// Proposed until the catalog has excluded them.
+        var damaged: [OperationID] = []
         /// The catalog has had a fault on record since the endpoint was last enabled.
         var wasFaulty = false
-        var testStartedAt: Instant?
-        /// The proof that the running test expects. A pending key may be generated again meanwhile.
-        var expectedProof: KeyProof?
-        var callsInFlight = 0
-        var isTestInconclusive = false
         /// Reports about earlier results are ignored, because an operator has returned the HSM since.
         var enabledAt: Instant?
         /// Of the disputed and unchecked results since the last passed test.
@@ -39,16 +52,19 @@ struct ResultWork: Sendable {
 
     var disputes: [[UInt8]: Dispute] = [:]
     var endpoints: [EndpointName: Endpoint] = [:]
+    /// The time slot of the latest routine replica check.
+    var checkSlot: Int64?
 }
 
 extension KeyCustody {
     private static let disputeLifetime = Duration.seconds(60)
     private static let disputeLimit = 4_096
     private static let resultsPerDispute = 16
+    private static let queuedProofs = 1_024
+    /// Shorter results of a randomized mechanism can be equal by chance.
+    private static let shortestEvidence = 8
     /// Applications can cause tests, so they are spaced.
-    private static let testPause = Duration.seconds(2)
-
-    // MARK: Reports
+    static let testPause = Duration.seconds(2)
 
     mutating func take(_ reports: [ResultReport], _ ticket: Ticket) {
         results.disputes = results.disputes.filter { moment.now - $0.value.since < Self.disputeLifetime }
@@ -72,60 +88,72 @@ extension KeyCustody {
         results.endpoints[name] = state
         switch report.finding {
         case .unchecked:
-            // Nothing else would notice a fault soon. The only HSM of a cluster is left to the routine tests.
-            guard catalog.presentEndpoints.count > 1 else { break }
-            results.endpoints[name]?.needsFullTest = true
-            results.endpoints[name]?.testDue = min(
-                state.testDue, state.testStartedAt.map { $0 + Self.testPause } ?? moment.now)
-        case .wrong(let reason): noteFault(of: name, reason)
-        case .suspect: suspect(name, with: report.key)
-        case .disputed(let call, let digest): weigh(digest, from: name, in: call, key: report.key)
+            // The only HSM of a cluster is left to the routine tests.
+            if catalog.presentEndpoints.count > 1 { scheduleTest(of: name, with: report.key) }
+        case .wrong, .suspect: suspect(name, with: report.key)
+        case .disputed(let call, let digest):
+            // An HSM that has wrongly rejected the input has no result to report.
+            let holders = report.key.flatMap { catalog.keys[$0] }?.verifiedEndpoints ?? []
+            for holder in holders + [name] { suspect(holder, with: report.key) }
+            guard digest.length >= Self.shortestEvidence, !mayPredateRepair(report, age: age) else { break }
+            weigh(digest, from: name, in: call, key: report.key)
         }
+    }
+
+    /// A session key that was derived from a damaged replica stays wrong after the replica has been replaced.
+    private func mayPredateRepair(_ report: ResultReport, age: Duration) -> Bool {
+        guard let key = report.key.flatMap({ catalog.keys[$0] }) else { return false }
+        guard let replica = key.replicas[report.endpoint], replica.isVerified else { return true }
+        let wasReplaced =
+            results.endpoints[report.endpoint]?.damageCounts[key.operation] != nil
+            || catalog.history(of: key).contains {
+                $0.kind == .lost && $0.subject == report.endpoint.rawValue
+            }
+        return wasReplaced && .seconds(moment.wallClock &- replica.verifiedAt) < age + Self.disputeLifetime
     }
 
     private mutating func weigh(
         _ digest: ResultDigest, from name: EndpointName, in call: [UInt8], key: OperationID?
     ) {
-        guard results.disputes[call] != nil || results.disputes.count < Self.disputeLimit else {
-            return suspect(name, with: key)
-        }
+        guard results.disputes[call] != nil || results.disputes.count < Self.disputeLimit else { return }
         var dispute = results.disputes[call] ?? ResultWork.Dispute(since: moment.now)
         guard dispute.results.count < Self.resultsPerDispute,
             !dispute.results.contains(where: { $0 == (name, digest) })
         else { return }
         dispute.results.append((name, digest))
         results.disputes[call] = dispute
-        let all = dispute.results
-        guard all.contains(where: { $0.digest != digest }) else { return }
-        func supporters(of digest: ResultDigest) -> [EndpointName] {
-            all.filter { $0.digest == digest }.map(\.endpoint).sorted()
+        // An HSM that contradicts itself may randomize the mechanism, so it neither wins nor loses a vote.
+        let votes = dispute.results.filter { vote in
+            dispute.results.count { $0.endpoint == vote.endpoint } == 1
         }
-        // Results that vary everywhere show a randomized mechanism, even if two of them happen to be equal.
-        func isConsistent(_ endpoint: EndpointName) -> Bool { all.count { $0.endpoint == endpoint } == 1 }
-        for (endpoint, result) in all {
-            let majority = all.filter { $0.digest.contradicts(result) }.map { supporters(of: $0.digest) }
-                .first { $0.count > 1 && $0.allSatisfy { $0 == endpoint || isConsistent($0) } }
-            if let majority, supporters(of: result).count == 1 {
-                let names = majority.filter { $0 != endpoint }.map(\.rawValue).joined(separator: " and ")
-                noteFault(
-                    of: endpoint,
-                    majority.contains(endpoint)
-                        ? "it returned different results for the same input" : "it was outvoted by \(names)")
-            } else {
-                // Also the majority, in case two HSMs have the same fault.
-                suspect(endpoint, with: key)
-            }
+        func supporters(of digest: ResultDigest) -> [EndpointName] {
+            votes.filter { $0.digest == digest }.map(\.endpoint).sorted()
+        }
+        for (endpoint, result) in votes where supporters(of: result).count == 1 {
+            let opposing = votes.filter { $0.digest.contradicts(result) }.map { supporters(of: $0.digest) }
+            guard let majority = opposing.first(where: { $0.count > 1 }) else { continue }
+            // The same call can then be lost again.
+            results.disputes[call] = nil
+            suspect(endpoint, with: key)
+            guard resultState(of: endpoint).lostVotes.count < Self.queuedProofs else { continue }
+            results.endpoints[endpoint]?.lostVotes.append(ResultWork.LostVote(key: key, majority: majority))
         }
     }
 
     mutating func suspect(_ name: EndpointName, with key: OperationID?) {
+        scheduleTest(of: name, with: key)
+        results.endpoints[name]?.isSuspect = true
+    }
+
+    mutating func scheduleTest(of name: EndpointName, with key: OperationID?) {
+        guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
         var state = resultState(of: name)
-        (state.isSuspect, state.disputedKey) = (true, key ?? state.disputedKey)
-        state.testDue = min(state.testDue, state.testStartedAt.map { $0 + Self.testPause } ?? moment.now)
+        if let key { state.keysToProve.addBounded(key, limit: Self.queuedProofs) }
+        state.testDue = min(state.testDue, moment.now)
         results.endpoints[name] = state
     }
 
-    private mutating func noteFault(of name: EndpointName, _ reason: String) {
+    mutating func noteFault(of name: EndpointName, _ reason: String) {
         var state = resultState(of: name)
         guard state.fault == nil, catalog.endpoints[name]?.fault == nil else { return }
         let keys = state.keys.compactMap { catalog.keys[$0] }.map(catalog.auditName(of:))
@@ -137,7 +165,7 @@ extension KeyCustody {
         notice(.alarm, "endpoint \(name) computes wrong results: \(fault.summary)", ["endpoint": "\(name)"])
     }
 
-    private func resultState(of name: EndpointName) -> ResultWork.Endpoint {
+    func resultState(of name: EndpointName) -> ResultWork.Endpoint {
         if let state = results.endpoints[name] { return state }
         let record = catalog.endpoints[name]?.resultChecks ?? ResultCheckRecord()
         // Frequent elections must not postpone the test for ever.
@@ -152,93 +180,30 @@ extension KeyCustody {
         case .hsm(.recordFault(let name, _)):
             results.endpoints[name]?.fault = nil
             results.endpoints[name]?.wasFaulty = true
+        case .dropReplica(let operation, let name, _):
+            results.endpoints[name]?.damaged.removeAll { $0 == operation }
         case .enableEndpoint(let name):
-            guard var state = results.endpoints[name], state.wasFaulty, catalog.endpoints[name]?.fault == nil
-            else { return }
-            (state.wasFaulty, state.enabledAt, state.keys, state.cards) = (false, moment.now, [], [])
+            guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
+            let earlier = resultState(of: name)
+            guard earlier.wasFaulty || !endpoint.isEnrolled else { return }
+            var state = ResultWork.Endpoint(record: earlier.record, testDue: moment.now)
+            (state.enabledAt, state.awaitsEntryTest) = (moment.now, !endpoint.wasInService)
+            // The responses to a test from before the repair must not be taken for those of the next.
+            state.test = earlier.test
+            state.test?.isObsolete = true
             results.endpoints[name] = state
             for call in results.disputes.keys {
                 results.disputes[call]?.results.removeAll { $0.endpoint == name }
             }
-            results.endpoints[name]?.isSuspect = false
-            results.endpoints[name]?.needsFullTest = true
-            results.endpoints[name]?.testDue = moment.now
         case .removeEndpoint(let name, _) where catalog.endpoints[name]?.takesPart != true:
             results.endpoints[name] = nil
         default: break
         }
     }
-
-    // MARK: Known-answer tests
-
-    mutating func advanceResults() {
-        for name in known.allEndpointNames {
-            guard let endpoint = catalog.endpoints[name], endpoint.takesPart else { continue }
-            let state = resultState(of: name)
-            if results.endpoints[name] == nil { results.endpoints[name] = state }
-            if endpoint.fault != nil { results.endpoints[name]?.wasFaulty = true }
-            if let fault = state.fault { proposeUpkeep("fault \(name)", .hsm(.recordFault(name, fault))) }
-            if state.record != endpoint.resultChecks ?? ResultCheckRecord() {
-                proposeUpkeep("checks \(name)", .hsm(.recordChecks(name, state.record)))
-            }
-            if moment.now >= state.testDue, state.callsInFlight == 0, endpoint.isInService,
-                known.isReachable(name)
-            {
-                startTest(of: name, state)
-            }
-        }
-    }
-
-    /// A routine test makes one request, to stay within the budget for calls to an idle HSM.
-    private mutating func startTest(of name: EndpointName, _ previous: ResultWork.Endpoint) {
-        let key = [previous.disputedKey, catalog.activeKeyStore?.activeKey].lazy
-            .compactMap { [catalog] in $0.flatMap { catalog.keys[$0] } }
-            .first { ($0.state == .usable || $0.state == .pending) && $0.replicas[name]?.isVerified == true }
-        var state = previous
-        state.expectedProof = key?.generated?.proof
-        if let key, let identity = key.generated?.identity {
-            state.callsInFlight += 1
-            call(name, key.proving(identity), for: .knownAnswer(name, key.operation))
-        }
-        if key == nil || state.isSuspect || state.needsFullTest, servesHSMRequests(name) {
-            state.callsInFlight += 1
-            call(name, .hsm(.testVectors), for: .knownAnswer(name, nil))
-        }
-        (state.testStartedAt, state.testDue) = (moment.now, moment.now + settings.knownAnswerPeriod)
-        // A test that a dispute has caused may pass although the fault is intermittent, and so clears nothing.
-        (state.isTestInconclusive, state.isSuspect, state.disputedKey) = (state.isSuspect, false, nil)
-        state.needsFullTest = false
-        results.endpoints[name] = state
-    }
-
-    mutating func testAnswered(
-        _ name: EndpointName, _ operation: OperationID?, _ result: Result<EndpointReply, EndpointFailure>
-    ) {
-        guard var state = results.endpoints[name] else { return }
-        state.callsInFlight = max(0, state.callsInFlight - 1)
-        let key = operation.flatMap { catalog.keys[$0] }
-        var reason: String?
-        switch (result, state.expectedProof) {
-        case (.success(.hsm(.wrongFunctions(let functions))), _) where !functions.isEmpty:
-            reason = "it failed the known-answer test of \(functions.joined(separator: ", "))"
-        case (.success(let reply), let proof?) where reply.keyProof?.matches(proof) == false:
-            reason = "it did not reproduce the recorded proof of a key"
-        case (.failure(let failure), _) where failure.kind == .keyMismatch && key?.application != nil:
-            reason = failure.detail
-        case (.failure, _): state.isTestInconclusive = true
-        case (.success, _): break
-        }
-        if reason != nil, let operation { state.keys.addBounded(operation) }
-        if reason == nil, state.callsInFlight == 0, !state.isTestInconclusive, state.fault == nil {
-            (state.record.testPassedAt, state.keys, state.cards) = (moment.wallClock, [], [])
-        }
-        results.endpoints[name] = state
-        if let reason { noteFault(of: name, reason) }
-    }
 }
 
 extension Array where Element: Equatable {
-    fileprivate mutating func addBounded(_ element: Element) {
-        if count < EndpointFault.names, !contains(element) { append(element) }
+    mutating func addBounded(_ element: Element, limit: Int = EndpointFault.names) {
+        if count < limit, !contains(element) { append(element) }
     }
 }

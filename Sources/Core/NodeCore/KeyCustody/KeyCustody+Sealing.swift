@@ -71,9 +71,7 @@ extension KeyCustody {
             guard let isSealed = key.replicas[name]?.isSealed else {
                 return (name, .hsm(.sealing(.inspectReplica(identity: identity.bytes))), .inspectSeal(name))
             }
-            let sources = key.sources.filter {
-                known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: name)
-            }
+            let sources = sources(of: key, for: name)
             guard !isSealed, !catalog.profile(of: name).has(.noDestroy),
                 let destination = catalog.destination(of: key, on: name),
                 let source = sources.rotated(round / key.verifiedEndpoints.count)

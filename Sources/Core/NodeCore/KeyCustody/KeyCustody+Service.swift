@@ -12,6 +12,8 @@ struct ObservedView: Sendable {
     var nodes: [NodeID]
     /// Their observations, in order.
     var observations: [EndpointObservation]
+    /// Some member can neither repair a replica nor record the source of a wrapped copy.
+    var hasOlderMembers = false
 }
 
 extension ObservedView {
@@ -49,7 +51,9 @@ extension KeyCustody {
                 !endpoint.wasInService
                 && endpoints[name].map { $0.backlog.queue.count > 32 && $0.backlog.failuresInARow == 0 }
                     == true
-            if !endpoint.isInService, endpoint.wasInService || !isHeldBack(name), !isFilling,
+            if !endpoint.isInService,
+                endpoint.wasInService
+                    || !isHeldBack(name) && results.endpoints[name]?.awaitsEntryTest != true, !isFilling,
                 !awaitsKeys(endpoint)
             {
                 proposeUpkeep("view \(name)", .setService(name, isInService: true, reason: nil))
@@ -171,7 +175,9 @@ extension KeyCustody {
             let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
             // Whatever the profile promised: this one cannot come.
             guard copy?.isRefused != true else { return false }
-            return (key.application == nil || key.number < mark) && key.sources.contains { mayGiveCopies($0) }
+            // A key that only a faulty HSM can export may never arrive.
+            let sources = key.sources.filter { copy?.wasTried != true || catalog.endpoints[$0]?.fault == nil }
+            return (key.application == nil || key.number < mark) && sources.contains { mayGiveCopies($0) }
         }
     }
 

@@ -5,6 +5,15 @@ import KeyCatalog
 // restricted replica. The failure of an HSM alone promotes nothing, because each source widens the key's exposure.
 
 extension KeyCustody {
+    /// The sources that can send the key now. Faulty HSMs come last, in case they have the only copy.
+    func sources(of key: ManagedKey, for target: EndpointName) -> [EndpointName] {
+        let able = key.sources.filter {
+            known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: target)
+        }
+        let healthy = able.filter { catalog.endpoints[$0]?.fault == nil }
+        return healthy + able.filter { !healthy.contains($0) }
+    }
+
     func sourceStep(_ key: ManagedKey, _ identity: KeyIdentity, round: Int) -> MaintenanceStep? {
         guard key.state == .usable else { return nil }
         let lasting = catalog.lastingSources(of: key)
@@ -51,9 +60,7 @@ extension KeyCustody {
                 && catalog.undeclaredTwin(of: name) == nil
                 && copies[CopyKey(operation: key.operation, endpoint: name)]?.wasTried != true
         }
-        let sources = key.sources.filter {
-            known.canGiveCopies($0) && catalog.canSend(key, from: $0, to: target)
-        }
+        let sources = sources(of: key, for: target)
         guard !isCopyDue, let source = sources.rotated(round / targets.count) else { return nil }
         return (source, key.export(identity, to: destination), .exportForPromotion(target))
     }

@@ -54,6 +54,8 @@ struct KeyCustody: Sendable {
     var duplicates: [String: Removal] = [:]
     var recovery = RecoveryWork()
     var results = ResultWork()
+    /// As in the latest `ObservedView`.
+    var hasOlderMembers = true
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -85,8 +87,11 @@ struct KeyCustody: Sendable {
 
     private mutating func advance(_ view: ObservedView) {
         isDirty = false
+        if hasOlderMembers != view.hasOlderMembers { recovery.examined = nil }
+        hasOlderMembers = view.hasOlderMembers
         advanceView(view)
         advanceResults()
+        advanceReplicaChecks()
         guard !catalog.hasUnnotedRecovery else { return noteRecovery() }
         advanceEnrolment()
         advanceQualification()
@@ -149,6 +154,7 @@ struct KeyCustody: Sendable {
         case .scan(let name, let askedAt, let query): scanAnswered(name, askedAt, query, result)
         case .qualify(let name): qualificationAnswered(name, result)
         case .knownAnswer(let name, let key): testAnswered(name, key, result)
+        case .replicaCheck(let name, let key): replicaCheckAnswered(name, key, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
         case .copy(let key): copyAnswered(key, result)

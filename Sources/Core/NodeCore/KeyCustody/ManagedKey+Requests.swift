@@ -51,6 +51,13 @@ extension ManagedKey {
         .exportKey(specification(identity).reference, destination: destination)
     }
 
+    package func repairing(_ generated: Generated, with wrapped: WrappedKey?, isExtractable: Bool)
+        -> EndpointRequest
+    {
+        let replica = specification(generated.identity, isExtractable: isExtractable)
+        return .hsm(.repairReplica(replica, wrapped, challenge: challenge, proof: generated.proof))
+    }
+
     func importing(_ identity: KeyIdentity, _ wrapped: WrappedKey, isExtractable: Bool) -> EndpointRequest {
         .importKey(specification(identity, isExtractable: isExtractable), wrapped)
     }

@@ -17,7 +17,7 @@ extension Catalog {
         case .computeForCard(.kept(let identity, _), _):
             owner(ofReplica: identity)?.isFactoryKey == true ? nil : "the key is not a factory key"
         case .importKey(let replica, _): objection(toCreating: replica, isCurrent: isCurrent)
-        case .promote(let replica, _, _, let proof):
+        case .promote(let replica, _, _, let proof), .hsm(.repairReplica(let replica, _, _, let proof)):
             owner(ofReplica: replica.identity)?.generated?.proof.matches(proof) == false
                 ? "the proof is not that of this key" : objection(toCreating: replica, isCurrent: isCurrent)
         case .adoptKey(let key, let original):

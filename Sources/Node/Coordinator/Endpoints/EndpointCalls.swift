@@ -22,6 +22,8 @@ final class EndpointCalls: Sendable {
     /// Counts the calls from which `resultChecks.sample` is drawn.
     private let sampledCalls = Atomic<UInt64>(0)
     private let numbers = Atomic<UInt64>(0)
+    /// The key that each token host has last admitted for unchecked use. An entry expires, or gives way to another key.
+    private let admitted = Mutex<[RouteName: (key: KeyIdentity, until: Instant)]>([:])
 
     init(rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder, logger: Logger) {
         self.activity = activity
@@ -52,7 +54,7 @@ final class EndpointCalls: Sendable {
     /// How a call's result is checked, and what a report about it names.
     struct Check {
         var rule = ResultVote.Rule.first
-        var key: OperationID?
+        var key: KeyIdentity?
         var card: CredentialName?
     }
 
@@ -74,7 +76,7 @@ final class EndpointCalls: Sendable {
 
     /// The check for a call with a key.
     func check(of key: Directory.Key, in view: KeyView, isComparable: Bool = true) -> Check {
-        var check = Check(key: key.replicas.first.flatMap { KeyIdentity(bytes: $0.identifier)?.operation })
+        var check = Check(key: key.replicas.first.flatMap { KeyIdentity(bytes: $0.identifier) })
         guard let settings = view.directory.resultChecks, isComparable else { return check }
         check.rule = rule(settings, isMasterKey: key.isMasterKey)
         return check
@@ -138,6 +140,9 @@ final class EndpointCalls: Sendable {
             case .accept(let position):
                 let route = call.way.vote.answers[position].route
                 if call.check.rule == .compared, call.way.vote.confirmed == nil {
+                    if let reason = await objection(toUnchecked: call.check.key, on: view.names[route]) {
+                        return .failed(.unsuitable, call.reasons + ["\(view.names[route]): \(reason)"])
+                    }
                     activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
                 }
                 log(view.names[route], call.reasons)
@@ -145,6 +150,21 @@ final class EndpointCalls: Sendable {
             case .fail(let failure): return .failed(failure, call.reasons)
             }
         }
+    }
+
+    /// Has the token host check its replica, and returns why an unchecked result must not be used.
+    private func objection(toUnchecked key: KeyIdentity?, on route: RouteName) async -> String? {
+        let now = Clock.moment.now
+        let end = now + .seconds(2)
+        guard let key, admitted.withLock({ $0[route].map { $0.key == key && now < $0.until } }) != true,
+            let call = try? send(.reportResult(receipt: key.bytes, isDisputed: false), to: route, until: end),
+            await landing(of: [call], until: end) != nil,
+            let reply = try? OperationReply(decoding: call.take())
+        else { return nil }
+        guard !reply.withholdsResult else { return reply.reason }
+        // Long enough for the parts of a batch to share one request.
+        admitted.withLock { $0[route] = (key, now + .milliseconds(50)) }
+        return nil
     }
 
     private func send<Line>(_ call: inout Call<Line>, to endpoint: Int, in view: KeyView) {
@@ -195,7 +215,9 @@ final class EndpointCalls: Sendable {
 
     private func report(_ finding: ResultReport.Finding, on route: RouteName, _ check: Check) -> ResultReport
     {
-        ResultReport(finding, on: EndpointName(route.endpoint), key: check.key, card: check.card?.description)
+        ResultReport(
+            finding, on: EndpointName(route.endpoint), key: check.key?.operation,
+            card: check.card?.description)
     }
 
     /// One of many operations that are asked for together.

@@ -52,6 +52,7 @@ extension ClusterEndpoints {
             return EndpointCheck(endpoint: name, node: own, steps: steps)
         }
         steps += await runTrials(name, node, isDetailed: false).steps
+        steps.append(await knownAnswerStep(name))
         let keys = await checkKeys(name, node.catalog)
         steps.append(Self.keyStep(keys, of: node.catalog))
         return EndpointCheck(endpoint: name, node: own, steps: steps, masterKeys: keys)
@@ -121,9 +122,8 @@ extension ClusterEndpoints {
             let isExpected = key.replicas[name]?.isVerified == true
             let answer = await call(name, key.proving(generated.identity))
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
-            if isExpected, case .success(.proof(let shown)) = answer, !shown.matches(generated.proof) {
-                let reason = "it did not reproduce the recorded proof of a key in a check"
-                handle.activity.results.record([ResultReport(.wrong(reason), on: name, key: key.operation)])
+            if isExpected, generated.proof.isReproduced(by: answer) == false {
+                handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
             }
         }
         return checked
@@ -176,8 +176,8 @@ extension ClusterEndpoints {
         return .init(
             name, .failed, detail: detail,
             whatToDo: count(.different) > 0
-                ? "The HSM computes wrong results, or a different object has the key's CKA_ID. The cluster takes "
-                    + "it out of service. Have it repaired, or investigate who wrote to the token."
+                ? "The HSM computes wrong results, or a different object has the key's CKA_ID. The cluster tests "
+                    + "the HSM, and replaces the replica if the HSM passes. See 'hsmcluster status'."
                 : "The cluster replicates missing keys automatically. Check again shortly.")
     }
 }

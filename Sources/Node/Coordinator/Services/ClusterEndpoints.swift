@@ -38,7 +38,8 @@ final class ClusterEndpoints: ServicePart {
             try await done(.drainEndpoint($0.parameters.name), to: $0.parameters.name, $0.id)
         }
         service.handle(API.enableEndpoint) { [self] in
-            try await done(.enableEndpoint($0.parameters), to: $0.parameters, $0.id)
+            try await testIfFaulty($0.parameters, $0.id)
+            return try await done(.enableEndpoint($0.parameters), to: $0.parameters, $0.id)
         }
         service.handle(API.removeEndpoint) { [self] in
             try await done(.removeEndpoint($0.parameters, isForced: $0.body.force), to: $0.parameters, $0.id)

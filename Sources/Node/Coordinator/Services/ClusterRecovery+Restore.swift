@@ -91,7 +91,11 @@ extension ClusterRecovery {
         let replica = key.specification(identity, isExtractable: becomesSource || key.sources.contains(name))
         var isNew = false
         do throws(EndpointFailure) {
-            isNew = try await send(.importKey(replica, copy)) == .made(adopted: false)
+            let request =
+                key.replicas[name]?.isDamaged == true
+                ? key.repairing(generated, with: copy, isExtractable: replica.isExtractable)
+                : .importKey(replica, copy)
+            isNew = try await send(request) == .made(adopted: false)
             guard try await send(key.proving(identity)).keyProof?.matches(generated.proof) == true else {
                 throw EndpointFailure(.keyMismatch, detail: "the unwrapped key fails verification")
             }

@@ -33,6 +33,7 @@ struct ClusterRecovery: ServicePart {
         change(API.removeRecoveryKey) {
             try await submit(.removeRecoveryKey(name: $0.name, isForced: $0.force == true), $1)
         }
+        change(API.recordBackupVerification) { try await record($0, $1) }
         change(API.takeOverEndpoints) { try await takeOver(names($0), $1) }
         change(API.refillEndpoints) { try await refill(names($0), $1) }
         change(API.reserveLabels) {
@@ -60,6 +61,18 @@ struct ClusterRecovery: ServicePart {
         try await waitBriefly { node in
             !node.catalog.keys.values.contains { $0.state == .usable && node.catalog.awaitsEscrow($0) }
         }
+    }
+
+    private func record(_ backup: VerifiedBackup, _ id: RequestID) async throws(ManagementError) {
+        guard backup.cluster == configuration.cluster else {
+            throw ManagementError(
+                .recoveryConflict, detail: "The backup belongs to the cluster '\(backup.cluster.quotable)'.",
+                whatToDo: "Record the verification in that cluster.")
+        }
+        try await submit(
+            .recordVerification(
+                fingerprint: backup.fingerprint, backupAt: Timestamp.seconds(of: backup.createdAt) ?? 0,
+                failedKeys: backup.failedKeys, damagedCopies: backup.damagedCopies), id)
     }
 
     private func takeOver(_ names: [EndpointName], _ id: RequestID) async throws(ManagementError) {

@@ -69,7 +69,7 @@ extension KeyUse {
         // A token host computes with a factory key in software, so no setting requires a second HSM for it.
         let factoryRule: ResultVote.Rule = settings.masterKeys == .off ? .first : .sampled
         let rule = key == nil ? factoryRule : handle.calls.rule(settings, isMasterKey: true)
-        let check = EndpointCalls.Check(rule: rule, key: key?.operation, card: card)
+        let check = EndpointCalls.Check(rule: rule, key: key?.generated?.identity, card: card)
         var reasons: [String] = []
         var checkFailure: ManagementError?
         if !holders.isEmpty, let view = handle.keyBoard.view {
@@ -107,9 +107,16 @@ extension KeyUse {
                 switch await call(name, request, within: patience).map(payload) {
                 case .success(let value?):
                     if check.rule == .compared {
+                        if let key, await isIntact(key.record, on: name) == false {
+                            handle.activity.results.record([
+                                ResultReport(.suspect, on: name, key: key.operation)
+                            ])
+                            reasons.append("\(name): its replica is damaged")
+                            continue
+                        }
                         handle.activity.results.record([
                             ResultReport(
-                                .unchecked(count: 1), on: name, key: check.key, card: card?.description)
+                                .unchecked(count: 1), on: name, key: key?.operation, card: card?.description)
                         ])
                     }
                     return value

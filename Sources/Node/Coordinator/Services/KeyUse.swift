@@ -72,17 +72,29 @@ struct KeyUse: ServicePart {
         }
         let end = Clock.moment.now + patience
         let what = "verify with \(signed.key)"
-        let able = view.usable(offering: signed.mechanism.number)
-        let (reply, route) = try await verify(
-            check, withPublicKey: key, among: able, of: view, until: end, what)
-        let others = able.subtracting(view.router.device(at: route))
-        guard reply.isInferred, !others.isEmpty else {
-            return CheckedSignature(valid: reply.returnValue == CKR.OK)
-        }
-        // A device error was blamed on the signature, which another HSM has to confirm.
-        let (second, _) = try await verify(
-            check, withPublicKey: key, among: others, of: view, until: end, what)
-        return CheckedSignature(valid: second.returnValue == CKR.OK)
+        var unasked = view.usable(offering: signed.mechanism.number)
+        // As in `ResultVote`, a rejection needs a second HSM, and a device error needs all of them.
+        var (accepted, stated, inferred) = (0, 0, 0)
+        repeat {
+            let limit = stated == 0 ? end : min(end, Clock.moment.now + view.router.settings.hedgeAfter * 4)
+            do throws(ManagementError) {
+                let (reply, route) = try await verify(
+                    check, withPublicKey: key, among: unasked, of: view, until: limit, what)
+                unasked = unasked.subtracting(view.router.device(at: route))
+                if reply.returnValue == CKR.OK {
+                    accepted += 1
+                } else if reply.isInferred {
+                    inferred += 1
+                } else {
+                    stated += 1
+                }
+            } catch {
+                guard stated > 0 || inferred > 1 else { throw error }
+                break
+            }
+        } while !unasked.isEmpty && accepted <= stated && stated < 2
+        if accepted > 0, accepted == stated { _ = try Self.reply(.failed(.disagreement, []), what) }
+        return CheckedSignature(valid: accepted > stated)
     }
 
     /// The public half of a pair is on no token: an endpoint gets it for this one check.

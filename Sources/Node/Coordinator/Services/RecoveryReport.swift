@@ -18,8 +18,13 @@ struct RecoveryReport {
         keys = catalog.keysInOrder.filter { $0.state == .usable }
     }
 
-    private func copies(of key: ManagedKey) -> [String: WrappedKey] {
-        catalog.recovery.escrow[key.operation]?.copies ?? [:]
+    private func copies(of key: ManagedKey) -> [String: [EscrowCopy]] {
+        let escrow = catalog.escrow(of: key)
+        return escrow.fingerprints.reduce(into: [:]) { $0[$1] = escrow[$1] }
+    }
+
+    private func isCovered(_ key: ManagedKey) -> Bool {
+        catalog.missingEscrow(of: key).count < catalog.recovery.recoveryKeys.count
     }
 
     private var sourceless: KeyList { keys.filter { $0.sealed == nil && $0.sources.isEmpty } }
@@ -34,7 +39,10 @@ struct RecoveryReport {
     var summary: RecoverySummary {
         var summary = RecoverySummary()
         summary.recoveryKeys = catalog.recovery.recoveryKeys.count
-        summary.keysNotInBackups = keys.count { copies(of: $0).isEmpty }
+        summary.keysNotInBackups = keys.count { !isCovered($0) }
+        summary.backupVerifiedAt = catalog.recovery.recoveryKeys.compactMap(\.verification).filter {
+            $0.failedKeys == 0
+        }.map(\.at).max()
         summary.keysAtRisk = keys.count(where: catalog.isOneFailureFromStranded)
         summary.keysStranded = stranded.count
         summary.readOnlyEndpoints = catalog.presentEndpoints.count { !catalog.isWritable($0) }
@@ -82,12 +90,20 @@ struct RecoveryReport {
 
     private var recoveryKeys: [RecoveryKeyInfo] {
         catalog.recovery.recoveryKeys.map { recoveryKey in
-            let unwrapped = keys.filter { copies(of: $0)[recoveryKey.fingerprint] == nil }
+            let unwrapped = keys.filter { !catalog.escrow(of: $0).covers(recoveryKey.fingerprint) }
             var info = RecoveryKeyInfo(
                 name: recoveryKey.name, fingerprint: recoveryKey.fingerprint,
                 enrolledAt: Timestamp.text(secondsSince1970: recoveryKey.enrolledAt),
                 keys: keys.count - unwrapped.count)
             info.pendingKeys = unwrapped.count { catalog.escrowProblem(of: $0) == nil }
+            info.keysWrappedTwice = keys.count {
+                catalog.escrow(of: $0).sources(for: recoveryKey.fingerprint).count > 1
+            }
+            info.lastVerification = recoveryKey.verification.map {
+                BackupVerificationInfo(
+                    at: Timestamp.text(secondsSince1970: $0.at),
+                    backupCreatedAt: Timestamp.text(secondsSince1970: $0.backupAt), failedKeys: $0.failedKeys)
+            }
             return info
         }
     }
@@ -115,12 +131,15 @@ struct RecoveryReport {
 
     func manifest(of backup: CatalogBackup) throws -> BackupManifest {
         let entries = try keys.filter { !copies(of: $0).isEmpty }.map { key in
+            let all = copies(of: key).mapValues { $0.map { WrappedCopy($0) } }
+            let others = all.filter { $0.value.count > 1 }.mapValues { Array($0.dropFirst()) }
             var entry = BackupKey(
                 id: key.operation, number: key.number, label: key.displayName,
                 type: key.master?.algorithm.rawValue ?? key.application?.kind?.name ?? "",
                 state: key.keyState.rawValue,
-                copies: copies(of: key).mapValues(WrappedCopy.init),
+                copies: all.compactMapValues(\.first),
                 record: Hex.encode(try CBOREncoder.encode(key)))
+            entry.otherCopies = others.isEmpty ? nil : others
             entry.partition = catalog.partitions.name(of: key.partition)
             entry.bytes = key.master?.algorithm.keyBytes ?? key.application?.secretBytes
             entry.kcv = key.master?.generated?.proof.keyCheckValue
@@ -188,6 +207,22 @@ struct RecoveryReport {
         ) {
             "not yet wrapped for every recovery key: \($0)"
         }
+        add(
+            .backupIncomplete,
+            about: keys.filter { !isCovered($0) && !copies(of: $0).isEmpty && !catalog.awaitsEscrow($0) },
+            remedy:
+                "keep the earlier backups, and run 'hsmcluster backups restore' to give the keys a source again"
+        ) { "backups have only suspect copies of \($0)" }
+        for recoveryKey in catalog.recovery.recoveryKeys where recoveryKey.verification?.failedKeys != 0 {
+            let failure = recoveryKey.verification.map {
+                "could not open \($0.failedKeys) keys of the last verified backup"
+            }
+            list.add(
+                .backupUnverified, failure == nil ? .info : .warning,
+                cause:
+                    "the recovery key \(recoveryKey.name) \(failure ?? "has never been used to verify a backup")",
+                remedy: "take a backup, and run 'hsmcluster backups verify FILE' with the shares")
+        }
         if catalog.recovery.recoveryKeys.isEmpty {
             list.add(
                 .backupIncomplete, .info,
@@ -235,7 +270,24 @@ struct RecoveryReport {
     }
 }
 
+extension WrappedCopy {
+    fileprivate init(_ copy: EscrowCopy) {
+        self.init(copy.key)
+        (wrappedBy, suspect) = (copy.source, copy.isSuspect ? true : nil)
+    }
+}
+
 extension Node {
+    /// Whether a reachable HSM has yet to wrap a key that backups would otherwise have only once, or not at all.
+    var expectsEscrow: Bool {
+        catalog.recovery.recoveryKeys.contains { recoveryKey in
+            catalog.keys.values.contains { key in
+                key.state == .usable && catalog.escrowProblem(of: key) == nil
+                    && catalog.escrowCandidates(of: key, for: recoveryKey).contains(where: isReachable)
+            }
+        }
+    }
+
     /// `zeroized` or `swapped`, if the endpoint's token is no longer the enrolled one.
     func damage(of name: EndpointName) -> EndpointState? {
         guard let record = catalog.endpoints[name], record.takesPart, record.serialNumber != nil else {

@@ -39,6 +39,16 @@ extension StatusReport {
             let (item, remedy) = (
                 [AffectedItem.endpoint(endpoint.name)], "run 'hsmcluster endpoints check \(endpoint.name)'"
             )
+            let damaged = keys.filter { $0.replicas[endpoint.name]?.isDamaged == true }
+            if !damaged.isEmpty {
+                list.add(
+                    .replicaDamaged,
+                    cause:
+                        "\(endpoint.name) has a damaged replica of \(naming.summary(damaged)), which is not used",
+                    remedy:
+                        "it is replaced automatically if another HSM can export the key; otherwise run 'hsmcluster backups restore'",
+                    affected: naming.items(damaged), causedBy: item)
+            }
             if let problem = endpoint.verification?.copyProblem, !gaps.isEmpty {
                 list.add(
                     .replicasMissing, cause: "copying keys to \(endpoint.name) fails: \(problem)",

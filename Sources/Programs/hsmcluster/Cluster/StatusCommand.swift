@@ -1,6 +1,7 @@
 // `hsmcluster status`: one node's view of everything. Works without quorum, which is when it is needed most.
 
 import ArgumentParser
+import ClusterModel
 import ManagementClient
 import ManagementModel
 
@@ -48,6 +49,11 @@ struct Status: AsyncParsableCommand {
             Tables.keyStores(status.keyStores), Tables.masterKeys(status.masterKeys),
         ]
         if let sites = status.sites { parts.insert(Tables.sites(sites), at: 2) }
+        if let time = status.recovery?.backupVerifiedAt {
+            parts.append(
+                "A backup was last verified with its recovery key at \(Timestamp.text(secondsSince1970: time))."
+            )
+        }
         if status.orphans > 0 {
             parts.append("\(status.orphans) orphaned objects remain on endpoints.")
         }

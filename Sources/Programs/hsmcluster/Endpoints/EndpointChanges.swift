@@ -49,7 +49,8 @@ extension Endpoints {
             abstract: "Return a drained, faulty or removed endpoint to service.",
             discussion: """
                 Keys created in the meantime are replicated to the endpoint. A removed endpoint is enrolled \
-                again and receives all keys before it serves requests.
+                again and receives all keys before it serves requests. A faulty endpoint must first pass a \
+                known-answer test.
 
                 Example:
                   hsmcluster endpoints enable hsm-b

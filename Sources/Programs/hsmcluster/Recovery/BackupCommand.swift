@@ -62,6 +62,7 @@ struct BackupCommand: AsyncParsableCommand {
         var confirmed: Bool
         var keys: Int
         var excluded: [ExcludedKey]?
+        var suspectKeys: [String]
     }
 
     /// One node's response.
@@ -112,18 +113,26 @@ struct BackupCommand: AsyncParsableCommand {
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)
         }
         let succeeds = download.isConfirmed || allowStale
-        if let keep, succeeds { try removeOldest(but: keep, including: file) }
+        let suspect = manifest?.suspectKeys.map(\.label) ?? []
+        if let keep, succeeds, suspect.isEmpty { try removeOldest(but: keep, including: file) }
         if options.output == .json {
             Output.json(
                 Result(
                     file: file, bytes: backup.file.count, appliedIndex: backup.index.rawValue,
                     ageMilliseconds: backup.ageMilliseconds, confirmed: download.isConfirmed,
-                    keys: manifest?.keys.count ?? 0, excluded: manifest?.excluded))
+                    keys: manifest?.keys.count ?? 0, excluded: manifest?.excluded, suspectKeys: suspect))
         } else {
             print("\(file.printable): the catalog up to entry \(backup.index), \(backup.file.count) bytes")
             if let manifest { print(manifest.coverage) }
         }
         if succeeds { try options.reading { () throws(CommandFailure) in try copy(file) } }
+        guard suspect.isEmpty else {
+            Terminal.note(
+                "The backup was written, but it is not complete, and no earlier one was deleted. Repair or replace the "
+                    + "faulty HSM, then repeat it. 'hsmcluster backups verify' with the shares shows which keys it can restore."
+            )
+            throw ExitCode(ExitStatus.failed)
+        }
         guard !download.isConfirmed else { return await reportCompletion(access) }
         let age = backup.ageMilliseconds.map { "for \($0 / 1_000) s" } ?? "since it started"
         Terminal.note(

@@ -38,11 +38,32 @@ enum BackupFile {
 }
 
 extension BackupKey {
-    /// Unwraps the key and compares it with what the manifest says about it.
-    func open(with decryptor: any RecoveryDecryptor) throws(RecoveryError) -> OpenedKey {
-        guard let copy = copies[decryptor.publicKey.fingerprint]?.key else {
-            throw RecoveryError("it is not wrapped for this recovery key")
+    /// The copies for one recovery key, each unwrapped or with the reason why it is wrong.
+    struct Copies {
+        var opened: [(copy: WrappedCopy, key: OpenedKey)] = []
+        var damaged: [WrappedCopy] = []
+        var problem: String = "it is not wrapped for this recovery key"
+    }
+
+    func open(with decryptor: any RecoveryDecryptor) -> Copies {
+        let fingerprint = decryptor.publicKey.fingerprint
+        var result = Copies()
+        for copy in [copies[fingerprint]].compactMap(\.self) + (otherCopies?[fingerprint] ?? []) {
+            do throws(RecoveryError) {
+                result.opened.append((copy, try open(copy, with: decryptor)))
+            } catch {
+                result.damaged.append(copy)
+                result.problem = error.description
+            }
         }
+        return result
+    }
+
+    /// Unwraps a copy and compares it with what the manifest says about the key.
+    private func open(_ copy: WrappedCopy, with decryptor: any RecoveryDecryptor) throws(RecoveryError)
+        -> OpenedKey
+    {
+        guard let copy = copy.key else { throw RecoveryError("the wrapped key is malformed") }
         let key = try OpenedKey(copy, secretBytes: bytes, with: decryptor)
         guard kcv == nil || KeyAlgorithm(rawValue: type).flatMap(key.checkValue) == kcv,
             modulus == nil || key.modulus == modulus.flatMap({ Hex.decode($0) })
@@ -52,13 +73,20 @@ extension BackupKey {
 }
 
 extension BackupManifest {
+    /// The keys whose best copy for some recovery key may be wrong.
+    var suspectKeys: [BackupKey] { keys.filter { $0.copies.values.contains { $0.suspect == true } } }
+
     var coverage: String {
         let names = recoveryKeys.map { "\($0.name) (\($0.fingerprint))" }.joined(separator: ", ")
         let first =
             recoveryKeys.isEmpty
             ? "It contains no HSM keys. To include them, see 'hsmcluster recovery-keys --help'."
             : "Keys included: \(keys.count), wrapped for \(names)."
-        return ([first] + excluded.map { "Not included: \($0.name): \($0.reason)" }).map(\.printable)
+        let single = recoveryKeys.map { $0.keys - ($0.keysWrappedTwice ?? 0) }.max() ?? 0
+        let notes =
+            (single > 0 ? ["Keys wrapped by only one HSM: \(single)."] : [])
+            + suspectKeys.map { "May be damaged: \($0.label): no healthy HSM has wrapped it" }
+        return ([first] + notes + excluded.map { "Not included: \($0.name): \($0.reason)" }).map(\.printable)
             .joined(separator: "\n")
     }
 }

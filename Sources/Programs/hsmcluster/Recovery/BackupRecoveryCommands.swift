@@ -4,7 +4,7 @@ import ManagementClient
 import ManagementModel
 import RecoveryKit
 
-// `hsmcluster backups verify|restore|status`.
+// `hsmcluster backups restore|status`.
 
 struct BackupCommands: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -16,11 +16,11 @@ struct BackupCommands: AsyncParsableCommand {
               hsmcluster backups save cluster.backup
               hsmcluster backups save /var/backups/hsmcluster --keep 14
             """,
-        subcommands: [BackupCommand.self, Verify.self, Restore.self, Status.self],
+        subcommands: [BackupCommand.self, Verify.self, RecordVerification.self, Restore.self, Status.self],
         defaultSubcommand: Status.self)
 
     /// The result for one key.
-    private struct Outcome: Encodable {
+    struct Outcome: Encodable {
         var number: UInt64
         var label: String
         var type: String
@@ -41,72 +41,6 @@ struct BackupCommands: AsyncParsableCommand {
                     (outcome.failed ? "FAILED: " : "") + outcome.result)
             }
             return table.text(otherwise: otherwise)
-        }
-    }
-
-    struct Verify: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Check a backup file. No cluster is required.",
-            discussion: """
-                Checks the file's checksum and lists its keys. With the recovery key, it also unwraps and checks \
-                every key in this process; do that only on a trusted machine.
-
-                Examples:
-                  hsmcluster backups verify cluster.backup
-                  hsmcluster backups verify cluster.backup --share vault.share-1 --share vault.share-3
-                """)
-
-        @Argument(help: "The backup file.", completion: .file())
-        var file: String
-
-        @OptionGroup var recoveryKey: RecoveryKeyOptions
-        @OptionGroup var options: GlobalOptions
-
-        private struct Result: Encodable {
-            var cluster: String?
-            var createdAt: String?
-            var confirmed: Bool?
-            var recoveryKeys: [RecoveryKeyInfo]
-            var keys: [Outcome]
-            var excluded: [ExcludedKey]
-        }
-
-        func run() throws {
-            let manifest = try options.reading { () throws(CommandFailure) in
-                try BackupFile.manifest(at: file)
-            }
-            let decryptor = try options.reading { () throws(CommandFailure) in
-                recoveryKey.isGiven ? try recoveryKey.decryptor(for: manifest) : nil
-            }
-            let outcomes = (manifest?.keys ?? []).map { key in
-                guard let decryptor else { return Outcome(key, "present") }
-                do throws(RecoveryError) {
-                    _ = try key.open(with: decryptor)
-                    return Outcome(key, "verified")
-                } catch {
-                    return Outcome(key, error.description, failed: true)
-                }
-            }
-            if options.output == .json {
-                Output.json(
-                    Result(
-                        cluster: manifest?.cluster, createdAt: manifest?.createdAt,
-                        confirmed: manifest?.confirmed,
-                        recoveryKeys: manifest?.recoveryKeys ?? [], keys: outcomes,
-                        excluded: manifest?.excluded ?? []))
-            } else if let manifest {
-                print(
-                    "\(file): checksum correct; cluster '\(manifest.cluster)' at \(manifest.createdAt)"
-                        .printable)
-                if manifest.confirmed == false {
-                    print("It was taken without a quorum, and may be older than that.")
-                }
-                print(manifest.coverage)
-                if !outcomes.isEmpty { print(Outcome.table(outcomes, otherwise: "")) }
-            } else {
-                print("\(file.printable): checksum correct; written by an older version, without HSM keys")
-            }
-            if outcomes.contains(where: \.failed) { throw ExitCode(ExitStatus.failed) }
         }
     }
 
@@ -309,9 +243,21 @@ struct BackupCommands: AsyncParsableCommand {
             _ key: BackupKey, _ isSealed: Bool, _ decryptor: any RecoveryDecryptor, _ status: RecoveryStatus,
             _ client: ManagementClient
         ) async throws(ManagementClientError) -> Outcome {
+            let copies = key.open(with: decryptor)
+            var outcome = Outcome(key, copies.problem, failed: true)
+            // Only the cluster can tell which of two different values is right, if the key has no check value.
+            for (_, opened) in copies.opened where outcome.failed {
+                outcome = try await restore(key, from: opened, isSealed, status, client)
+            }
+            return outcome
+        }
+
+        private func restore(
+            _ key: BackupKey, from opened: OpenedKey, _ isSealed: Bool, _ status: RecoveryStatus,
+            _ client: ManagementClient
+        ) async throws(ManagementClientError) -> Outcome {
             var body = RestoreKey(record: key.record, copies: [:])
             do throws(RecoveryError) {
-                let opened = try key.open(with: decryptor)
                 for token in status.tokens {
                     guard let destination = isSealed ? token.sealedTransportKey : token.transportKey else {
                         continue

@@ -221,9 +221,13 @@ struct RecoveryKeys: AsyncParsableCommand {
     }
 
     static func table(_ status: RecoveryStatus) -> String {
-        var table = Table("RECOVERY KEY", "FINGERPRINT", "ENROLLED", "KEYS WRAPPED")
+        var table = Table(
+            "RECOVERY KEY", "FINGERPRINT", "ENROLLED", "KEYS WRAPPED", "BY TWO HSMS", "LAST VERIFIED")
         for key in status.recoveryKeys {
-            table.add(key.name, key.fingerprint, key.enrolledAt, "\(key.keys) of \(status.keys)")
+            let verified = key.lastVerification.map { $0.at + ($0.failedKeys > 0 ? " (FAILED)" : "") }
+            table.add(
+                key.name, key.fingerprint, key.enrolledAt, "\(key.keys) of \(status.keys)",
+                key.keysWrappedTwice?.description ?? "-", verified ?? "never")
         }
         return table.text(otherwise: "No recovery key is enrolled, so backups contain no HSM keys.")
     }

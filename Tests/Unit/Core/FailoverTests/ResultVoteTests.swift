@@ -7,7 +7,7 @@ import Testing
 
 private struct World {
     enum Behaviour {
-        case right, hung, down, inferring, rejecting
+        case right, hung, down, inferring, rejecting, random
         case wrong(UInt8)
         /// Right, but not before this time.
         case slow(until: Instant)
@@ -26,6 +26,8 @@ private struct World {
     /// The HSMs that the last call went to, and how many had it before any had answered.
     var asked: [Int] = []
     var askedAtOnce = 0
+    var mayBeRandomized = false
+    var eligible = EndpointSet.all
 
     init(_ hsms: [Behaviour], firstTurn: UInt64 = 0) {
         self.hsms = hsms
@@ -46,9 +48,10 @@ private struct World {
     mutating func call(_ rule: ResultVote.Rule, mechanism: UInt64 = 0, within limit: Duration? = nil)
         -> Outcome
     {
-        var call = router.begin(deadline: limit.map { now + $0 }, at: now)
+        var call = router.begin(eligible: eligible, deadline: limit.map { now + $0 }, at: now)
         call.mechanism = mechanism
         var way = RoutedOperation<Int>(call, by: router, rule: rule)
+        way.mayBeRandomized = mayBeRandomized
         defer { _ = way.finish(at: now) }
         (asked, askedAtOnce) = ([], 0)
         while true {
@@ -94,6 +97,7 @@ private struct World {
         case .wrongAtFirst(let count):
             hsms[hsm] = .wrongAtFirst(count - 1)
             return .result(ResultDigest(of: [9]))
+        case .random: return .result(ResultDigest(of: ByteOrder.bigEndian(UInt64(now.nanoseconds))))
         case .inferring: return .inference
         case .rejecting: return .invalidInput
         case .down, .hung, .ending, .servingOthers: return nil
@@ -112,14 +116,14 @@ private struct World {
         #expect(world.call(.first) == .unconfirmed(right) && world.asked.count == 1)
     }
 
-    @Test(arguments: turns) func outvotedHSMIsNotUsedEvenIfItIsTheLast(turn: UInt64) {
+    @Test(arguments: turns) func outvotedHSMIsNotTrustedAlone(turn: UInt64) {
         var world = World([.wrong(1), .right, .right], firstTurn: turn)
         var wasAsked = false
         for _ in 0..<20 {
             world.now = world.now + .milliseconds(100)
             #expect(world.call(.compared) == .confirmed(right))
-            #expect(!wasAsked || !world.asked.contains(0))
             wasAsked = wasAsked || world.asked.contains(0)
+            if wasAsked { #expect(world.call(.first) == .unconfirmed(right)) }
         }
         world.hsms = [.wrong(1), .down, .down]
         #expect(wasAsked)
@@ -127,6 +131,40 @@ private struct World {
             Issue.record("the outvoted HSM has answered")
             return
         }
+    }
+
+    @Test(arguments: turns) func outvotedHSMStillServesItsOtherKeys(turn: UInt64) {
+        var world = World([.wrong(1), .right, .right], firstTurn: turn)
+        while !world.asked.contains(0) {
+            world.now = world.now + .milliseconds(100)
+            _ = world.call(.compared)
+        }
+        world.hsms = [.right, .wrong(1), .right]
+        #expect(world.call(.compared) == .confirmed(right))
+        world.eligible = EndpointSet(0)
+        #expect(world.call(.first) == .unconfirmed(right))
+    }
+
+    @Test(arguments: turns, [2, 3]) func resultThatEveryHSMRandomizesIsUnchecked(turn: UInt64, count: Int) {
+        var world = World(Array(repeating: .random, count: count), firstTurn: turn)
+        #expect(world.call(.compared) == .failed(.disagreement))
+        world.mayBeRandomized = true
+        for rule in [ResultVote.Rule.compared, .sampled] {
+            if case .unconfirmed(.result) = world.call(rule) { continue }
+            Issue.record("the rule \(rule) has returned no unchecked result")
+        }
+        #expect(world.call(.required) == .failed(.unconfirmed))
+        world.hsms[0] = .right
+        #expect(world.call(.compared) == .failed(.disagreement))
+    }
+
+    @Test(arguments: turns) func oneRejectionDoesNotMakeInputInvalid(turn: UInt64) {
+        var world = World([.rejecting, .right, .right], firstTurn: turn)
+        #expect([.confirmed(right), .unconfirmed(right)].contains(world.call(.first)))
+        world = World([.rejecting, .rejecting, .rejecting], firstTurn: turn)
+        #expect(world.call(.first) == .confirmed(.invalidInput) && world.asked.count == 2)
+        world = World([.rejecting, .hung], firstTurn: turn)
+        #expect(world.call(.first) == .unconfirmed(.invalidInput))
     }
 
     @Test(arguments: turns) func disagreementWithoutMajorityFails(turn: UInt64) {
@@ -264,11 +302,12 @@ private struct World {
         #expect(world.call(.required) == .confirmed(right))
     }
 
-    @Test(arguments: turns) func inferredErrorNeedsASecondHSM(turn: UInt64) {
-        var world = World([.inferring, .right], firstTurn: turn)
+    @Test(arguments: turns) func inferredErrorNeedsEveryHSM(turn: UInt64) {
+        var world = World([.inferring, .inferring, .right], firstTurn: turn)
+        #expect(world.call(.compared) == .unconfirmed(right))
         #expect(world.call(.first) == .unconfirmed(right))
         world = World([.inferring, .inferring, .inferring], firstTurn: turn)
-        #expect(world.call(.first) == .unconfirmed(.inference) && Set(world.asked).count == 2)
+        #expect(world.call(.first) == .unconfirmed(.inference) && Set(world.asked).count == 3)
         #expect(!world.router.hasEjected)
     }
 

@@ -51,6 +51,10 @@ private func encoded(_ body: some Encodable) throws -> String {
         ),
         Sample(EnterComponent.self, #"{"checkValue":"c6a13b","value":"0001"}"#),
         Sample(DecideNumbering.self, #"{"numbering":"hexadecimal"}"#),
+        Sample(
+            VerifiedBackup.self,
+            #"{"cluster":"production","createdAt":"2026-01-01T00:00:00Z","damagedCopies":[],"failedKeys":0,"#
+                + #""fingerprint":"000102030405060708090a0b0c0d0e0f"}"#),
         Sample(ReserveLabels.self, #"{"highestLabel":"CMS MK 4110"}"#),
         Sample(CommentMasterKey.self, #"{"comment":"","label":"l"}"#),
         Sample(NamedKeyStore.self, #"{"name":"a"}"#),

@@ -50,6 +50,7 @@ private struct Leader {
     var wrapsWrongly = false
     var wrongSources: Set<EndpointName> = []
     var isNextProofWrong = false
+    var hasOlderMembers = false
     var zeroized: Set<EndpointName> = []
     var replies: [Ticket: ClientReply] = [:]
     /// What stands where: a key's value by its identity.
@@ -94,7 +95,10 @@ private struct Leader {
                     EndpointReading(endpoint: name, health: .ready), node: NodeID(1),
                     incarnation: Incarnation(1), sequence: UInt64(position))
             }
-            try step(.continued(ObservedView(nodes: [NodeID(1)], observations: readings)))
+            try step(
+                .continued(
+                    ObservedView(nodes: [NodeID(1)], observations: readings, hasOlderMembers: hasOlderMembers)
+                ))
         }
     }
 
@@ -282,7 +286,7 @@ private struct Leader {
         let made = try #require(key(try leader.generate(1)))
         let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
         #expect(made.state == .usable && made.generated?.proof.probe == "42")
-        #expect(made.attempts.count == 2 && faulty == made.attempts.prefix(1).map(\.endpoint))
+        #expect(made.attempts.count == 2 && Set(made.attempts.map(\.endpoint)).count == 2 && faulty.isEmpty)
     }
 
     @Test func aKeyIsUsableOnceItsMinimumOfCopiesIsProved() throws {
@@ -424,6 +428,29 @@ private struct Leader {
             .enrolRecoveryKey(name: "vault", TransportPublicKey(modulus: modulus, publicExponent: [1, 0, 1])))
         try leader.run(.seconds(2))
         #expect(leader.known.catalog.awaitsEscrow(made) == isFaulty)
+    }
+
+    @Test func twoHSMsWrapAKeyAfterAnUpgradeAndAFaultDeletesNoCopy() throws {
+        var leader = try Leader()
+        leader.hasOlderMembers = true
+        try leader.establish()
+        let recoveryKey = TransportPublicKey(
+            modulus: [UInt8](repeating: 0xFF, count: 256), publicExponent: [1, 0, 1])
+        try leader.change(.enrolRecoveryKey(name: "vault", recoveryKey))
+        let made = try #require(key(try leader.generate(1)))
+        func copies() throws -> [EscrowCopy] {
+            try leader.run(.seconds(2))
+            return leader.known.catalog.escrow(of: made)[recoveryKey.fingerprint]
+        }
+        #expect(try copies().map(\.source) == [nil])
+        leader.hasOlderMembers = false
+        #expect(try copies().map(\.source) == made.sources)
+        let fault = EndpointFault(reason: "wrong", suspectSince: nil, detectedAt: 0, keys: [], cards: [])
+        for name in made.sources { try leader.commit(.hsm(.recordFault(name, fault))) }
+        #expect(try copies().map(\.isSuspect) == [true, true])
+        #expect(try Catalog(rows: leader.known.catalog.allRows) == leader.known.catalog)
+        for name in made.sources { try leader.commit(.enableEndpoint(name)) }
+        #expect(try copies().map(\.isSuspect) == [false, false])
     }
 
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {

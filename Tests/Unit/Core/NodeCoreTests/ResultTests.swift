@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct ResultTests {
     private let a = EndpointName("hsm-a"), b = EndpointName("hsm-b"), c = EndpointName("hsm-c")
-    private let cluster = TestCluster.ready()
+    private let cluster = TestCluster.ready(adjust: { $0.knownAnswerPeriod = .seconds(40) })
     private let key: ManagedKey
 
     private struct NoKey: Error {}
@@ -22,15 +22,18 @@ import Testing
         cluster.run(milliseconds: 3_000)
     }
 
-    private func report(_ results: [(EndpointName, [UInt8])], age: Int64 = 0) {
+    private func report(
+        _ results: [(EndpointName, [UInt8])], age: Int64 = 0, times: Int = 1, length: Int = 16
+    ) {
         let reports = results.map { name, result in
             var report = ResultReport(
-                .disputed(call: [1], ResultDigest(of: result)), on: name, key: key.operation, card: "staff/0A"
+                .disputed(call: [1], ResultDigest(length: result.count * length, hash: result)), on: name,
+                key: key.operation, card: "staff/0A"
             )
             report.ageMilliseconds = age
             return report
         }
-        ask(.reportResults(reports))
+        for _ in 0..<times { ask(.reportResults(reports)) }
     }
 
     private var catalog: Catalog { cluster.leader.flatMap { cluster.nodes[$0]?.node.catalog } ?? Catalog() }
@@ -39,7 +42,19 @@ import Testing
         cluster.tokens[name]?.objects[try #require(key.generated).identity.bytes]?.secret += 1_000
     }
 
+    /// The endpoints whose object has the key's value.
+    private var intact: [EndpointName] {
+        [a, b, c].filter { secret(on: $0)?.description == key.generated?.proof.probe }
+    }
+
+    private func secret(on name: EndpointName) -> UInt64? {
+        key.generated.flatMap { cluster.tokens[name]?.objects[$0.identity.bytes]?.secret }
+    }
+
+    private var verified: [EndpointName]? { catalog.keys[key.operation]?.verifiedEndpoints }
+
     @Test func outvotedHSMStaysOutUntilItIsEnabled() throws {
+        report([(a, [1]), (b, [2]), (c, [2])], times: 2)
         report([(a, [1]), (b, [2])])
         #expect(catalog.endpointsInService == [a, b, c])
         report([(c, [2])])
@@ -49,20 +64,16 @@ import Testing
         #expect(fault.reason == "it was outvoted by hsm-b and hsm-c")
         #expect(fault.keys == [key.label] && fault.cards == ["staff/0A"])
         ask(.enableEndpoint(a))
-        report([(a, [1]), (b, [2]), (c, [2])], age: 20_000)
+        report([(a, [1]), (b, [2]), (c, [2])], age: 20_000, times: 3)
         #expect(catalog.endpointsInService == [a, b, c] && catalog.endpoints[a]?.fault == nil)
         #expect(cluster.catalogsAgree)
     }
 
-    @Test func hsmThatContradictsItselfLeavesServiceOnceAnotherConfirmsOneResult() {
-        report([(a, [1]), (a, [2])])
+    @Test func onlyATestConvictsAnHSMThatContradictsItself() {
+        report([(a, [1]), (a, [2]), (b, [2]), (c, [2])], times: 4)
+        ask(.reportResults([ResultReport(.wrong("an invalid signature"), on: a, key: key.operation)]))
         #expect(catalog.endpointsInService == [a, b, c])
-        report([(b, [2])])
-        #expect(catalog.endpointsInService == [b, c])
-    }
-
-    @Test func hsmThatContradictsItselfIsTested() throws {
-        try corrupt(a)
+        cluster.tokens[a]?.failsKnownAnswers = true
         report([(a, [1]), (a, [2])])
         #expect(catalog.endpointsInService == [b, c])
     }
@@ -73,27 +84,92 @@ import Testing
         #expect(catalog.endpointsInService == [a, b, c])
     }
 
-    @Test func resultOfAnotherLengthIsNoProofOfAFault() {
-        report([(a, [1, 1]), (b, [2]), (c, [2])])
+    @Test func shortResultsAndOtherLengthsAreNoProofOfAFault() {
+        report([(a, [1]), (b, [2]), (c, [2])], times: 4, length: 1)
+        report([(a, [1, 1]), (b, [2]), (c, [2])], times: 4)
         #expect(catalog.endpointsInService == [a, b, c])
     }
 
-    @Test func recordedProofDecidesBetweenTwo() throws {
+    @Test func damagedReplicaIsReplacedAndItsHSMStaysInService() throws {
         try corrupt(b)
-        report([(a, [1]), (b, [2])])
+        // Session keys from the damaged replica keep losing votes after the repair.
+        report([(a, [1]), (b, [2]), (c, [1])], times: 6)
+        #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c] && verified == [a, b, c])
+    }
+
+    @Test func hsmThatKeepsDamagingAReplicaIsFaulty() throws {
+        for _ in 0..<3 {
+            #expect(catalog.endpointsInService == [a, b, c])
+            try corrupt(b)
+            report([(a, [1]), (b, [2])])
+        }
         #expect(catalog.endpointsInService == [a, c])
     }
 
-    @Test func routineTestFindsAFaultWithoutAnyCall() throws {
-        try corrupt(c)
-        cluster.run(milliseconds: 301_000)
-        #expect(catalog.endpointsInService == [a, b])
-        #expect(catalog.endpoints[c]?.fault?.keys == [key.label])
+    @Test func damagedReplicasStayIfNothingCanReplaceThem() throws {
+        for name in [a, b, c] { try corrupt(name) }
+        report([(a, [1]), (b, [2])], times: 8)
+        #expect(verified == [] && catalog.endpointsInService == [a, b, c])
+        #expect([a, b, c].compactMap(secret).count == 3)
+    }
+
+    @Test(arguments: [0, 1]) func copyFromADamagedSourceIsMadeAgainFromAnother(source: Int) throws {
+        let target = try #require(key.verifiedEndpoints.first { !key.sources.contains($0) })
+        try corrupt(key.sources[source])
+        cluster.tokens[target]?.objects = [:]
+        cluster.run(milliseconds: 20_000)
+        #expect(intact.contains(target) && verified == [a, b, c] && catalog.endpointsInService == [a, b, c])
+    }
+
+    @Test func copyThatFailsItsProofIsDestroyed() throws {
+        let target = try #require(key.verifiedEndpoints.first { !key.sources.contains($0) })
+        for name in key.sources { cluster.tokens[name]?.wrapsWrongly = true }
+        cluster.tokens[target]?.objects = [:]
+        cluster.run(milliseconds: 20_000)
+        #expect(secret(on: target) == nil && verified == key.sources && intact == key.sources)
+    }
+
+    @Test func keyIsGeneratedElsewhereIfItsOriginWrapsWrongly() throws {
+        cluster.tokens[a]?.wrapsWrongly = true
+        for request in 2...4 as ClosedRange<UInt64> {
+            guard case .key(let key) = cluster.generate(request, of: NodeID(1)) else { throw NoKey() }
+            #expect(key.generated?.endpoint != a)
+        }
+    }
+
+    @Test func routineTestFindsAFaultWithoutUsingAStoredKey() {
+        let before = cluster.tokens.mapValues(\.proofs)
+        cluster.tokens[c]?.failsKnownAnswers = true
+        cluster.run(milliseconds: 41_000)
+        #expect(catalog.endpointsInService == [a, b] && cluster.tokens.mapValues(\.proofs) == before)
         #expect(catalog.endpoints[a]?.resultChecks?.testPassedAt != nil)
     }
 
-    @Test func uncheckedResultCausesATest() throws {
+    @Test func removalIsNoWayAroundTheTest() {
+        cluster.tokens[c]?.failsKnownAnswers = true
+        ask(.removeEndpoint(c, isForced: true))
+        ask(.enableEndpoint(c))
+        #expect(catalog.endpoints[c]?.fault != nil && catalog.endpoints[c]?.wasInService == false)
+    }
+
+    @Test(arguments: [(3_600, 3), (120, 1), (0, 0)] as [(Int64, Int)])
+    func replicaChecksKeepToTheirBudget(perHour: Int64, checks: Int) throws {
+        let cluster = TestCluster.ready(adjust: {
+            ($0.replicaChecks.intervalSeconds, $0.replicaChecks.perHour) = (20, perHour)
+        })
+        _ = cluster.generate(1, of: NodeID(1))
+        cluster.run(milliseconds: 25_000)
+        let before = try #require(cluster.tokens[a]).proofs
+        cluster.run(milliseconds: 60_000)
+        #expect(cluster.tokens[a]?.proofs == before + checks)
+    }
+
+    @Test func uncheckedResultCausesAProofOfTheKeyThatWasUsed() throws {
+        _ = cluster.generate(2, of: NodeID(1))
         try corrupt(a)
+        ask(.reportResults([ResultReport(.unchecked(count: 1), on: a, key: key.operation)]))
+        #expect(intact == [a, b, c])
+        cluster.tokens[a]?.failsKnownAnswers = true
         ask(.reportResults([ResultReport(.unchecked(count: 1), on: a, key: key.operation, card: "staff/0B")]))
         #expect(catalog.endpoints[a]?.fault?.cards == ["staff/0B"])
     }

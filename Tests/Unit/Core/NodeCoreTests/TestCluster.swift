@@ -17,6 +17,9 @@ struct ModelToken {
     }
 
     var objects: [[UInt8]: Object] = [:]
+    var failsKnownAnswers = false
+    var wrapsWrongly = false
+    var proofs = 0
     /// Further objects of the same keys, as an import leaves them whose host is killed half way.
     var doubles: [[UInt8]: [Object]] = [:]
     var foreignLabels: [String] = []
@@ -367,7 +370,8 @@ final class TestCluster {
                 .wrapped(
                     WrappedKey(
                         encryptedWrappingKey: destination.modulus,
-                        encryptedKey: ByteOrder.bigEndian(object.secret), usesSHA256: false)))
+                        encryptedKey: ByteOrder.bigEndian(object.secret + (token.wrapsWrongly ? 7 : 0)),
+                        usesSHA256: false)))
         case .importKey(.master(let specification), let wrapped):
             guard wrapped.encryptedWrappingKey == Array(endpoint.rawValue.utf8) else {
                 return .failure(EndpointFailure(.keyMismatch, detail: "wrapped for another endpoint"))
@@ -375,7 +379,19 @@ final class TestCluster {
             let secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             token.objects[specification.identity] = .init(specification: specification, secret: secret)
             return .success(.made(adopted: false))
+        case .hsm(.testVectors):
+            return .success(.hsm(.wrongFunctions(token.failsKnownAnswers ? ["C_Encrypt"] : [])))
+        case .hsm(.repairReplica(let replica, let wrapped, _, let proof)):
+            guard let wrapped else {
+                token.objects[replica.identity] = nil
+                return .success(.made(adopted: false))
+            }
+            guard wrapped.encryptedKey == UInt64(proof.probe).map({ ByteOrder.bigEndian($0) }) else {
+                return .failure(EndpointFailure(.keyMismatch, detail: "the copy is not the same key"))
+            }
+            return perform(.importKey(replica, wrapped), on: &token, endpoint: endpoint, for: id)
         case .verify(.master(let identity, _), _):
+            token.proofs += 1
             guard let object = token.objects[identity] else {
                 return .failure(EndpointFailure(.keyNotFound, detail: "no such key"))
             }

@@ -26,11 +26,15 @@ import Testing
         #expect(wanted.filter { outcomes[$0] == nil } == [])
     }
 
-    @Test func aCorruptHSMLeavesService() {
-        let isTakenOut = (1...300 as ClosedRange<UInt64>).contains { seed in
-            SimulationTests.run(seed).coverage["corrupt HSM out of service"] != nil
+    @Test func corruptionAndDamageAreFoundAndUndone() {
+        var missing: Set = [
+            "corrupt HSM out of service", "damaged replica replaced", "failed copy destroyed",
+            "key restored from a backup",
+        ]
+        for seed in 1...300 as ClosedRange<UInt64> where !missing.isEmpty {
+            missing.subtract(SimulationTests.run(seed).coverage.keys)
         }
-        #expect(isTakenOut)
+        #expect(missing.isEmpty)
     }
 
     @Test func theSeedsTogetherDoWhatTheyAreMeantTo() {

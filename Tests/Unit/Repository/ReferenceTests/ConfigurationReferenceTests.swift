@@ -21,7 +21,7 @@ import Testing
           controlPlane: { ? etcd: { ? endpoints: ["https://h:3"], tls: { ? authority: a, certificate: c, key: k },
             user: { ? name: u, password: { file: p } } } },
           access: { ? bootstrap: [admin] },
-          audit: { ? }, deadlines: { ? }, keyProtection: { ? }, resultChecks: { ? },
+          audit: { ? }, deadlines: { ? }, keyProtection: { ? }, resultChecks: { ? }, replicaChecks: { ? },
           limits: { ? }, log: { ? level: info } }
         """
     private static let client = """

@@ -43,3 +43,9 @@ import Testing
         #expect(reports.count == 17 && reports.count { $0.caller == caller } == 1)
     }
 }
+
+extension ResultReceipts {
+    fileprivate func redeem(_ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller) -> Bool {
+        redeem(receipt, isDisputed: isDisputed, for: caller) { _ in }
+    }
+}

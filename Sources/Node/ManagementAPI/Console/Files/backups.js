@@ -58,6 +58,7 @@ function panels({ recoveryKeys, keys, excluded, tokens, rollback }) {
       { title: 'Fingerprint', kind: 'wide', cell: (key) => h('code', {}, key.fingerprint) },
       { title: 'Enrolled', cell: (key) => time(key.enrolledAt) },
       { title: 'Keys wrapped', cell: (key) => mark(`${count(key.keys)} of ${count(keys)}`, key.keys === keys ? 'good' : 'warn') },
+      { title: 'Last verified', cell: verification },
       { title: 'Actions', kind: 'actions', cell: (key) => rowButton('Remove', key.name, () => remove(key), { kind: 'danger', roles: ['custodian'] }) },
     ], recoveryKeys, { key: (key) => key.name, empty: 'No recovery key is enrolled, so backups contain no HSM keys.' })),
     recoveryKeys.length > 0 && panel('Keys missing from backups', h('span', { class: 'quiet' }, count(excluded.length)),
@@ -75,6 +76,11 @@ function panels({ recoveryKeys, keys, excluded, tokens, rollback }) {
     rollback && panel('Last restore', time(rollback.at),
       table('Last restore', [{ title: 'Review', kind: 'wide', cell: (finding) => finding }], rollback.findings)),
   ]
+}
+
+function verification({ lastVerification: last }) {
+  if (!last) return 'never'
+  return [time(last.at), last.failedKeys > 0 && ' ', last.failedKeys > 0 && mark('failed', 'warn')]
 }
 
 function remedy({ endpoint, condition }) {

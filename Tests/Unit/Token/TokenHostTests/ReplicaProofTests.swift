@@ -1,0 +1,58 @@
+import ClusterModel
+import RingLink
+import Testing
+import WireFormat
+
+@testable import TokenHost
+
+// When a token host checks a replica, and what calls do while the HSM has not responded.
+
+@Suite struct ReplicaProofTests {
+    private let key: [UInt8] = [1]
+    private let right = KeyProof(keyCheckValue: "123456", probe: "right")
+    private let jobs = Monitor<[EndpointJob]>([])
+    private let receipts = ResultReceipts(endpoint: EndpointName("hsm-a"))
+    private let proofs: ReplicaProofs
+
+    init() {
+        proofs = ReplicaProofs(receipts: receipts) { [jobs] job in
+            jobs.change { $0.append(job) }
+            return true
+        }
+    }
+
+    /// The verdict for a call that has no time left.
+    private func verdict(usedAt time: Int64 = .max) throws -> ReplicaProofs.Verdict {
+        let expected = ExpectedProof(
+            replica: .master(identity: key), challenge: [], proof: right, lifetimeMilliseconds: 86_400_000)
+        return proofs.verdict(on: key, rule: try CBOREncoder.encode(expected), usedAt: time, until: 0)
+    }
+
+    private func check(_ result: Result<EndpointReply, EndpointFailure>) throws {
+        proofs.invalidate(key)
+        _ = try verdict()
+        try #require(jobs.change { $0.popLast() }).completion?(result)
+    }
+
+    @Test func onlyOneResultPrecedesTheFirstProof() throws {
+        #expect(try [verdict(), verdict()] == [.usable, .unknown])
+        try check(.success(.proof(right)))
+        #expect(try verdict() == .usable && jobs.look { $0.isEmpty })
+    }
+
+    @Test func anErrorNeitherBlocksAReplicaNorClearsIt() throws {
+        let full = EndpointFailure(.returnValue, returnValue: CKR.DEVICE_MEMORY, detail: "full")
+        try check(.failure(full))
+        #expect(try verdict() == .usable)
+        try check(.success(.proof(KeyProof(keyCheckValue: "123456", probe: "wrong"))))
+        try check(.failure(full))
+        #expect(try verdict() == .damaged && receipts.take().map(\.finding) == [.suspect])
+    }
+
+    @Test func sessionKeysFromBeforeARepairStayUnusable() throws {
+        let derivedAt = RingClock.now()
+        try check(.failure(EndpointFailure(.keyMismatch, detail: "another key")))
+        try check(.success(.proof(right)))
+        #expect(try [verdict(), verdict(usedAt: derivedAt)] == [.usable, .damaged])
+    }
+}

@@ -1,0 +1,160 @@
+"""A replica whose value has changed gives no wrong result, and costs no more than that replica."""
+
+import os
+
+import pytest
+
+from e2e.keys.test_result_checks import USES, software_mac
+from e2e.recovery.installation import key_states, warns
+from e2e.support.commands import rounds, wait_for
+from e2e.support.session import AES, BLOCK, Session, check_value, outcome, software_encrypt
+
+HSMS = ["hsm-a", "hsm-b"]
+ATTRIBUTES = [*USES, "PRIVATE", "ID", "SENSITIVE", "EXTRACTABLE", "MODIFIABLE"]
+
+pytestmark = pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))
+
+
+def token_label(cluster, label):
+    key = key_states(cluster)[label]
+    return label if key["kind"] == "master" else f"HSMCluster key {key['number']}"
+
+
+def create(cluster, labels, partition=None):
+    """Returns the values by label."""
+    values = {label: os.urandom(32) for label in labels}
+    with cluster.application() as session:
+        owner = Session(session.module, *partition) if partition else session
+        for label, value in values.items():
+            owner.create(label, **AES, **USES, VALUE=value)
+    return values
+
+
+def damage(cluster, *replicas, serving=True):
+    """Changes only the values of these pairs of an HSM and a label, while nothing has the tokens open."""
+    named = [(hsm, token_label(cluster, label)) for hsm, label in replicas]
+    cluster.script("down")
+    for hsm, label in named:
+        with cluster.direct(hsm) as token:
+            old = token.key(label)
+            token.create(label, **AES, VALUE=os.urandom(32), **{name: token.get(old, name) for name in ATTRIBUTES})
+            token("C_DestroyObject", old)
+    cluster.script("start", "node", 1)
+    if serving:
+        cluster.await_service()
+
+
+def stored(cluster, hsm, label):
+    """What each object of the key on an HSM encrypts a block to."""
+    with cluster.direct(hsm) as token:
+        return [token.encrypt(key) for key in token.find(token_label(cluster, label))]
+
+
+def await_repair(cluster, hsm, label, value):
+    def is_repaired():
+        history = cluster.cli("keys", "history", key_states(cluster)[label]["number"]).stdout
+        return "lost" in history and key_states(cluster)[label]["replicas"] == HSMS
+
+    wait_for(f"the repair of {label}", is_repaired)
+    assert stored(cluster, hsm, label) == [software_encrypt(value)]
+    assert [one["state"] for one in cluster.json("endpoints", "list")] == ["in service"] * 2
+
+
+def issues_card(session, label, value):
+    """False if the call is refused."""
+    results = []
+    code = outcome(lambda: results.extend(session.derive(key) for key in session.find(label)))
+    assert results in ([], [software_encrypt(value)])
+    return code == "OK" and bool(results)
+
+
+@pytest.mark.short
+def test_damaged_replicas_on_both_hsms_are_replaced_without_an_outage(cluster):
+    values = create(cluster, ["CMS MK 00", "CMS MK 01", "other", "CMS MK 4099"])
+    damaged = [("hsm-a", "CMS MK 00"), ("hsm-b", "CMS MK 01"), ("hsm-b", "other")]
+    damage(cluster, *damaged)
+    with cluster.application() as session:
+
+        def verifies():
+            code = outcome(session.verify, "AES_CMAC", session.key("other"), software_mac(values["other"], BLOCK))
+            assert code in ("OK", "DEVICE_ERROR")
+            return code == "OK"
+
+        def works(label):
+            assert issues_card(session, "CMS MK 4099", values["CMS MK 4099"])
+            return issues_card(session, label, values[label])
+
+        wait_for("a call to the damaged replica", lambda: not verifies())
+        for label in "CMS MK 00", "CMS MK 01":
+            wait_for(label, lambda label=label: works(label))
+    for hsm, label in damaged:
+        await_repair(cluster, hsm, label, values[label])
+
+
+@pytest.mark.parametrize(
+    "absence", [pytest.param("failing", marks=pytest.mark.short), pytest.param("drained", marks=pytest.mark.long)]
+)
+def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluster, absence):
+    partition = cluster.add_partition("cms"), "cms"
+    values = create(cluster, ["CMS MK 00", "CMS MK 01"], partition) | create(cluster, ["CMS MK 02", "CMS MK 4099"])
+    damage(cluster, ("hsm-a", "CMS MK 00"), ("hsm-a", "CMS MK 02"))
+    cluster.order("hsm-b", "operations 0x30")
+    if absence == "drained":
+        cluster.cli("endpoints", "drain", "hsm-b")
+    with cluster.module() as module:
+        session = Session(module, *partition)
+        for _ in range(5):
+            assert not issues_card(session, "CMS MK 00", values["CMS MK 00"])
+            assert issues_card(session, "CMS MK 01", values["CMS MK 01"])
+    body = {"method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
+    assert cluster.call("/v1/diversifications", body | {"master": "CMS MK 02"})[0] == 503
+    answer = cluster.call("/v1/diversifications", body | {"master": "CMS MK 4099"})[1]
+    assert answer["kcv"] == check_value(software_encrypt(values["CMS MK 4099"]))
+    wait_for("the warning", lambda: warns(cluster, "hsm-a has a damaged replica"))
+    cluster.order("hsm-b")
+    cluster.cli("endpoints", "enable", "hsm-b")
+    cluster.await_service()
+    for label in "CMS MK 00", "CMS MK 02":
+        await_repair(cluster, "hsm-a", label, values[label])
+
+
+@pytest.mark.short
+def test_a_key_without_an_intact_replica_is_kept_until_a_backup_restores_it(cluster):
+    values = create(cluster, ["CMS MK 4099"])
+    cluster.cli("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2)
+    cluster.cli("recovery-keys", "add", "vault", "vault.pem", "--yes")
+    damage(cluster, *((hsm, "CMS MK 4099") for hsm in HSMS))
+    cluster.cli("endpoints", "check", ok=False)
+    wait_for("the exclusion", lambda: key_states(cluster)["CMS MK 4099"]["replicas"] == [])
+    assert [len(stored(cluster, hsm, "CMS MK 4099")) for hsm in HSMS] == [1, 1]
+    assert "May be damaged: CMS MK 4099" in cluster.cli("backups", "save", "late.backup", ok=False).stdout
+    cluster.cli("backups", "restore", "late.backup", "--share", "vault.share-1", "--share", "vault.share-2")
+    for hsm in HSMS:
+        await_repair(cluster, hsm, "CMS MK 4099", values["CMS MK 4099"])
+    wait_for("a complete backup", lambda: cluster.try_json("backups", "save", "new.backup"))
+
+
+@pytest.mark.long
+def test_a_repaired_hsm_returns_without_its_damaged_replicas(cluster):
+    values = create(cluster, ["CMS MK 4099"], (cluster.add_partition("cms"), "cms"))
+    cluster.order("hsm-a", "C_Sign corrupt")
+    cluster.cli("endpoints", "check", ok=False)
+    wait_for("the fault", lambda: cluster.endpoint("hsm-a").get("fault"))
+    cluster.order("hsm-a")
+    damage(cluster, ("hsm-a", "CMS MK 4099"), serving=False)
+    wait_for("the test", lambda: cluster.try_json("endpoints", "enable", "hsm-a"))
+    await_repair(cluster, "hsm-a", "CMS MK 4099", values["CMS MK 4099"])
+
+
+def check_often(_, configuration):
+    configuration["replicaChecks"] = {"intervalMinutes": 1, "perHour": 3600}
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""), change=check_often)
+def test_routine_checks_find_a_replica_that_nobody_uses(cluster):
+    values = create(cluster, ["unused"])
+    damage(cluster, ("hsm-a", "unused"))
+    # A new replica is first checked in its second interval.
+    assert any("is damaged" in cluster.read("node-1/log") for _ in rounds(200))
+    await_repair(cluster, "hsm-a", "unused", values["unused"])

@@ -43,7 +43,9 @@ extension Simulation {
             let node = nodes[leader].node, node.isReady(tokens[found.endpoint].name), node.reachesMajority,
             node.raft.commitIndex == node.raft.lastIndex, node.catalog == checker.catalog,
             !nodes[leader].isPaused, nodes[leader].hosts[found.endpoint].isLoggedIn,
-            !tokens[found.endpoint].isReplaced, found.visibleAt <= now
+            !tokens[found.endpoint].isReplaced, found.visibleAt <= now,
+            // A token is reconciled only after its enrolment, which can wait long for a transport key.
+            checker.catalog.endpoints[tokens[found.endpoint].name]?.serialNumber != nil
         else { return nil }
         // An object behind a reused handle, or beyond the page, is seen only when the token host has read it.
         let read = nodes[leader].hosts[found.endpoint].inventory.entries.values

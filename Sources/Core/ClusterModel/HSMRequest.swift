@@ -59,8 +59,8 @@ package enum HSMReply: Hashable, Sendable, Codable {
     case foreignKey(ApplicationKey, KeyProof, isExtractable: Bool)
     /// A certificate or public key.
     case publicObject([ObjectAttribute])
-    /// The functions whose results differ from the test vectors.
-    case wrongFunctions([String])
+    /// The functions whose results differ from the test vectors, and those that have returned a right one.
+    case wrongFunctions([String], passed: [String]? = nil)
     case sealing(SealingReply)
 }
 

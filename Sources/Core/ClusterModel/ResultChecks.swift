@@ -38,6 +38,10 @@ package struct ResultReport: Hashable, Sendable, Codable {
         case suspect
         /// This many master key results were used without a second HSM.
         case unchecked(count: Int)
+
+        /// The HSM has rejected input for this key, as it would if its replica were damaged. This is not a case of its
+        /// own, so that earlier versions can read it.
+        package static let rejectedInput: Finding = .unchecked(count: 0)
     }
 
     package var endpoint: EndpointName

@@ -300,6 +300,10 @@ extension CatalogCommand {
             .init("master-key.comment", version: 9, .byState, .exempt("changes no key and no access")) {
                 "\($0.auditLabel(key)), '\(comment)'"
             }
+        case .dropReplica(let key, let endpoint, ManagedKey.Replica.damaged):
+            .init("key.replica-damaged", version: 6, .byState, .automatic, audit: .always) {
+                "key \($0.keys[key].map($0.auditName) ?? "\(key)"), endpoint \(endpoint)"
+            }
         case .dropReplica(let key, let endpoint, _):
             .init("master-key.replica-lost", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
                 "\($0.auditLabel(key)) on \(endpoint)"

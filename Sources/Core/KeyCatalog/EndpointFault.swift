@@ -23,6 +23,20 @@ package struct EndpointFault: Hashable, Sendable, Codable {
         self.cards = cards
     }
 
+    private static let failedTest = "it failed the known-answer test of "
+
+    package static func reason(forFailing functions: [String]) -> String {
+        failedTest + functions.joined(separator: ", ")
+    }
+
+    /// The parts of the known-answer test that it has failed, if that is the reason.
+    package var failedFunctions: [String] {
+        guard reason.hasPrefix(Self.failedTest) else { return [] }
+        return reason.dropFirst(Self.failedTest.count).split(separator: ",").map {
+            String($0.drop { $0 == " " })
+        }
+    }
+
     package var summary: String {
         func list(_ kind: String, _ names: [String]) -> String {
             guard !names.isEmpty else { return "" }

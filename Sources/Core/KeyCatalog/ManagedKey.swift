@@ -158,6 +158,11 @@ extension ManagedKey {
         application.map { $0.kind?.isPair == false && KeyLabel.names($0.effectiveTemplate) } ?? true
     }
 
+    /// Some HSMs in FIPS mode let a triple DES key process only 65,536 blocks.
+    package var mayHaveUsageLimit: Bool {
+        master?.algorithm.isTripleDES ?? [CKK.DES2, CKK.DES3].contains(application?.kind?.keyType)
+    }
+
     /// The templates of an application key; nil for a master key. Assigning nil has no effect.
     package var application: ApplicationKey? {
         get { if case .application(let key) = kind { key } else { nil } }

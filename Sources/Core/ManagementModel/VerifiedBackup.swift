@@ -5,6 +5,7 @@ import ClusterModel
 package struct VerifiedBackup: CheckedBody {
     package var cluster: String
     package var createdAt: String
+    package var verifiedAt: String
     package var fingerprint: String
     package var failedKeys: Int = 0
     package var damagedCopies: [String] = []
@@ -12,17 +13,19 @@ package struct VerifiedBackup: CheckedBody {
     package static let damagedCopiesLimit: Int = 256
 
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case cluster, createdAt, fingerprint, failedKeys, damagedCopies
+        case cluster, createdAt, verifiedAt, fingerprint, failedKeys, damagedCopies
     }
 
-    package init(cluster: String, createdAt: String, fingerprint: String) {
+    package init(cluster: String, createdAt: String, verifiedAt: String, fingerprint: String) {
         self.cluster = cluster
         self.createdAt = createdAt
+        self.verifiedAt = verifiedAt
         self.fingerprint = fingerprint
     }
 
     package func validate() throws(ManagementError) {
-        guard Timestamp.seconds(of: createdAt) != nil, Hex.decode(fingerprint)?.count == 16, failedKeys >= 0,
+        guard [createdAt, verifiedAt].allSatisfy({ Timestamp.seconds(of: $0) ?? -1 >= 0 }),
+            Hex.decode(fingerprint)?.count == 16, (0...1_000_000).contains(failedKeys),
             damagedCopies.count <= Self.damagedCopiesLimit,
             damagedCopies.allSatisfy({ Hex.decode($0)?.count == 8 })
         else {
@@ -36,6 +39,7 @@ package struct VerifiedBackup: CheckedBody {
 extension VerifiedBackup: DocumentedType {
     package static let schema: [SchemaNote] = [
         .member("createdAt", "When the backup was taken.", .dateTime),
+        .member("verifiedAt", "When it was opened. A later verification stays on record.", .dateTime),
         .member("fingerprint", "Of the recovery key that opened it."),
         .member("failedKeys", "The number of keys without a right copy."),
         .member("damagedCopies", "The digests of up to 256 wrong copies, which the cluster replaces."),

@@ -144,7 +144,11 @@ extension KeyPolicy {
 
     /// Nil for a key that token hosts need not know.
     fileprivate static func rules(of key: ManagedKey, _ partitions: PartitionRegistry) -> [ObjectAttribute]? {
-        guard !key.isInternal && key.isFactoryKey != true else { return nil }
+        guard !key.isInternal else { return nil }
+        guard key.isFactoryKey != true else {
+            // To applications, it must look like a key that does not exist.
+            return key.proofRule.map { [ObjectAttribute(CKA.destroyedRule, true), $0] }
+        }
         var rules = key.partitionRules(in: partitions)
         let state = key.lifecycle?.state ?? .active
         if state != .active {
@@ -177,9 +181,7 @@ extension KeyPolicy {
             }
             if key.countsAsMasterKey { rules.append(ObjectAttribute(CKA.checkedRule, true)) }
         }
-        if key.countsAsMasterKey, let proof = key.expectedProof.flatMap({ try? CBOREncoder.encode($0) }) {
-            rules.append(ObjectAttribute(CKA.proofRule, proof))
-        }
+        if let proof = key.proofRule { rules.append(proof) }
         if key.keyState != .active {
             // A copy or an export would escape the key's state.
             rules.set(ObjectAttribute(CKA.COPYABLE, false))
@@ -209,16 +211,18 @@ extension KeyPolicy {
 }
 
 extension ManagedKey {
-    fileprivate var expectedProof: ExpectedProof? {
-        guard let generated else { return nil }
+    fileprivate var proofRule: ObjectAttribute? {
+        guard state == .usable, countsAsMasterKey, let generated else { return nil }
         // A proof depends only on the key's length and uses, and the size of a key's rules is limited.
         var bare = self
         bare.application?.template.removeAll { $0.value.count > 8 }
-        // Every result of a key on a single HSM is unchecked, and frequent checks would use up its usage limit.
-        return ExpectedProof(
+        // Every result of a key on a single HSM is unchecked, so frequent checks would be a permanent cost.
+        let seconds: Int64 = replicas.count < 2 && minimumReplicas < 2 ? 86_400 : mayHaveUsageLimit ? 60 : 1
+        let expected = ExpectedProof(
             replica: bare.specification(generated.identity).reference, challenge: challenge,
             proof: generated.proof,
-            lifetimeMilliseconds: replicas.count > 1 || minimumReplicas > 1 ? 1_000 : 86_400_000)
+            lifetimeMilliseconds: seconds * 1_000)
+        return (try? CBOREncoder.encode(expected)).map { ObjectAttribute(CKA.proofRule, $0) }
     }
 
     /// The template that the key was created with, or the equivalent of its uses if it had none.

@@ -36,7 +36,7 @@ final class ResultReporter: Sendable {
         queue(reports.map { Waiting(report: $0) })
         let origin = CallContext.origin
         loop.queue.async { [loop] in
-            for report in reports {
+            for report in reports where report.finding != .rejectedInput {
                 // With one HSM, every result is unchecked and the records would say nothing.
                 if case .unchecked = report.finding, loop.catalog.presentEndpoints.count < 2 { continue }
                 loop.audit.record(Self.event(for: report, origin, loop.catalog))
@@ -65,7 +65,7 @@ final class ResultReporter: Sendable {
     private func queue(_ items: [Waiting]) {
         state.withLock { state in
             for item in items {
-                guard case .unchecked(let count) = item.report.finding else {
+                guard case .unchecked(let count) = item.report.finding, count > 0 else {
                     if state.evidence.count < Self.limit { state.evidence.append(item) }
                     continue
                 }

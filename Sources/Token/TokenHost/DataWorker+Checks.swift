@@ -105,6 +105,26 @@ extension DataWorker {
         guard isValid else { throw DataRefusal(.argumentsBad) }
     }
 
+    /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. A master key is
+    /// proved at once. The leader has the proofs of the other keys.
+    func excludingDamage(_ reply: OperationReply, to operation: OperationWire.Operation, _ client: DataClient)
+        -> OperationReply
+    {
+        guard CKR.blamesInput(reply.returnValue), !operation.removesPadding,
+            let lineage = lineage(of: operation, client, needsDigest: false), !lineage.key.isEmpty
+        else { return reply }
+        if !lineage.isMasterKey { service.receipts.noteRejectedInput(for: lineage.key) }
+        do {
+            try demandProof(of: lineage.key, usedAt: lineage.since)
+            return reply
+        } catch {
+            var failure = OperationReply(
+                number: reply.number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+            failure.reason = error.reason
+            return failure
+        }
+    }
+
     private func demandProof(of key: [UInt8], usedAt since: Int64) throws(DataRefusal) {
         guard let rule = service.policy?.current.keys[key]?.value(CKA.proofRule) else { return }
         switch service.proofs.verdict(on: key, rule: rule, usedAt: since, until: deadline) {

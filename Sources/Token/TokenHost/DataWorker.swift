@@ -167,7 +167,7 @@ final class DataWorker: RingWorker {
                 if error.function != .getAttributeValue || blamed == nil,
                     let answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {
-                    return answer
+                    return excludingDamage(answer, to: request.operation, client)
                 }
                 switch recover(from: error, &state, until: deadline) {
                 case .stale, .interrupted: if request.operation.advancesStream { return last }

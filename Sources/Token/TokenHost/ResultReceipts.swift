@@ -39,6 +39,8 @@ final class ResultReceipts: Sendable {
     private let endpoint: EndpointName
     private let secret = (0..<32).map { _ in UInt8.random(in: 0 ... .max) }
     private let state = Mutex(State())
+    /// The keys whose rejections have been reported. It is cleared after a minute.
+    private let rejections = Mutex<(keys: Set<[UInt8]>, until: Int64)>(([], .min))
 
     init(endpoint: EndpointName) { self.endpoint = endpoint }
 
@@ -99,6 +101,16 @@ final class ResultReceipts: Sendable {
             else { return }
             state.reports[caller, default: [:]][report] = time
         }
+    }
+
+    func noteRejectedInput(for key: [UInt8]) {
+        let now = RingClock.now()
+        let isNew = rejections.withLock { rejections in
+            if now >= rejections.until { rejections = ([], now + 60_000_000_000) }
+            // Other reports without a caller must find room.
+            return rejections.keys.count < Self.reportsPerCaller / 2 && rejections.keys.insert(key).inserted
+        }
+        if isNew { note(.rejectedInput, key, by: nil) }
     }
 
     func noteUnchecked(_ key: [UInt8], by caller: ApplicationCaller) {

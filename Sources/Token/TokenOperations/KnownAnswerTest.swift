@@ -16,8 +16,10 @@ final class KnownAnswerTest {
     private var session: Session
     private let rounds: Int
     private var wrong: [String] = []
-    private var hasResult: Bool = false
+    private var passed: Set<String> = []
     private var deviceError: String?
+    /// An error has occurred that no policy causes.
+    private var isUnavailable: Bool = false
 
     init(_ hsm: TokenOperator, isThorough: Bool) throws {
         let session: Session = try hsm.token.openSession(readWrite: true)
@@ -26,8 +28,8 @@ final class KnownAnswerTest {
         rounds = isThorough ? Self.thoroughRounds : 1
     }
 
-    /// The functions that return a wrong result. Throws if errors have prevented every part.
-    func wrongFunctions() throws -> [String] {
+    /// Throws if device errors have prevented even the test of AES encryption, and nothing was wrong.
+    func run() throws -> HSMReply {
         let listed: [MechanismType] = try hsm.token.mechanisms()
         let parts: [(mechanism: UInt64, run: () throws -> Void)] = [
             (CKM.AES_ECB, testAES), (CKM.DES3_ECB, testTripleDES), (CKM.SHA256_HMAC, testHMAC),
@@ -37,10 +39,10 @@ final class KnownAnswerTest {
         for part in parts where wrong.isEmpty && listed.contains(MechanismType(UInt(part.mechanism))) {
             attempt(part.run)
         }
-        if !hasResult, let deviceError {
+        if wrong.isEmpty, !passed.contains("C_Encrypt"), isUnavailable || passed.isEmpty, let deviceError {
             throw EndpointFailure(.busy, detail: "known-answer test: \(deviceError)")
         }
-        return wrong
+        return .wrongFunctions(wrong, passed: passed.sorted())
     }
 
     private func testAES() throws {
@@ -148,6 +150,8 @@ final class KnownAnswerTest {
             key = unwrapped
         }
         repeating { body(key) }
+        // After a hidden reconnect, another thread's new key can take the handle before that is noticed.
+        if !key.isValid { wrong = [] }
         try session.destroyObject(key)
     }
 
@@ -168,8 +172,7 @@ final class KnownAnswerTest {
     private func check(_ name: String, _ isRight: () throws -> Bool?) {
         attempt {
             guard let verdict = try isRight() else { return }
-            hasResult = true
-            if !verdict { wrong.append(name) }
+            if verdict { passed.insert(name) } else { wrong.append(name) }
         }
     }
 
@@ -177,6 +180,7 @@ final class KnownAnswerTest {
         do {
             _ = try unlessPolicyRefuses(body)
         } catch {
+            if (error as? PKCS11Error)?.isTransient == true { isUnavailable = true }
             deviceError = deviceError ?? (error as? EndpointFailure)?.detail ?? "\(error)"
         }
     }

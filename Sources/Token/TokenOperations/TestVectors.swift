@@ -32,15 +32,6 @@ enum TestVectors {
 }
 
 extension TokenOperator {
-    /// Runs `body` with a random AES-256 session key.
-    func withTestKey<Value>(uses: [AttributeKey<Bool>], _ body: (ObjectHandle) throws -> Value) throws
-        -> Value
-    {
-        var template: Template = TestVectors.template(.aes, uses: uses)
-        template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
-        return try withTemporary(try session.generateKey(.aesKeyGeneration, template: template), body)
-    }
-
     /// Runs `body` with the private and the public key of a P-256 session pair.
     func withTestPair<Value>(use: AttributeKey<Bool>, _ body: (ObjectHandle, ObjectHandle) throws -> Value)
         throws -> Value

@@ -25,6 +25,8 @@ package final class TokenOperator {
     var wrapTrialsDue: [KeyWrap: ContinuousClock.Instant] = [:]
     /// Wraps session keys; generated on first use.
     var intermediateKey: IntermediateKey?
+    /// Session keys with input that is valid for them. An entry is replaced after any error.
+    var validInputs: [InputKind: (key: ObjectHandle, input: [UInt8])] = [:]
 
     /// What the token can do for keys, once that is settled, and `TokenCache.expireTrials` at that time.
     var settledProfile: (profile: EndpointProfile, expiries: Int)?
@@ -193,8 +195,7 @@ package final class TokenOperator {
         case .inventory(let query): return .hsm(.inventory(try inventory(query)))
         case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
         case .testVectors(let isThorough):
-            return .hsm(
-                .wrongFunctions(try KnownAnswerTest(self, isThorough: isThorough == true).wrongFunctions()))
+            return .hsm(try KnownAnswerTest(self, isThorough: isThorough == true).run())
         case .repairReplica(let replica, let wrapped, let challenge, let proof):
             return .made(adopted: try repair(replica, wrapped, challenge: challenge, proof: proof))
         case .sealing(let request): return .hsm(.sealing(try carryOut(request)))

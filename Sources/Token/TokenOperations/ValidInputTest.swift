@@ -15,11 +15,16 @@ extension TokenOperator {
         let block: [UInt8] = TestVectors.plaintext
         switch kind {
         case .ciphertext:
-            _ = try withTestKey(uses: [.decrypt]) { try session.decrypt(block, with: $0, using: .aesECB) }
+            try withValidInput(kind, uses: [.decrypt]) { _ in
+                block
+            } submit: {
+                _ = try session.decrypt($1, with: $0, using: .aesECB)
+            }
         case .mac:
-            try withTestKey(uses: [.sign, .verify]) { key in
-                let mac: [UInt8] = try session.sign(block, with: key, using: .aesCMAC)
-                try session.checkSignature(mac, of: block, with: key, using: .aesCMAC)
+            try withValidInput(kind, uses: [.sign, .verify]) {
+                try session.sign(block, with: $0, using: .aesCMAC)
+            } submit: {
+                try session.checkSignature($1, of: block, with: $0, using: .aesCMAC)
             }
         case .signature:
             try withTestPublicKey { key in
@@ -33,14 +38,36 @@ extension TokenOperator {
         }
     }
 
+    /// Keeps the key and its input, because every PKCS #1 v1.5 decryption needs them.
+    private func withValidInput(
+        _ kind: InputKind, uses: [AttributeKey<Bool>], create: (ObjectHandle) throws -> [UInt8],
+        submit: (ObjectHandle, [UInt8]) throws -> Void
+    ) throws {
+        if let (key, input) = validInputs[kind] {
+            if (try? submit(key, input)) != nil { return }
+            validInputs[kind] = nil
+            try? session.destroyObject(key)
+        }
+        var template: Template = TestVectors.template(.aes, uses: uses)
+        template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
+        let key: ObjectHandle = try session.generateKey(.aesKeyGeneration, template: template)
+        do {
+            let input: [UInt8] = try create(key)
+            try submit(key, input)
+            validInputs[kind] = (key, input)
+        } catch {
+            try? session.destroyObject(key)
+            throw error
+        }
+    }
+
     private func unwrapValidKey() throws {
         let done: Void? = try unlessPolicyRefuses {
-            try withTestKey(uses: [.wrap, .unwrap]) { key in
+            try withValidInput(.wrappedKey, uses: [.wrap, .unwrap]) { key in
                 let subject: ObjectHandle = try session.generateKey(
                     .aesKeyGeneration, template: WrappingKeyTemplate.source)
-                let wrapped: [UInt8] = try withTemporary(subject) {
-                    try session.wrapKey($0, under: key, using: .aesKeyWrap)
-                }
+                return try withTemporary(subject) { try session.wrapKey($0, under: key, using: .aesKeyWrap) }
+            } submit: { key, wrapped in
                 try session.destroyObject(unwrapOneTimeKey(wrapped, with: key, using: .aesKeyWrap))
             }
         }

@@ -44,7 +44,10 @@ extension Simulation {
                         key: key.operation))
             }
         }
-        send(.reportResults(reports), to: node)
+        // Under load, reports keep arriving while the leader tests and repairs.
+        for delay in [1, 5_000, 50_000, 500_000, 3_000_000] as [VirtualTime] {
+            plan(after: delay, "reports") { [reports] in $0.send(.reportResults(reports), to: node) }
+        }
     }
 
     /// Changes a replica's value, provided that a healthy HSM remains from which it can be replaced.

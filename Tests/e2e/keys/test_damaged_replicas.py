@@ -6,6 +6,7 @@ import pytest
 
 from e2e.keys.test_result_checks import USES, software_mac
 from e2e.recovery.installation import key_states, warns
+from e2e.security.people import audit_records
 from e2e.support.commands import rounds, wait_for
 from e2e.support.session import AES, BLOCK, Session, check_value, outcome, software_encrypt
 
@@ -96,8 +97,10 @@ def test_damaged_replicas_on_both_hsms_are_replaced_without_an_outage(cluster):
 )
 def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluster, absence):
     partition = cluster.add_partition("cms"), "cms"
-    values = create(cluster, ["CMS MK 00", "CMS MK 01"], partition) | create(cluster, ["CMS MK 02", "CMS MK 4099"])
-    damage(cluster, ("hsm-a", "CMS MK 00"), ("hsm-a", "CMS MK 02"))
+    values = create(cluster, ["CMS MK 00", "CMS MK 01", "CMS MK 03", "other"], partition)
+    values |= create(cluster, ["CMS MK 02", "CMS MK 4099"])
+    damaged = ["CMS MK 00", "CMS MK 02", "CMS MK 03", "other"]
+    damage(cluster, *(("hsm-a", label) for label in damaged))
     cluster.order("hsm-b", "operations 0x30")
     if absence == "drained":
         cluster.cli("endpoints", "drain", "hsm-b")
@@ -106,6 +109,13 @@ def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluste
         for _ in range(5):
             assert not issues_card(session, "CMS MK 00", values["CMS MK 00"])
             assert issues_card(session, "CMS MK 01", values["CMS MK 01"])
+
+        def verify(label):
+            return outcome(session.verify, "AES_CMAC", session.key(label), software_mac(values[label], BLOCK))
+
+        assert verify("CMS MK 03") == "DEVICE_ERROR"
+        # The leader checks an ordinary key after its first rejection.
+        wait_for("the exclusion", lambda: verify("other") != "SIGNATURE_INVALID")
     body = {"method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
     assert cluster.call("/v1/diversifications", body | {"master": "CMS MK 02"})[0] == 503
     answer = cluster.call("/v1/diversifications", body | {"master": "CMS MK 4099"})[1]
@@ -114,8 +124,9 @@ def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluste
     cluster.order("hsm-b")
     cluster.cli("endpoints", "enable", "hsm-b")
     cluster.await_service()
-    for label in "CMS MK 00", "CMS MK 02":
+    for label in damaged:
         await_repair(cluster, "hsm-a", label, values[label])
+    assert len(audit_records(cluster, "key.replica-damaged")) == len(damaged)
 
 
 @pytest.mark.short
@@ -151,7 +162,7 @@ def check_often(_, configuration):
 
 
 @pytest.mark.long
-@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""), change=check_often)
+@pytest.mark.cluster(change=check_often)
 def test_routine_checks_find_a_replica_that_nobody_uses(cluster):
     values = create(cluster, ["unused"])
     damage(cluster, ("hsm-a", "unused"))

@@ -264,6 +264,9 @@ def test_failed_check_keeps_the_hsm_out_of_service_until_it_is_repaired(cluster,
         fault = wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
         assert function in fault["reason"]
         assert cluster.error("endpoints", "enable", FAULTY) == "endpoint-faulty"
+        for error in "busy", "0x68":
+            with module_rules(cluster, cluster.routes_to(FAULTY), [f"{function} {error}"]):
+                assert cluster.error("endpoints", "enable", FAULTY) == "endpoint-faulty"
         assert cluster.endpoint(FAULTY)["fault"] == fault
     enable(cluster)
 

@@ -129,9 +129,8 @@ def restore_onto_other_vendors(cluster):
 
 
 def flip(content, member):
-    """Changes the first digit of a hexadecimal JSON member."""
-    start = re.search(rb'"%s" ?: ?"' % member, content).end()
-    return content[:start] + (b"1" if content[start] == ord("0") else b"0") + content[start + 1 :]
+    """Changes the first digit of every hexadecimal JSON member with this name."""
+    return re.sub(rb'("%s" ?: ?")(.)' % member, lambda found: found[1] + (b"1" if found[2] == b"0" else b"0"), content)
 
 
 def verify_offline(cluster, shares):

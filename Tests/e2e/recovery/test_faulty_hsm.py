@@ -58,10 +58,10 @@ def test_an_hsm_that_wraps_wrongly_is_not_in_the_backup(cluster):
     # Windows PowerShell saves redirected output in this way.
     (cluster.folder / "verified.json").write_text(offline.stdout, encoding="utf-16")
     cluster.cli("backups", "record-verification", "verified.json")
-    assert recovery_key(cluster)["lastVerification"]["at"] in cluster.cli("status").stdout
+    assert json.loads(offline.stdout)["verification"]["verifiedAt"] in cluster.cli("status").stdout
 
 
-@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))
+@pytest.mark.cluster(change=None)
 def test_verification_finds_a_damaged_copy_and_has_it_replaced(cluster):
     generate_keys(cluster)
     # With secret keys only, the first call wraps a real key. The test key that follows it passes.
@@ -70,6 +70,8 @@ def test_verification_finds_a_damaged_copy_and_has_it_replaced(cluster):
     wait_for("two copies of each key", lambda: [len(names) for names in wrappers(cluster)] == [2] * 3)
     assert "from hsm-a is damaged" in cluster.cli("backups", "verify", "cluster.backup", *SHARES).stderr
     assert recovery_key(cluster)["lastVerification"]["failedKeys"] == 0
+    for number in range(4099, 4102):
+        cluster.cli("backups", "restore", "cluster.backup", "--only", number, *SHARES)
     wait_for("a new copy", lambda: recovery_key(cluster)["keysWrappedTwice"] == 3)
     wrappers(cluster)
     assert cluster.cli("backups", "verify", "cluster.backup", *SHARES).stderr == ""

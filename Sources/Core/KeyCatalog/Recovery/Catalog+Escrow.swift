@@ -133,7 +133,9 @@ extension Catalog {
                 .conflict, "The recovery key \(fingerprint.quoted) is not enrolled.",
                 "Verify a backup with a key from 'hsmcluster recovery-keys list'.")
         }
-        updateSettings(&changes) { $0.recoveryKeys[position].verification = verification }
+        if verification.at >= recovery.recoveryKeys[position].verification?.at ?? .min {
+            updateSettings(&changes) { $0.recoveryKeys[position].verification = verification }
+        }
         guard !damaged.isEmpty else { return }
         suspectEscrow(of: recovery.escrow.keys.sorted(), &changes) { damaged.contains($0.key.digest) }
     }

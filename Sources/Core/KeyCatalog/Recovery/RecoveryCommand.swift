@@ -40,7 +40,7 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
     case enrolRecoveryKey(name: String, TransportPublicKey)
     case removeRecoveryKey(name: String, isForced: Bool)
     /// A custodian has opened a backup. `damagedCopies` are values of `WrappedKey.digest`.
-    case recordVerification(fingerprint: String, backupAt: Int64, failedKeys: Int, damagedCopies: [String])
+    case recordVerification(fingerprint: String, BackupVerification, damagedCopies: [String])
     case setPolicy(deletionDelay: Int64?, deletedKeyLimit: Int?, rotationPeriod: Int64?)
     case transition(OperationID, KeyTransition, reason: String, isForced: Bool)
     /// Authorizes a wrapped import, before an HSM uses the wrapping key.
@@ -67,10 +67,10 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
         case .enableKeySafeguards, .recordKeyActivity: .internalStep(version: 15)
         case .recordEscrow(_, _, _, let source):
             .internalStep(version: source == nil ? 11 : KeyEscrow.sourcesVersion)
-        case .recordVerification(let fingerprint, let backupAt, let failedKeys, let damaged):
+        case .recordVerification(let fingerprint, let verification, let damaged):
             .init("backup.verify", version: 17, .byState, .exempt("it removes no copy of a key")) { _ in
-                "backup of \(Timestamp.text(secondsSince1970: backupAt)), recovery key \(fingerprint): "
-                    + "\(failedKeys) keys failed, \(damaged.count) copies damaged"
+                "backup of \(Timestamp.text(secondsSince1970: verification.backupAt)), recovery key \(fingerprint): "
+                    + "\(verification.failedKeys) keys failed, \(damaged.count) copies damaged"
             }
         case .recordLabelConflicts(let name, let labels):
             .init("labels.conflict", version: 13, .byState, .automatic, audit: .always) { _ in
@@ -208,8 +208,7 @@ extension Catalog {
         case .refill(let names): try refill(names, &changes)
         case .recordEscrow(let identity, let fingerprint, let wrapped, let source):
             return .key(try recordEscrow(identity, fingerprint, wrapped, by: source, &changes))
-        case .recordVerification(let fingerprint, let backupAt, let failedKeys, let damaged):
-            let verification = BackupVerification(at: time, backupAt: backupAt, failedKeys: failedKeys)
+        case .recordVerification(let fingerprint, let verification, let damaged):
             try record(verification, with: fingerprint, damaged: Set(damaged), &changes)
         case .recordUnexportable(let identity, let reason): try recordUnexportable(identity, reason, &changes)
         case .enrolRecoveryKey(let name, let key): try enrolRecoveryKey(name, key, at: time, &changes)

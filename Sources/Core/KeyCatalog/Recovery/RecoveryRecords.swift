@@ -74,6 +74,12 @@ package struct BackupVerification: Hashable, Sendable, Codable {
     package var at: Int64
     package var backupAt: Int64
     package var failedKeys: Int
+
+    package init(at: Int64, backupAt: Int64, failedKeys: Int) {
+        self.at = at
+        self.backupAt = backupAt
+        self.failedKeys = failedKeys
+    }
 }
 
 /// What the cluster knows about the ownership of one token.

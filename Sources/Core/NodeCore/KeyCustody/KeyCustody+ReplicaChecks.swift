@@ -20,7 +20,7 @@ extension KeyCustody {
         // Whole intervals keep the turns in place when a few keys are added.
         let cycle: Int64 = (Int64(max(0, keys.count - 1)) / turnsPerInterval + 1) * turnsPerInterval
         let position = Int(slot / 2 % cycle)
-        guard position < keys.count, let identity = keys[position].generated?.identity else { return }
+        guard position < keys.count else { return }
         let key: ManagedKey = keys[position]
         for name in key.verifiedEndpoints
         where catalog.endpoints[name]?.isInService == true && known.isReachable(name) {
@@ -28,8 +28,15 @@ extension KeyCustody {
             guard let replica = key.replicas[name],
                 (moment.wallClock &- replica.verifiedAt).magnitude >= budget.intervalSeconds
             else { continue }
-            call(name, key.proving(identity), for: .replicaCheck(name, key.operation))
+            checkReplica(of: key.operation, on: name)
         }
+    }
+
+    mutating func checkReplica(of operation: OperationID?, on name: EndpointName) {
+        guard let key = operation.flatMap({ catalog.keys[$0] }), key.state == .usable,
+            let identity = key.generated?.identity
+        else { return }
+        call(name, key.proving(identity), for: .replicaCheck(name, key.operation))
     }
 
     mutating func replicaCheckAnswered(

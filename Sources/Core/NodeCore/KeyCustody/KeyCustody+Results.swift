@@ -48,6 +48,11 @@ struct ResultWork: Sendable {
         var cards: [String] = []
         /// Proposed until the catalog has it.
         var fault: EndpointFault?
+
+        mutating func involve(in report: ResultReport) {
+            if let key = report.key { keys.addBounded(key) }
+            if let card = report.card { cards.addBounded(card) }
+        }
     }
 
     var disputes: [[UInt8]: Dispute] = [:]
@@ -77,27 +82,37 @@ extension KeyCustody {
         let name = report.endpoint
         var state = resultState(of: name)
         let age = Duration.milliseconds(min(max(report.ageMilliseconds, 0), Int64(Int32.max)))
+        if report.finding == .rejectedInput { return checkReplica(of: report.key, on: name) }
         if case .unchecked(let count) = report.finding {
             state.record.uncheckedResults &+= UInt64(clamping: count)
             state.record.lastUncheckedAt = moment.wallClock
-        } else if let enabledAt = state.enabledAt, moment.now - enabledAt < age {
+        } else if predatesReturn(of: name, age: age) {
             return
         }
-        if let key = report.key { state.keys.addBounded(key) }
-        if let card = report.card { state.cards.addBounded(card) }
+        state.involve(in: report)
         results.endpoints[name] = state
         switch report.finding {
         case .unchecked:
-            // The only HSM of a cluster is left to the routine tests.
-            if catalog.presentEndpoints.count > 1 { scheduleTest(of: name, with: report.key) }
+            // The only HSM of a cluster is left to the routine tests, and a key with few uses to its token host.
+            guard catalog.presentEndpoints.count > 1 else { break }
+            let isScarce = report.key.flatMap { catalog.keys[$0] }?.mayHaveUsageLimit == true
+            scheduleTest(of: name, with: isScarce ? nil : report.key)
         case .wrong, .suspect: suspect(name, with: report.key)
         case .disputed(let call, let digest):
             // An HSM that has wrongly rejected the input has no result to report.
             let holders = report.key.flatMap { catalog.keys[$0] }?.verifiedEndpoints ?? []
-            for holder in holders + [name] { suspect(holder, with: report.key) }
+            for holder in holders + [name] where !predatesReturn(of: holder, age: age) {
+                suspect(holder, with: report.key)
+                // Its test can end before its own report arrives.
+                results.endpoints[holder]?.involve(in: report)
+            }
             guard digest.length >= Self.shortestEvidence, !mayPredateRepair(report, age: age) else { break }
             weigh(digest, from: name, in: call, key: report.key)
         }
+    }
+
+    private func predatesReturn(of name: EndpointName, age: Duration) -> Bool {
+        results.endpoints[name]?.enabledAt.map { moment.now - $0 < age } == true
     }
 
     /// A session key that was derived from a damaged replica stays wrong after the replica has been replaced.
@@ -109,7 +124,9 @@ extension KeyCustody {
             || catalog.history(of: key).contains {
                 $0.kind == .lost && $0.subject == report.endpoint.rawValue
             }
-        return wasReplaced && .seconds(moment.wallClock &- replica.verifiedAt) < age + Self.disputeLifetime
+        // An earlier leader's clock may differ from this one's.
+        let intactFor = min(.seconds(moment.wallClock &- replica.verifiedAt), moment.now - since)
+        return wasReplaced && intactFor < age + Self.disputeLifetime
     }
 
     private mutating func weigh(
@@ -182,6 +199,8 @@ extension KeyCustody {
             results.endpoints[name]?.wasFaulty = true
         case .dropReplica(let operation, let name, _):
             results.endpoints[name]?.damaged.removeAll { $0 == operation }
+            // The replacement will be intact, which says nothing about the votes that this object has lost.
+            results.endpoints[name]?.lostVotes.removeAll { $0.key == operation }
         case .enableEndpoint(let name):
             guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
             let earlier = resultState(of: name)

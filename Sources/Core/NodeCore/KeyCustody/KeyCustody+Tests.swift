@@ -81,10 +81,10 @@ extension KeyCustody {
         } else {
             test.awaitsVectors = false
             if case .failure = result { test.hasError = true }
-            if case .success(.hsm(.wrongFunctions(let functions))) = result, !functions.isEmpty,
+            if case .success(.hsm(.wrongFunctions(let functions, _))) = result, !functions.isEmpty,
                 !test.isObsolete
             {
-                noteFault(of: name, "it failed the known-answer test of \(functions.joined(separator: ", "))")
+                noteFault(of: name, EndpointFault.reason(forFailing: functions))
                 test.isObsolete = true
             }
         }

@@ -139,7 +139,9 @@ extension ClusterEndpoints {
         case .success(.proof(let shown)):
             return .init(
                 label: key.label, outcome: .different,
-                detail: "KCV \(shown.keyCheckValue) instead of \(proof.keyCheckValue)")
+                detail: shown.keyCheckValue == proof.keyCheckValue
+                    ? "the KCV is right, but a derived key is not"
+                    : "KCV \(shown.keyCheckValue) instead of \(proof.keyCheckValue)")
         case .failure(let failure) where failure.kind == .keyNotFound:
             return isExpected
                 ? .init(label: key.label, outcome: .missing) : .init(label: key.label, outcome: .toCome)

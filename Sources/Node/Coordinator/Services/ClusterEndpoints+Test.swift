@@ -11,20 +11,19 @@ extension ClusterEndpoints {
     /// Throws unless a faulty HSM now passes its test. Its damaged master keys are excluded before it can serve them.
     func testIfFaulty(_ name: EndpointName, _ requestID: RequestID) async throws(ManagementError) {
         let view: CatalogView = try await catalogView()
-        guard view.endpoints.contains(where: { $0.name == name && $0.fault != nil }) else { return }
+        guard let fault = view.endpoints.first(where: { $0.name == name })?.fault else { return }
         let end: ContinuousClock.Instant = .now + Self.testDeadline
-        let step: EndpointCheck.Step = await knownAnswerStep(name, isThorough: true)
+        let step: EndpointCheck.Step = await knownAnswerStep(name, after: fault)
         guard step.outcome == .passed else {
             throw ManagementError(
                 .endpointFaulty, detail: "\(name) stays out of service: \(step.detail).", requestID: requestID
             )
         }
         let catalog: Catalog = await onLoop { $0.snapshot }.catalog
-        let involved: [String] = catalog.endpoints[name]?.fault?.keys ?? []
         // Newest first. A master key that is not reached in time is still compared or checked at each use.
         for key in catalog.keysInOrder.reversed()
         where .now < end && key.state == .usable && key.replicas[name]?.isVerified == true
-            && (key.countsAsMasterKey || involved.contains(catalog.auditName(of: key)))
+            && (key.countsAsMasterKey || fault.keys.contains(catalog.auditName(of: key)))
         {
             guard await isIntact(key, on: name) == false else { continue }
             let exclusion: CatalogCommand = .dropReplica(
@@ -33,15 +32,22 @@ extension ClusterEndpoints {
         }
     }
 
-    func knownAnswerStep(_ name: EndpointName, isThorough: Bool = false) async -> EndpointCheck.Step {
+    func knownAnswerStep(_ name: EndpointName, after fault: EndpointFault? = nil) async -> EndpointCheck.Step
+    {
         let title: String = "known answers"
-        switch await call(name, .hsm(.testVectors(isThorough: isThorough)), within: Self.testDeadline) {
-        case .success(.hsm(.wrongFunctions([]))): return .init(title, .passed, detail: "no result was wrong")
-        case .success(.hsm(.wrongFunctions(let functions))):
+        switch await call(name, .hsm(.testVectors(isThorough: fault != nil)), within: Self.testDeadline) {
+        case .success(.hsm(.wrongFunctions([], let passed))):
+            if let untested = fault?.failedFunctions.first(where: { passed?.contains($0) == false }) {
+                return .init(
+                    title, .skipped,
+                    detail: "it returns no result for \(untested), which it had computed wrongly")
+            }
+            return .init(title, .passed, detail: "no result was wrong")
+        case .success(.hsm(.wrongFunctions(let functions, _))):
             handle.activity.results.record([ResultReport(.suspect, on: name, key: nil)])
             return .init(
                 title, .failed,
-                detail: "it failed the known-answer test of \(functions.joined(separator: ", "))",
+                detail: EndpointFault.reason(forFailing: functions),
                 whatToDo: "Have the HSM repaired or replace it. The cluster takes it out of service.")
         case .success: return .init(title, .skipped, detail: "the token host returned an unexpected response")
         case .failure(let failure):

@@ -69,10 +69,16 @@ struct ClusterRecovery: ServicePart {
                 .recoveryConflict, detail: "The backup belongs to the cluster '\(backup.cluster.quotable)'.",
                 whatToDo: "Record the verification in that cluster.")
         }
+        let (now, created) = (Clock.wallClockSeconds, Timestamp.seconds(of: backup.createdAt) ?? 0)
+        guard created <= now + 86_400 else {
+            throw .invalid("the backup is dated in the future", "Check the clocks of the nodes.")
+        }
+        // The clock of an offline machine can be far off.
+        let time = min(max(Timestamp.seconds(of: backup.verifiedAt) ?? 0, created), now)
+        let verification = BackupVerification(at: time, backupAt: created, failedKeys: backup.failedKeys)
         try await submit(
             .recordVerification(
-                fingerprint: backup.fingerprint, backupAt: Timestamp.seconds(of: backup.createdAt) ?? 0,
-                failedKeys: backup.failedKeys, damagedCopies: backup.damagedCopies), id)
+                fingerprint: backup.fingerprint, verification, damagedCopies: backup.damagedCopies), id)
     }
 
     private func takeOver(_ names: [EndpointName], _ id: RequestID) async throws(ManagementError) {

@@ -113,7 +113,7 @@ struct BackupCommand: AsyncParsableCommand {
             try WholeFile.write(Data(backup.file), to: file, isSecret: true)
         }
         let succeeds = download.isConfirmed || allowStale
-        let suspect = manifest?.suspectKeys.map(\.label) ?? []
+        let suspect = manifest?.suspectKeys.map(\.name) ?? []
         if let keep, succeeds, suspect.isEmpty { try removeOldest(but: keep, including: file) }
         if options.output == .json {
             Output.json(
@@ -128,8 +128,8 @@ struct BackupCommand: AsyncParsableCommand {
         if succeeds { try options.reading { () throws(CommandFailure) in try copy(file) } }
         guard suspect.isEmpty else {
             Terminal.note(
-                "The backup was written, but it is not complete, and no earlier one was deleted. Repair or replace the "
-                    + "faulty HSM, then repeat it. 'hsmcluster backups verify' with the shares shows which keys it can restore."
+                "The backup was written, but it is not complete, and no earlier one was deleted. Repair the "
+                    + "faulty HSM, or run 'hsmcluster backups restore' if a key has no intact source. Then repeat the backup."
             )
             throw ExitCode(ExitStatus.failed)
         }

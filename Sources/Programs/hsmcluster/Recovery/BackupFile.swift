@@ -38,6 +38,10 @@ enum BackupFile {
 }
 
 extension BackupKey {
+    var name: String {
+        label + (partition.map { $0 == Partition.defaultName ? "" : " in partition \($0)" } ?? "")
+    }
+
     /// The copies for one recovery key, each unwrapped or with the reason why it is wrong.
     struct Copies {
         var opened: [(copy: WrappedCopy, key: OpenedKey)] = []
@@ -84,8 +88,10 @@ extension BackupManifest {
             : "Keys included: \(keys.count), wrapped for \(names)."
         let single = recoveryKeys.map { $0.keys - ($0.keysWrappedTwice ?? 0) }.max() ?? 0
         let notes =
-            (single > 0 ? ["Keys wrapped by only one HSM: \(single)."] : [])
-            + suspectKeys.map { "May be damaged: \($0.label): no healthy HSM has wrapped it" }
+            (single > 0 ? ["Keys without a second wrapped copy: \(single)."] : [])
+            + suspectKeys.map {
+                "May be damaged: \($0.name): its copies are from a faulty HSM or a damaged replica"
+            }
         return ([first] + notes + excluded.map { "Not included: \($0.name): \($0.reason)" }).map(\.printable)
             .joined(separator: "\n")
     }

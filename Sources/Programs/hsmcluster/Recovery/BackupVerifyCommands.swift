@@ -49,6 +49,7 @@ extension BackupCommands {
             if let manifest, let decryptor {
                 var found = VerifiedBackup(
                     cluster: manifest.cluster, createdAt: manifest.createdAt,
+                    verifiedAt: Date().ISO8601Format(),
                     fingerprint: decryptor.publicKey.fingerprint)
                 outcomes = manifest.keys.map { Self.verify($0, with: decryptor, into: &found) }
                 found.failedKeys = outcomes.count(where: \.failed)
@@ -97,7 +98,7 @@ extension BackupCommands {
             }
             for copy in copies.damaged {
                 Terminal.note(
-                    "warning: the copy of \(key.label) from \(copy.wrappedBy?.rawValue ?? "one HSM") is damaged"
+                    "warning: the copy of \(key.name) from \(copy.wrappedBy?.rawValue ?? "one HSM") is damaged"
                         .printable)
             }
             return Outcome(key, "verified")

@@ -54,7 +54,7 @@ private func encoded(_ body: some Encodable) throws -> String {
         Sample(
             VerifiedBackup.self,
             #"{"cluster":"production","createdAt":"2026-01-01T00:00:00Z","damagedCopies":[],"failedKeys":0,"#
-                + #""fingerprint":"000102030405060708090a0b0c0d0e0f"}"#),
+                + #""fingerprint":"000102030405060708090a0b0c0d0e0f","verifiedAt":"2026-01-02T00:00:00Z"}"#),
         Sample(ReserveLabels.self, #"{"highestLabel":"CMS MK 4110"}"#),
         Sample(CommentMasterKey.self, #"{"comment":"","label":"l"}"#),
         Sample(NamedKeyStore.self, #"{"name":"a"}"#),

@@ -97,6 +97,15 @@ import Testing
         #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c] && verified == [a, b, c])
     }
 
+    @Test func votesThatADamagedReplicaLosesDuringItsTestDoNotCount() throws {
+        try corrupt(b)
+        cluster.tokens[b]?.slowness["known-answer test"] = 14_000
+        report([(a, [1]), (b, [2]), (c, [1])], times: 4)
+        cluster.tokens[b]?.slowness = [:]
+        cluster.run(milliseconds: 8_000)
+        #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c])
+    }
+
     @Test func hsmThatKeepsDamagingAReplicaIsFaulty() throws {
         for _ in 0..<3 {
             #expect(catalog.endpointsInService == [a, b, c])

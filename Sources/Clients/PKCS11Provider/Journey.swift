@@ -176,7 +176,13 @@ struct Journey {
             try library.admitUnconfirmed(sources, reply.receipt, from: done.endpoint, of: view)
         }
         if check.rule == .compared, done.confirmedBy.isEmpty {
-            try library.admit(unchecked: reply.receipt, on: done.endpoint, of: view)
+            do throws(Refusal) {
+                try library.admit(unchecked: reply.receipt, on: done.endpoint, of: view)
+            } catch {
+                // After a repair, the next call derives its session keys again.
+                forgetPlacements(on: done.endpoint)
+                throw error
+            }
         }
         // A session key may have been derived wrongly there.
         for route in way.vote.outvoted { forgetPlacements(on: route) }
@@ -272,9 +278,7 @@ struct Journey {
         case .missing(let object, let creation):
             // An HSM that accepts no plaintext key needs many requests for this, and the import has a longer deadline.
             if case .createObject = creation, object.becomesTokenKey {
-                way.allow(
-                    silence: .zero,
-                    inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
+                way.allow(silence: .zero, inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
             }
             try send(creation, as: .placement(object), session: object.owner, to: endpoint)
         case .complete(let references):

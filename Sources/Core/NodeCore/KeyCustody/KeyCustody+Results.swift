@@ -15,6 +15,8 @@ struct ResultWork: Sendable {
     /// A result that two other HSMs have contradicted.
     struct LostVote: Sendable {
         var key: OperationID?
+        var call: [UInt8]
+        var result: ResultDigest
         var majority: [EndpointName]
     }
 
@@ -132,6 +134,10 @@ extension KeyCustody {
     private mutating func weigh(
         _ digest: ResultDigest, from name: EndpointName, in call: [UInt8], key: OperationID?
     ) {
+        // Reports arrive in any order, so the one that shows a self-contradiction can follow the vote.
+        func isWithdrawn(_ vote: ResultWork.LostVote) -> Bool { vote.call == call && vote.result != digest }
+        results.endpoints[name]?.lostVotes.removeAll(where: isWithdrawn)
+        results.endpoints[name]?.test?.lostVotes.removeAll(where: isWithdrawn)
         guard results.disputes[call] != nil || results.disputes.count < Self.disputeLimit else { return }
         var dispute = results.disputes[call] ?? ResultWork.Dispute(since: moment.now)
         guard dispute.results.count < Self.resultsPerDispute,
@@ -153,7 +159,8 @@ extension KeyCustody {
             results.disputes[call] = nil
             suspect(endpoint, with: key)
             guard resultState(of: endpoint).lostVotes.count < Self.queuedProofs else { continue }
-            results.endpoints[endpoint]?.lostVotes.append(ResultWork.LostVote(key: key, majority: majority))
+            results.endpoints[endpoint]?.lostVotes.append(
+                ResultWork.LostVote(key: key, call: call, result: result, majority: majority))
         }
     }
 

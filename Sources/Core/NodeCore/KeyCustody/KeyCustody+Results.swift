@@ -61,6 +61,11 @@ struct ResultWork: Sendable {
     var endpoints: [EndpointName: Endpoint] = [:]
     /// The time slot of the latest routine replica check.
     var checkSlot: Int64?
+
+    /// Keeps a late report of another HSM from completing a vote against this one.
+    mutating func removeFromDisputes(_ name: EndpointName) {
+        for call in disputes.keys { disputes[call]?.results.removeAll { $0.endpoint == name } }
+    }
 }
 
 extension KeyCustody {
@@ -208,6 +213,7 @@ extension KeyCustody {
             results.endpoints[name]?.damaged.removeAll { $0 == operation }
             // The replacement will be intact, which says nothing about the votes that this object has lost.
             results.endpoints[name]?.lostVotes.removeAll { $0.key == operation }
+            results.removeFromDisputes(name)
         case .enableEndpoint(let name):
             guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
             let earlier = resultState(of: name)
@@ -218,9 +224,7 @@ extension KeyCustody {
             state.test = earlier.test
             state.test?.isObsolete = true
             results.endpoints[name] = state
-            for call in results.disputes.keys {
-                results.disputes[call]?.results.removeAll { $0.endpoint == name }
-            }
+            results.removeFromDisputes(name)
         case .removeEndpoint(let name, _) where catalog.endpoints[name]?.takesPart != true:
             results.endpoints[name] = nil
         default: break

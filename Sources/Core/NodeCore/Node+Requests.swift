@@ -291,6 +291,10 @@ extension Node {
         case .key(let key): stepCustody(.keyAwaited(key, by: ticket))
         case .object(let object): answer(ticket, .object(object))
         case .credentials(let outcome): answer(ticket, .credentials(outcome))
+        // A repeated request no longer matches its own key once that has moved to another partition. A definite error
+        // would say that it was never applied.
+        case .refused(.requestConflict(let id)) where catalog.key(ofRequest: id)?.owner?.firstPartition != nil:
+            answer(ticket, .refused(.timedOut))
         case .refused(let refusal): answer(ticket, .refused(.catalog(refusal)))
         }
     }

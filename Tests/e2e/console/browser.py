@@ -245,6 +245,7 @@ class Page:
             f"the field '{name}'",
             FIND
             + """
+            await drawn()
             const element = named('input, textarea', args[0])
             element?.focus()
             element?.select?.()
@@ -259,6 +260,7 @@ class Page:
             f"'{option}' in '{name}'",
             FIND
             + """
+            await drawn()
             const element = named('select', args[0])
             const option = [...element?.options ?? []].find((each) => each.text === args[1])
             if (!option) return false
@@ -296,6 +298,8 @@ class Page:
 
 # Finds elements by the names that screen readers say, in the topmost dialog if one is open.
 FIND = """
+    // A dialog opens in the frame after its click. Until then, a name can match a field of the page behind it.
+    const drawn = () => new Promise((done) => requestAnimationFrame(done))
     const scope = () => [...document.querySelectorAll('dialog[open]')].at(-1) ?? document.body
     const label = (element) => element.getAttribute('aria-label')
         ?? (element.labels?.length ? [...element.labels].map((each) => each.innerText).join(' ') : element.innerText)

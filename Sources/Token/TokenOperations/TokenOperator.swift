@@ -196,7 +196,10 @@ package final class TokenOperator {
         case .packageRandomKey(let packaging): return .packaged(try packageRandomKey(packaging))
         case .testVectors(let isThorough):
             return .hsm(try KnownAnswerTest(self, isThorough: isThorough == true).run())
-        case .repairReplica(let replica, let wrapped, let challenge, let proof):
+        case .repairReplica(let replica, nil, let challenge, let proof):
+            try discardWrongCopies(of: replica, challenge: challenge, proof: proof)
+            return .made(adopted: false)
+        case .repairReplica(let replica, let wrapped?, let challenge, let proof):
             return .made(adopted: try repair(replica, wrapped, challenge: challenge, proof: proof))
         case .sealing(let request): return .hsm(.sealing(try carryOut(request)))
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))

@@ -71,6 +71,10 @@ extension Simulation {
             return .success(
                 .hsm(.wrongFunctions(miscalculates(endpoint, isWrapping: true) ? ["C_WrapKey"] : [])))
         case .repairReplica(let replica, let wrapped, let challenge, let proof):
+            // Without a replacement, only an HSM that passes the known-answer test destroys anything.
+            if wrapped == nil, miscalculates(endpoint, isWrapping: true) {
+                return .success(.made(adopted: false))
+            }
             return repair(replica, wrapped, endpoint, number) { Self.proof(of: $0, challenge) == proof }
         case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))

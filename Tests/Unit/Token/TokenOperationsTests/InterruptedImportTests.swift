@@ -57,6 +57,17 @@ import TokenOperations
         #expect(try target.proof(key) == proof)
     }
 
+    @Test func discardingSparesWhatIsIntactOrOnlyReturnsErrors() throws {
+        let target = try Bench()
+        try plant(value, on: target)
+        let proof = try target.proof(key)
+        try plant([], on: target)
+        try plant([UInt8](repeating: 8, count: 32), on: target, isExtractable: false)
+        _ = try target.endpoint.perform(
+            .hsm(.repairReplica(.master(key), nil, challenge: Bench.challenge, proof: proof)))
+        #expect(try target.scan("CMS MK").map(\.isExtractable) == [true, true])
+    }
+
     @Test func aReadableKeyWithAnotherValueIsKept() throws {
         let (origin, target) = (try Bench(), try Bench())
         try plant(value, on: origin)

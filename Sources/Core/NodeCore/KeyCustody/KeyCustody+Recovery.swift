@@ -42,8 +42,9 @@ enum KeyMaintenance: Sendable {
     case proveEscrowSource(fingerprint: String, source: EndpointName, WrappedKey)
     case exportForPromotion(EndpointName)
     case promote(EndpointName)
-    /// The sources that remain must show that they can export before another is restricted.
-    case confirmSources([EndpointName], demoting: EndpointName)
+    /// The sources that remain must show that they can export, and are intact, before another is restricted.
+    case confirmSource(EndpointName, then: [EndpointName], demoting: EndpointName)
+    case proveSource(EndpointName, then: [EndpointName], demoting: EndpointName)
     case restrict(EndpointName)
     case inspectSeal(EndpointName)
     case exportForSealing(EndpointName)
@@ -237,7 +238,7 @@ extension KeyCustody {
                 escrowAnswered(key, identity, fingerprint, from: source, failures: count, result)
             case .proveEscrowSource(let fingerprint, let source, let wrapped):
                 escrowProofAnswered(key, generated, fingerprint, from: source, wrapped, result)
-            case .exportForPromotion, .promote, .confirmSources, .restrict:
+            case .exportForPromotion, .promote, .confirmSource, .proveSource, .restrict:
                 sourceAnswered(key, generated, purpose, failures: count, result)
             case .inspectSeal, .exportForSealing, .seal, .excludeOriginals:
                 sealingAnswered(key, generated, purpose, failures: count, result)

@@ -73,7 +73,7 @@ extension KeyCustody {
         }
         return (
             source, key.export(identity, to: destination),
-            .confirmSources(Array(sources.dropFirst()), demoting: name)
+            .confirmSource(source, then: Array(sources.dropFirst()), demoting: name)
         )
     }
 
@@ -95,9 +95,14 @@ extension KeyCustody {
                     key.operation, identity: identity, endpoint: target, proof: generated.proof,
                     isExtractable: true,
                     at: moment.wallClock))
-        case (.confirmSources([], let name), .success):
+        case (.confirmSource(let source, let rest, let name), .success):
+            start((source, key.proving(identity), .proveSource(source, then: rest, demoting: name)), identity)
+        case (.proveSource(let source, _, _), .success) where generated.proof.isReproduced(by: result) != true:
+            recovery.retries[key.operation]?.count += 1
+            suspect(source, with: key.operation)
+        case (.proveSource(_, [], let name), .success):
             proposeRecovery(maintenanceName(key), .demoteSource(key.operation, name))
-        case (.confirmSources(let rest, let name), .success):
+        case (.proveSource(_, let rest, let name), .success):
             if let step = confirmation(key, identity, of: rest, demoting: name) { start(step, identity) }
         case (.restrict(let name), .success):
             proposeRecovery(maintenanceName(key), .sourceRestricted(key.operation, name))

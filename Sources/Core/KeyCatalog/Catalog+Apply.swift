@@ -175,6 +175,7 @@ extension Catalog {
         let changed = endpoint.isInService != isInService
         endpoint.isInService = isInService
         endpoint.wasInService = endpoint.wasInService || isInService
+        if isInService { endpoint.faultySerialNumber = nil }
         endpoint.reason = reason.map(cut)
         store(endpoint, &changes)
         if changed {

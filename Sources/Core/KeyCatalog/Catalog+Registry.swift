@@ -36,6 +36,7 @@ extension Catalog {
         var endpoint = EndpointRecord(name: name, isInService: false, wasInService: false)
         endpoint.definition = definition
         endpoint.addedBy = requestID
+        endpoint.faultySerialNumber = known?.faultySerialNumber
         endpoint.rejectedBy = rejection(of: definition)
         store(endpoint, &changes)
         return .done

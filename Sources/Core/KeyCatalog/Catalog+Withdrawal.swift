@@ -67,7 +67,7 @@ extension Catalog {
     }
 
     /// The name stays, so that a configuration file that still has it does not bring the endpoint back, and how it is
-    /// opened. Everything else is forgotten: when it is enabled again it is enrolled anew, maybe as another token.
+    /// opened. When it is enabled again it is enrolled anew, maybe as another token.
     mutating func remove(
         _ name: EndpointName, _ isForced: Bool, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
@@ -93,6 +93,8 @@ extension Catalog {
         removed.reason = "removed by an operator"
         removed.definition = endpoint.definition
         removed.addedBy = endpoint.addedBy
+        removed.faultySerialNumber =
+            endpoint.fault == nil ? endpoint.faultySerialNumber : endpoint.serialNumber
         store(removed, &changes)
         if endpoint.isInService { countView(&changes) }
         return .done

@@ -67,6 +67,16 @@ extension Catalog {
             : "\(key.number), \(key.applicationLabel.quoted), partition \(partitions.name(of: key.partition))"
     }
 
+    /// Whether its token has left the cluster as faulty, under any name, and has not served since.
+    /// - Parameter serialNumber: That of the token that is present, for an endpoint that is not enrolled yet.
+    package func needsEntryTest(_ endpoint: EndpointRecord, serialNumber: String? = nil) -> Bool {
+        guard !endpoint.wasInService else { return false }
+        guard let serial = endpoint.serialNumber ?? serialNumber else {
+            return endpoint.faultySerialNumber != nil
+        }
+        return endpoints.values.contains { $0.faultySerialNumber == serial }
+    }
+
     /// Withdraws the endpoint like a drain, so that only an operator returns it.
     mutating func record(_ fault: EndpointFault, of name: EndpointName, _ changes: inout [RowChange])
         throws(CatalogRefusal)

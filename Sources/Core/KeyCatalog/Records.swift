@@ -82,6 +82,8 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     package var verification: ReplicaVerification?
     /// Set while it is drained because it has computed wrong results.
     package var fault: EndpointFault?
+    /// The token that was faulty when the endpoint was removed or refilled. Kept until the endpoint serves again.
+    package var faultySerialNumber: String?
     package var resultChecks: ResultCheckRecord?
     /// Nil unless sealed replication is enabled and the HSM has been tested for it.
     package var sealing: EndpointSealing?

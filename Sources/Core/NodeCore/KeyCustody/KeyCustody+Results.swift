@@ -30,8 +30,8 @@ struct ResultWork: Sendable {
         var isSuspect = false
         /// How many tests of a suspicion have ended with an error in a row.
         var failedTests = 0
-        /// It was enabled after a removal, which has erased any fault from its record.
-        var awaitsEntryTest = false
+        /// It has completed a test in this term, and no fault was recorded afterwards.
+        var hasPassedTest = false
         /// The keys whose replicas the next tests check.
         var keysToProve: [OperationID] = []
         /// Each counts against the HSM once its replica has been found intact.
@@ -209,26 +209,32 @@ extension KeyCustody {
         case .hsm(.recordFault(let name, _)):
             results.endpoints[name]?.fault = nil
             results.endpoints[name]?.wasFaulty = true
+            results.endpoints[name]?.hasPassedTest = false
         case .dropReplica(let operation, let name, _):
             results.endpoints[name]?.damaged.removeAll { $0 == operation }
             // The replacement will be intact, which says nothing about the votes that this object has lost.
             results.endpoints[name]?.lostVotes.removeAll { $0.key == operation }
             results.removeFromDisputes(name)
-        case .enableEndpoint(let name):
-            guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
-            let earlier = resultState(of: name)
-            guard earlier.wasFaulty || !endpoint.isEnrolled else { return }
-            var state = ResultWork.Endpoint(record: earlier.record, testDue: moment.now)
-            (state.enabledAt, state.awaitsEntryTest) = (moment.now, !endpoint.wasInService)
-            // The responses to a test from before the repair must not be taken for those of the next.
-            state.test = earlier.test
-            state.test?.isObsolete = true
-            results.endpoints[name] = state
-            results.removeFromDisputes(name)
+        case .enableEndpoint(let name): noteReturn(of: name)
+        case .recovery(.refill(let names), _):
+            for name in names where results.endpoints[name]?.wasFaulty == true { noteReturn(of: name) }
         case .removeEndpoint(let name, _) where catalog.endpoints[name]?.takesPart != true:
             results.endpoints[name] = nil
         default: break
         }
+    }
+
+    private mutating func noteReturn(of name: EndpointName) {
+        guard let endpoint = catalog.endpoints[name], endpoint.fault == nil else { return }
+        let earlier = resultState(of: name)
+        guard earlier.wasFaulty || !endpoint.isEnrolled else { return }
+        var state = ResultWork.Endpoint(record: earlier.record, testDue: moment.now)
+        state.enabledAt = moment.now
+        // The responses to a test from before the repair must not be taken for those of the next.
+        state.test = earlier.test
+        state.test?.isObsolete = true
+        results.endpoints[name] = state
+        results.removeFromDisputes(name)
     }
 }
 

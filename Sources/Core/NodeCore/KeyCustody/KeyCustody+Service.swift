@@ -53,7 +53,7 @@ extension KeyCustody {
                     == true
             if !endpoint.isInService,
                 endpoint.wasInService
-                    || !isHeldBack(name) && results.endpoints[name]?.awaitsEntryTest != true, !isFilling,
+                    || !isHeldBack(name) && !awaitsEntryTest(endpoint), !isFilling,
                 !awaitsKeys(endpoint)
             {
                 proposeUpkeep("view \(name)", .setService(name, isInService: true, reason: nil))

@@ -41,20 +41,28 @@ extension KeyCustody {
                 proposeUpkeep("checks \(name)", .hsm(.recordChecks(name, state.record)))
             }
             // An HSM that is drained or being filled still takes part in replication.
-            let isWanted: Bool =
-                endpoint.isInService || endpoint.isEnrolled && (state.isSuspect || state.awaitsEntryTest)
-            if moment.now >= state.testDue, isWanted, state.test == nil, state.fault == nil,
+            let isWanted: Bool = endpoint.isInService || endpoint.isEnrolled && state.isSuspect
+            let isEntry: Bool = endpoint.isEnrolled && awaitsEntryTest(endpoint)
+            if isEntry || moment.now >= state.testDue && isWanted, state.test == nil, state.fault == nil,
                 endpoint.fault == nil,
                 state.testEndedAt.map({ moment.now - $0 >= Self.testPause }) != false, known.isReachable(name)
             {
-                startTest(of: name, state)
+                startTest(of: name, state, isThorough: isEntry || state.isSuspect)
             }
         }
     }
 
-    private mutating func startTest(of name: EndpointName, _ previous: ResultWork.Endpoint) {
+    /// Removing or refilling an endpoint erases its fault, which must not be a way around the test.
+    func awaitsEntryTest(_ endpoint: EndpointRecord) -> Bool {
+        !endpoint.wasInService && results.endpoints[endpoint.name]?.hasPassedTest != true
+            && catalog.needsEntryTest(
+                endpoint, serialNumber: known.reachableToken(at: endpoint.name)?.serialNumber)
+    }
+
+    private mutating func startTest(of name: EndpointName, _ previous: ResultWork.Endpoint, isThorough: Bool)
+    {
         var state: ResultWork.Endpoint = previous
-        var test = EndpointTest(isThorough: state.isSuspect)
+        var test = EndpointTest(isThorough: isThorough)
         call(name, .hsm(.testVectors(isThorough: test.isThorough)), for: .knownAnswer(name, nil))
         for operation in state.keysToProve.prefix(Self.proofsPerTest) where !state.damaged.contains(operation)
         {
@@ -127,19 +135,23 @@ extension KeyCustody {
         }
         for vote in test.lostVotes where vote.key.map(test.intact.contains) != false {
             state.provenLostVotes += 1
-            guard state.provenLostVotes >= Self.repetitionsForFault else { continue }
-            reason = "it was outvoted by \(vote.majority.map(\.rawValue).joined(separator: " and "))"
+            let finding: String =
+                "was outvoted by \(vote.majority.map(\.rawValue).joined(separator: " and "))"
+            if state.provenLostVotes >= Self.repetitionsForFault {
+                reason = "it \(finding)"
+            } else {
+                notice(.warning, "endpoint \(name) \(finding)", ["endpoint": "\(name)"])
+            }
         }
         // An intermittent fault can pass the test that it has caused, so only other tests end the suspect period.
         if !test.isThorough, !test.hasError, test.mismatched.isEmpty, !state.isSuspect {
             (state.record.testPassedAt, state.keys, state.cards) = (moment.wallClock, [], [])
         }
         let isUndecided: Bool =
-            (test.isThorough || state.awaitsEntryTest) && (test.hasError || !test.unanswered.isEmpty)
+            test.isThorough && (test.hasError || !test.unanswered.isEmpty)
         state.failedTests = isUndecided ? (state.failedTests + 1) % Self.testAttempts : 0
-        (state.testEndedAt, state.awaitsEntryTest) = (
-            moment.now, state.awaitsEntryTest && state.failedTests > 0
-        )
+        state.testEndedAt = moment.now
+        if !test.hasError, reason == nil { state.hasPassedTest = true }
         results.endpoints[name] = state
         if let reason { return noteFault(of: name, reason) }
         guard state.failedTests > 0 else { return }

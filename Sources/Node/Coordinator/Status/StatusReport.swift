@@ -294,7 +294,9 @@ struct StatusReport {
             }
             return "\(copied) of \(copied + missing) keys copied"
         }
-        return observations.compactMap(\.lastError).first ?? record.reason
+        let untested = "its token was faulty, and has not completed a known-answer test since"
+        return observations.compactMap(\.lastError).first
+            ?? (node.catalog.needsEntryTest(record) ? untested : record.reason)
     }
 
     private static func state(_ health: EndpointHealth) -> EndpointState {

@@ -154,11 +154,21 @@ import Testing
         #expect(catalog.endpoints[a]?.resultChecks?.testPassedAt != nil)
     }
 
-    @Test func removalIsNoWayAroundTheTest() {
+    @Test(arguments: [false, true]) func removalIsNoWayAroundTheTest(isRepaired: Bool) throws {
         cluster.tokens[c]?.failsKnownAnswers = true
+        ask(.reportResults([ResultReport(.suspect, on: c, key: nil)]))
         ask(.removeEndpoint(c, isForced: true))
+        cluster.tokens[c]?.hanging = ["known-answer test"]
         ask(.enableEndpoint(c))
-        #expect(catalog.endpoints[c]?.fault != nil && catalog.endpoints[c]?.wasInService == false)
+        cluster.run(milliseconds: 300_000)
+        cluster.crash(try #require(cluster.leader))
+        cluster.run(milliseconds: 10_000)
+        #expect(catalog.endpointsInService == [a, b] && catalog.endpoints[c]?.fault == nil)
+        cluster.tokens[c]?.hanging = []
+        cluster.tokens[c]?.failsKnownAnswers = !isRepaired
+        cluster.run(milliseconds: 70_000)
+        #expect(catalog.endpoints[c]?.wasInService == isRepaired)
+        #expect((catalog.endpoints[c]?.fault == nil) == isRepaired)
     }
 
     @Test(arguments: [(3_600, 3), (120, 1), (0, 0)] as [(Int64, Int)])

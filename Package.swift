@@ -400,7 +400,8 @@ add(
     .testTarget(
         name: "TokenOperationsTests",
         dependencies: [
-            "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "TokenOperations", "SoftHSMFixture",
+            "ChildProcess", "ClusterModel", "Diversification", "PKCS11", "RecoveryKit", "SoftwareVault",
+            "TokenOperations", "SoftHSMFixture",
         ]),
     .testTarget(
         name: "TokenHostTests",

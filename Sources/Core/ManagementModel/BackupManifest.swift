@@ -50,6 +50,8 @@ package struct BackupKey: Hashable, Sendable, Codable {
     /// The key's catalog record in CBOR.
     package var record: String
 
+    package var name: String { keyName(label, in: partition) }
+
     package init(
         id: OperationID, number: UInt64, label: String, type: String, state: String,
         copies: [String: WrappedCopy], record: String
@@ -72,9 +74,7 @@ package struct ExcludedKey: Hashable, Sendable, Codable {
     /// Absent in responses and backups of earlier versions.
     package var partition: String?
 
-    package var name: String {
-        label + (partition.map { $0 == Partition.defaultName ? "" : " in partition \($0)" } ?? "")
-    }
+    package var name: String { keyName(label, in: partition) }
 
     package init(number: UInt64, label: String, reason: String) {
         self.number = number
@@ -107,4 +107,8 @@ package struct WrappedCopy: Hashable, Sendable, Codable {
         return WrappedKey(
             encryptedWrappingKey: outer, encryptedKey: inner, usesSHA256: oaepHash == "sha256", wrap: wrap)
     }
+}
+
+private func keyName(_ label: String, in partition: String?) -> String {
+    label + (partition.map { $0 == Partition.defaultName ? "" : " in partition \($0)" } ?? "")
 }

@@ -40,10 +40,14 @@ package final class OpenedKey {
         }
     }
 
-    /// Whether two copies of a secret key differ. HSMs encode private keys differently, and may set parity bits.
-    package func contradicts(_ other: OpenedKey) -> Bool {
-        !isPrivateKey && !value.elementsEqual(other.value) { $0 | 1 == $1 | 1 }
+    /// Whether two copies of a secret key differ. HSMs encode private keys differently.
+    /// - Parameter hasParityBits: True for a DES key, whose parity bits only some HSMs set.
+    package func contradicts(_ other: OpenedKey, hasParityBits: Bool) -> Bool {
+        let ignored: UInt8 = hasParityBits ? 1 : 0
+        return !isPrivateKey && !value.elementsEqual(other.value) { $0 | ignored == $1 | ignored }
     }
+
+    package func isIdentical(to other: OpenedKey) -> Bool { value == other.value }
 
     /// The modulus of an RSA key.
     package var modulus: [UInt8]? { try? RSAKey(privateDER: value).publicKey.modulus }

@@ -32,16 +32,12 @@ extension ClusterNodes {
     /// This node's catalog as a backup file. A node that knows that it is behind fails, so that another is asked.
     package func backup(isProvisional: Bool) async throws(ManagementError) -> Backup {
         let committed = await confirmedIndex()
-        var current =
+        let current =
             if let committed { try await self.node(reaching: committed) } else {
                 await onLoop { $0.snapshot }
             }
         // The second copy of a key follows its activation.
-        for _ in 0..<10 where committed != nil && current.expectsEscrow {
-            try? await Task.sleep(for: .milliseconds(200))
-            current = await onLoop { $0.snapshot }
-        }
-        let node = current
+        let node = await poll(from: current, for: .seconds(2)) { committed == nil || !$0.expectsEscrow }
         guard node.appliedIndex > .zero else {
             throw ManagementError(
                 .notReady, detail: "This node has no catalog yet.", whatToDo: "Try another node, or wait.")

@@ -130,12 +130,20 @@ struct ClusterRecovery: ServicePart {
 
     /// Gives the leader time to act, so that the response usually shows the result. The work continues regardless.
     private func waitBriefly(until isDone: (Node) -> Bool) async throws(ManagementError) {
-        let end = ContinuousClock.now + .seconds(15)
-        var node = try await currentNode()
+        _ = await poll(from: try await currentNode(), for: .seconds(15), until: isDone)
+    }
+}
+
+extension ServicePart {
+    /// The node's state once it meets a condition, or when the time is up.
+    func poll(from first: Node, for limit: Duration, until isDone: (Node) -> Bool) async -> Node {
+        let end = ContinuousClock.now + limit
+        var node = first
         while !isDone(node), ContinuousClock.now < end,
             (try? await Task.sleep(for: .milliseconds(200))) != nil
         {
             node = await onLoop { $0.snapshot }
         }
+        return node
     }
 }

@@ -38,8 +38,9 @@ enum BackupFile {
 }
 
 extension BackupKey {
-    var name: String {
-        label + (partition.map { $0 == Partition.defaultName ? "" : " in partition \($0)" } ?? "")
+    var isDESKey: Bool {
+        KeyAlgorithm(rawValue: type)?.isTripleDES
+            ?? [CKK.DES2, CKK.DES3].contains { ApplicationKey.Kind(keyType: $0)?.name == type }
     }
 
     /// The copies for one recovery key, each unwrapped or with the reason why it is wrong.

@@ -246,7 +246,10 @@ struct BackupCommands: AsyncParsableCommand {
             let copies = key.open(with: decryptor)
             var outcome = Outcome(key, copies.problem, failed: true)
             // Only the cluster can tell which of two different values is right, if the key has no check value.
-            for (_, opened) in copies.opened where outcome.failed {
+            var tried: [OpenedKey] = []
+            for (_, opened) in copies.opened
+            where outcome.failed && !tried.contains(where: opened.isIdentical) {
+                tried.append(opened)
                 outcome = try await restore(key, from: opened, isSealed, status, client)
             }
             return outcome

@@ -87,7 +87,8 @@ extension BackupCommands {
         ) -> Outcome {
             let copies: BackupKey.Copies = key.open(with: decryptor)
             let differ: Bool = copies.opened.contains {
-                $0.copy.suspect != true && $0.key.contradicts(copies.opened[0].key)
+                $0.copy.suspect != true
+                    && $0.key.contradicts(copies.opened[0].key, hasParityBits: key.isDESKey)
             }
             let doubtful: [WrappedCopy] = copies.damaged + (differ ? copies.opened.map(\.copy) : [])
             let room: Int = VerifiedBackup.damagedCopiesLimit - found.damagedCopies.count

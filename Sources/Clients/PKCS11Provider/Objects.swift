@@ -55,7 +55,7 @@ extension Library {
         let mayUsePrivate = mayUsePrivate(in: view)
         if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
         func admits(_ key: Directory.Key) -> Bool {
-            (!key.livesOnTokens || !key.replicas.isEmpty)
+            (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
                 && (mayUsePrivate || !key.flags.contains(.isPrivate))
                 && key.matches(template) { self.checkValue(of: key, session: session, in: view) }
         }

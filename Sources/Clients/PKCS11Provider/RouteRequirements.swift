@@ -57,6 +57,10 @@ struct RouteRequirements {
         }
         guard unavailable.isEmpty, !view.usable.isEmpty else { throw .device }
         guard holding.isEmpty else { throw Refusal(CKR_MECHANISM_INVALID) }
+        for case .token(let number) in sources
+        where view.key(number: number)?.flags.contains(.damaged) == true {
+            throw Refusal(CKR_DEVICE_ERROR, "every replica of the key is damaged; see 'hsmcluster status'")
+        }
         // A key without a replica, or a generated session key whose endpoint is gone.
         throw sources.isEmpty ? .device : .keyHandle
     }

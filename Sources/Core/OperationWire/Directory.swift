@@ -146,6 +146,8 @@ package struct Directory: Hashable, Sendable {
             package static let neverExtractable = Flags(rawValue: 1 << 14)
             /// CKA_TRUSTED.
             package static let trusted = Flags(rawValue: 1 << 15)
+            /// The key exists, but all its replicas are damaged. A CMS that did not find it would use an older one.
+            package static let damaged = Flags(rawValue: 1 << 16)
         }
 
         /// Stable number of this object, never used for another one; the application's object handle is made of

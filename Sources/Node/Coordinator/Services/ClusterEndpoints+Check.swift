@@ -104,6 +104,9 @@ extension ClusterEndpoints {
 
     // MARK: Keys
 
+    /// A healthy HSM can be too distant to prove all its keys in time.
+    private static let notReached = "timed out"
+
     private func checkKeys(_ name: EndpointName, _ catalog: Catalog) async -> [EndpointCheck.Key] {
         let end = ContinuousClock.now + EndpointCheckLimits.keysDeadline
         var checked: [EndpointCheck.Key] = []
@@ -116,7 +119,7 @@ extension ClusterEndpoints {
         for key in usable.prefix(EndpointCheckLimits.keys) {
             guard let generated = key.generated else { continue }
             guard ContinuousClock.now < end, !Task.isCancelled else {
-                checked.append(.init(label: key.label, outcome: .unknown, detail: "timed out"))
+                checked.append(.init(label: key.label, outcome: .unknown, detail: Self.notReached))
                 continue
             }
             let isExpected = key.replicas[name]?.isVerified == true
@@ -174,7 +177,13 @@ extension ClusterEndpoints {
         let total = catalog.masterKeysInOrder.filter { $0.state == .usable }.count
         if total > keys.count { parts.append("\(total - keys.count) more not checked") }
         let detail = parts.joined(separator: ", ")
-        guard bad > 0 else { return .init(name, .passed, detail: detail) }
+        if bad == 0, keys.contains(where: { $0.outcome == .unknown && $0.detail != Self.notReached }) {
+            return .init(
+                name, .failed, detail: detail,
+                whatToDo:
+                    "The HSM could not use these keys. Correct the errors that it reports, and check again.")
+        }
+        guard bad > 0 else { return .init(name, count(.unknown) > 0 ? .skipped : .passed, detail: detail) }
         return .init(
             name, .failed, detail: detail,
             whatToDo: count(.different) > 0

@@ -69,7 +69,7 @@ extension StatusReport {
         guard verified.count >= key.minimumReplicas else {
             return Gap(
                 missing: missing,
-                shortage: "stored on only \(verified.count) endpoints; the minimum is \(key.minimumReplicas)",
+                shortage: "stored on only \(verified.count) of the required \(key.minimumReplicas) endpoints",
                 remedy: "bring back or add an endpoint")
         }
         guard !missing.isEmpty else { return nil }

@@ -48,6 +48,8 @@ struct Journey {
     private var keyUse: KeyUse?
     private var isRefusedByPolicy = false
     private let check: CallCheck
+    /// Whether the call may begin again if its unchecked result is not admitted.
+    private let mayRestart: Bool
     /// The reply behind each of `way.vote.answers`.
     private var replies: [OperationReply] = []
     /// When to look for further nodes and a newer directory.
@@ -58,6 +60,7 @@ struct Journey {
         placed: EndpointSet, isBound: Bool, check: CallCheck, deadline: Instant?
     ) {
         self.check = check
+        mayRestart = deadline == nil && !isBound
         self.library = library
         self.session = session
         self.view = view
@@ -81,7 +84,7 @@ struct Journey {
     var deadline: Instant { way.deadline }
 
     /// - Parameter hasNewRoute: Whether a newer directory has a further route. Asked only while the call is late.
-    /// - Returns: Nil if the call is to begin again with that directory.
+    /// - Returns: Nil if the call is to begin again.
     mutating func run(_ operation: ([ObjectReference]) -> Operation, unless hasNewRoute: () -> Bool)
         throws(Refusal) -> Performed?
     {
@@ -157,7 +160,7 @@ struct Journey {
     }
 
     /// Ends the call with one of the replies that were weighed against each other.
-    private mutating func accept(_ position: Int) throws(Refusal) -> Performed {
+    private mutating func accept(_ position: Int) throws(Refusal) -> Performed? {
         let (answers, reply) = (way.vote.answers, replies[position])
         guard reply.isAnswer else {
             discardObjects()
@@ -181,7 +184,9 @@ struct Journey {
             } catch {
                 // After a repair, the next call derives its session keys again.
                 forgetPlacements(on: done.endpoint)
-                throw error
+                // If only the token host was lost, another route may lead to the same HSM.
+                guard mayRestart, error.origin == nil, library.network.now() < deadline else { throw error }
+                return nil
             }
         }
         // A session key may have been derived wrongly there.

@@ -175,13 +175,17 @@ extension Library {
         throw .device
     }
 
-    /// Has the token host count an unchecked master key result. Throws if it finds that the replica is damaged.
+    /// Has the token host count an unchecked master key result and check its replica. Throws unless it has done so.
     func admit(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) throws(Refusal) {
         guard !receipt.isEmpty else { return }
         let reply = try? exchange(
             .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
             until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
         if let reply, reply.withholdsResult { throw Refusal(reply) }
+        guard reply?.returnValue == CKR.OK else {
+            throw Refusal(
+                CKR_DEVICE_ERROR, "the only available HSM was lost before it had checked the master key")
+        }
     }
 }
 

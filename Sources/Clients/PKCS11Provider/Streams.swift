@@ -269,8 +269,7 @@ extension Library {
         excluded = excluded.union(view.routes(toHSMs: operation.avoidedHSMs))
         // Another HSM has to confirm an error that was blamed on the input, if there is one.
         let blaming = view.routes(toHSMs: operation.blamingHSMs)
-        let able = own.reduce(view.usable.subtracting(excluded)) { $0.intersection(view.able($1)) }
-            .intersection(view.endpoints(for: mechanism))
+        let able = operation.routes(in: view).subtracting(excluded)
         if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
         let check = operation.role.map {
             CallCheck(

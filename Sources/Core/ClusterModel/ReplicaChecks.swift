@@ -15,7 +15,7 @@ package struct ExpectedProof: Hashable, Sendable, Codable {
     package var replica: ReplicaReference
     package var challenge: [UInt8]
     package var proof: KeyProof
-    /// How long a passed check covers unchecked results.
+    /// How long a passed check covers later uses of the key.
     package var lifetimeMilliseconds: Int64
 
     package init(replica: ReplicaReference, challenge: [UInt8], proof: KeyProof, lifetimeMilliseconds: Int64)

@@ -58,9 +58,9 @@ package struct ResultVote: Sendable {
     /// In the order of their arrival.
     package private(set) var answers: [Answer] = []
 
-    init(_ rule: Rule) { self.rule = rule }
+    package init(_ rule: Rule) { self.rule = rule }
 
-    mutating func add(_ ballot: Ballot, from route: Int, of device: EndpointSet) {
+    package mutating func add(_ ballot: Ballot, from route: Int, of device: EndpointSet) {
         answers.append(Answer(route: route, ballot: ballot, device: device))
         // A damaged replica or a faulty HSM rejects correct input.
         if rule == .first, ballot == .invalidInput { rule = .sampled }
@@ -99,7 +99,7 @@ package struct ResultVote: Sendable {
     }
 
     /// The position of the answer to use if no more arrive.
-    var best: Int? {
+    package var best: Int? {
         confirmed ?? answers.firstIndex { if case .result = $0.ballot { true } else { false } }
             ?? answers.firstIndex { $0.ballot == .invalidInput } ?? answers.indices.first
     }
@@ -107,7 +107,7 @@ package struct ResultVote: Sendable {
     var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot.abstains } }
 
     /// How many more HSMs must answer at least.
-    var missing: Int {
+    package var missing: Int {
         // Several HSMs can have the same device error, so it is blamed on the input only after all have been asked.
         if rule != .paired, hasOnlyAbstentions, answers.contains(where: { $0.ballot == .inference }) {
             return 1

@@ -55,8 +55,7 @@ extension Operation {
     /// The return value for invalid input; nil if the operation has no input that another party chooses.
     package var valueForBadInput: UInt64? {
         switch self {
-        case .data(.decrypt, _, _, _, _): CKR.ENCRYPTED_DATA_INVALID
-        case .data(.verify, _, _, _, _), .data(.verifyRecover, _, _, _, _): CKR.SIGNATURE_INVALID
+        case .data(let function, _, _, _, _): function.valueForBadInput
         case .unwrap: CKR.WRAPPED_KEY_INVALID
         case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _):
             mechanism.family == .keyAgreement ? CKR.MECHANISM_PARAM_INVALID : nil
@@ -114,6 +113,16 @@ extension Operation {
         default: return nil
         }
         return SHA256.hash(writer.bytes)
+    }
+}
+
+extension DataFunction {
+    package var valueForBadInput: UInt64? {
+        switch self {
+        case .decrypt: CKR.ENCRYPTED_DATA_INVALID
+        case .verify, .verifyRecover: CKR.SIGNATURE_INVALID
+        case .encrypt, .sign, .signRecover, .digest: nil
+        }
     }
 }
 

@@ -217,7 +217,7 @@ extension ManagedKey {
         var bare = self
         bare.application?.template.removeAll { $0.value.count > 8 }
         // Every result of a key on a single HSM is unchecked, so frequent checks would be a permanent cost.
-        let seconds: Int64 = replicas.count < 2 && minimumReplicas < 2 ? 86_400 : mayHaveUsageLimit ? 60 : 1
+        let seconds: Int64 = replicas.count < 2 && minimumReplicas < 2 ? 86_400 : 0
         let expected = ExpectedProof(
             replica: bare.specification(generated.identity).reference, challenge: challenge,
             proof: generated.proof,

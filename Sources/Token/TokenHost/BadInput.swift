@@ -17,13 +17,9 @@ struct UntrustedInput {
 
 extension UntrustedInput {
     init?(of function: DataFunction, _ mechanism: UInt64) {
-        switch function {
-        case .decrypt: self.init(kind: .ciphertext, returnValue: CKR.ENCRYPTED_DATA_INVALID)
-        case .verify, .verifyRecover:
-            let isMAC = [.mac, .authenticated, .ambiguous].contains(MechanismTable.row(mechanism)?.family)
-            self.init(kind: isMAC ? .mac : .signature, returnValue: CKR.SIGNATURE_INVALID)
-        case .encrypt, .sign, .signRecover, .digest: return nil
-        }
+        guard let value = function.valueForBadInput else { return nil }
+        let isMAC = [.mac, .authenticated, .ambiguous].contains(MechanismTable.row(mechanism)?.family)
+        self.init(kind: function == .decrypt ? .ciphertext : isMAC ? .mac : .signature, returnValue: value)
     }
 }
 

@@ -24,6 +24,8 @@ final class DataStream {
     var transcript: Transcript?
     /// The master key of a stream that is not compared, until its first step has been admitted.
     var uncheckedKey: Lineage?
+    /// The key whose replica is checked if the input is rejected. Nil if that would reveal invalid padding.
+    var lineage: Lineage?
     /// Set for a sampled signature, unless the HSM fails to verify.
     var verifier: StreamVerifier?
 
@@ -91,6 +93,7 @@ final class DataStream {
 struct StreamFailure: Error {
     var value: ReturnValue
     var input: UntrustedInput
+    var lineage: Lineage?
 }
 
 extension DataWorker {
@@ -107,11 +110,12 @@ extension DataWorker {
             let token = try service.custodian.dataToken()
             let stream = Monitor(try Self.begin(function, token, key, mechanism))
             let compared = request.check != nil && wire.isComparable(in: DataFunction(function))
-            let lineage = compared ? lineage(of: request.operation, client) : nil
+            let lineage = lineage(of: request.operation, client, needsDigest: compared)
             let uncheckedKey = uncheckedKey(of: request, client)
             stream.look {
                 ($0.authorizations, $0.uncheckedKey) = ([authorization], uncheckedKey)
-                $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) }
+                if compared { $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) } }
+                if MechanismTable.row(wire.type)?.family != .rsaPKCS { $0.lineage = lineage }
             }
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = reference, let key,
                 let publicKey = sampledPublicKey(of: key, identifier)
@@ -210,7 +214,7 @@ extension DataWorker {
                     || input.kind == .ciphertext
                         && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
-            throw StreamFailure(value: failure.returnValue, input: input)
+            throw StreamFailure(value: failure.returnValue, input: input, lineage: stream.look(\.lineage))
         }
     }
 }

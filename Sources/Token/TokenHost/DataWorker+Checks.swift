@@ -107,12 +107,8 @@ extension DataWorker {
 
     /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. A master key is
     /// proved at once. The leader has the proofs of the other keys.
-    func excludingDamage(_ reply: OperationReply, to operation: OperationWire.Operation, _ client: DataClient)
-        -> OperationReply
-    {
-        guard CKR.blamesInput(reply.returnValue), !operation.removesPadding,
-            let lineage = lineage(of: operation, client, needsDigest: false), !lineage.key.isEmpty
-        else { return reply }
+    func excludingDamage(_ reply: OperationReply, to lineage: Lineage?) -> OperationReply {
+        guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return reply }
         if !lineage.isMasterKey { service.receipts.noteRejectedInput(for: lineage.key) }
         do {
             try demandProof(of: lineage.key, usedAt: lineage.since)
@@ -135,7 +131,8 @@ extension DataWorker {
                 "the master key has failed its check on the only available HSM; see 'hsmcluster status'")
         case .unknown:
             throw DataRefusal(
-                .deviceError, "the only available HSM is still checking the master key; repeat the call")
+                .deviceError, "the only available HSM could not check the master key in time; repeat the call"
+            )
         }
     }
 

@@ -145,6 +145,7 @@ final class DataWorker: RingWorker {
                 return answer
             } catch let failure as StreamFailure {
                 return self.reply(to: request.number, failedWith: failure.value, blaming: failure.input)
+                    .map { excludingDamage($0, to: failure.lineage) }
                     ?? reply(failure.value, .module)
             } catch let refusal as DataRefusal {
                 var last = reply(refusal.returnValue, .tokenHost)
@@ -167,7 +168,10 @@ final class DataWorker: RingWorker {
                 if error.function != .getAttributeValue || blamed == nil,
                     let answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {
-                    return excludingDamage(answer, to: request.operation, client)
+                    // A check of the replica would reveal that the padding was invalid.
+                    guard !request.operation.removesPadding else { return answer }
+                    return excludingDamage(
+                        answer, to: lineage(of: request.operation, client, needsDigest: false))
                 }
                 switch recover(from: error, &state, until: deadline) {
                 case .stale, .interrupted: if request.operation.advancesStream { return last }

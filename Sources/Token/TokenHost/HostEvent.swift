@@ -65,6 +65,8 @@ struct EndpointJob: Sendable {
     let deadline: HostInstant
     /// It is rejected as busy if its turn comes later; see `LoadShedding`.
     var latestStart: HostInstant?
+    /// What a verification should show. Knowing that saves most of its HSM calls.
+    var expected: ExpectedProof?
     /// Set for the token host's own requests, whose results do not go to a node.
     var completion: (@Sendable (Result<EndpointReply, EndpointFailure>) -> Void)?
 }

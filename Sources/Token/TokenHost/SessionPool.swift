@@ -1,6 +1,7 @@
 import ClusterModel
 import RingLink
 import TokenHostLink
+import TokenOperations
 
 // A fixed number of threads, each with a session of its own, take requests from one bounded queue. A thread
 // that doesn't come back from the module can't be stopped; it stays counted, another takes its place, and
@@ -191,7 +192,7 @@ private final class SessionWorker {
                 return .failure(error)
             }
             do throws(EndpointFailure) {
-                return .success(try attempt(job.request))
+                return .success(try attempt(job))
             } catch {
                 failure = error
             }
@@ -208,11 +209,15 @@ private final class SessionWorker {
         return .failure(failure)
     }
 
-    private func attempt(_ request: EndpointRequest) throws(EndpointFailure) -> EndpointReply {
+    private func attempt(_ job: EndpointJob) throws(EndpointFailure) -> EndpointReply {
         let session = try session()
+        if let expected = job.expected, let isIntact = (session as? TokenOperator)?.reproduces(expected) {
+            guard isIntact else { throw EndpointFailure(.keyMismatch, detail: "the replica fails its proof") }
+            return .proof(expected.proof)
+        }
         try checkLogin(session)
         do throws(EndpointFailure) {
-            let reply = try session.perform(request)
+            let reply = try session.perform(job.request)
             // Without a login keys are hidden, not refused: what wasn't found may be there.
             if reply.mayOmit { try checkLogin(session) }
             return reply

@@ -59,7 +59,7 @@ extension TokenOperator {
     ) throws -> KeyProof {
         var output = try computation(key, kind, asked, challenge)
         defer { output.wipe() }
-        return Self.proof(try session.digest(output, using: .digest(.sha256)))
+        return Self.proof(SHA256.hash(output))
     }
 
     private func computation(

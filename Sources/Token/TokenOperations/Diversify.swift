@@ -76,7 +76,7 @@ extension TokenOperator {
         return values.compactMap(\.self)
     }
 
-    private func masterObject(_ handle: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> MasterObject {
+    func masterObject(_ handle: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> MasterObject {
         let permissions = try session.attributes(
             of: handle,
             [

@@ -16,6 +16,8 @@ package final class TokenCache: Sendable {
     let wrapsWithSHA256 = Mutex<Bool?>(nil)
     /// How a key value last entered a token that accepts no plaintext key. It is found again if the token rejects it.
     let importDestination = Mutex<TransportPublicKey?>(nil)
+    /// The objects of master keys, by CKA_ID. An entry is replaced after an error, or once a handle is invalid.
+    let provedObjects = Mutex<[[UInt8]: [MasterObject]]>([:])
     /// Held for a whole scan, so that scans do not mix their listings.
     let inventory = Mutex(Inventory())
     /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.

@@ -8,6 +8,7 @@ from e2e.keys.test_result_checks import USES, software_mac
 from e2e.recovery.installation import key_states, warns
 from e2e.security.people import audit_records
 from e2e.support.commands import rounds, wait_for
+from e2e.support.cryptoki import Mechanism
 from e2e.support.session import AES, BLOCK, Session, check_value, outcome, software_encrypt
 
 HSMS = ["hsm-a", "hsm-b"]
@@ -97,11 +98,11 @@ def test_damaged_replicas_on_both_hsms_are_replaced_without_an_outage(cluster):
 )
 def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluster, absence):
     partition = cluster.add_partition("cms"), "cms"
-    values = create(cluster, ["CMS MK 00", "CMS MK 01", "CMS MK 03", "other"], partition)
+    values = create(cluster, ["CMS MK 00", "CMS MK 01", "CMS MK 03", "CMS MK 04", "other", "streamed"], partition)
     values |= create(cluster, ["CMS MK 02", "CMS MK 4099"])
-    damaged = ["CMS MK 00", "CMS MK 02", "CMS MK 03", "other"]
+    damaged = ["CMS MK 00", "CMS MK 02", "CMS MK 03", "CMS MK 04", "other", "streamed"]
     damage(cluster, *(("hsm-a", label) for label in damaged))
-    cluster.order("hsm-b", "operations 0x30")
+    cluster.order("hsm-b", "operations 0x30", "C_VerifyInit 0x30")
     if absence == "drained":
         cluster.cli("endpoints", "drain", "hsm-b")
     with cluster.module() as module:
@@ -114,6 +115,16 @@ def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluste
             return outcome(session.verify, "AES_CMAC", session.key(label), software_mac(values[label], BLOCK))
 
         assert verify("CMS MK 03") == "DEVICE_ERROR"
+
+        def verify_in_parts(label):
+            # Shorter input would be sent in one piece.
+            data = BLOCK * 20_000
+            session("C_VerifyInit", Mechanism("AES_CMAC"), session.key(label))
+            session("C_VerifyUpdate", data)
+            session("C_VerifyFinal", software_mac(values[label], data))
+
+        assert outcome(verify_in_parts, "CMS MK 04") == "DEVICE_ERROR"
+        wait_for("the exclusion", lambda: outcome(verify_in_parts, "streamed") != "SIGNATURE_INVALID")
         # The leader checks an ordinary key after its first rejection.
         wait_for("the exclusion", lambda: verify("other") != "SIGNATURE_INVALID")
     body = {"method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
@@ -138,6 +149,9 @@ def test_a_key_without_an_intact_replica_is_kept_until_a_backup_restores_it(clus
     cluster.cli("endpoints", "check", ok=False)
     wait_for("the exclusion", lambda: key_states(cluster)["CMS MK 4099"]["replicas"] == [])
     assert [len(stored(cluster, hsm, "CMS MK 4099")) for hsm in HSMS] == [1, 1]
+    with cluster.application() as session:
+        # A CMS that did not find its current key would issue cards with an older one.
+        assert outcome(session.derive, session.key("CMS MK 4099")) == "DEVICE_ERROR"
     assert "May be damaged: CMS MK 4099" in cluster.cli("backups", "save", "late.backup", ok=False).stdout
     cluster.cli("backups", "restore", "late.backup", "--share", "vault.share-1", "--share", "vault.share-2")
     for hsm in HSMS:
@@ -155,6 +169,48 @@ def test_a_repaired_hsm_returns_without_its_damaged_replicas(cluster):
     damage(cluster, ("hsm-a", "CMS MK 4099"), serving=False)
     wait_for("the test", lambda: cluster.try_json("endpoints", "enable", "hsm-a"))
     await_repair(cluster, "hsm-a", "CMS MK 4099", values["CMS MK 4099"])
+
+
+@pytest.mark.short
+@pytest.mark.cluster(vendors=dict.fromkeys([*HSMS, "hsm-c"], ""))
+def test_damaged_sources_do_not_displace_the_last_intact_one(cluster):
+    label = "CMS MK 4099"
+    value = create(cluster, [label])[label]
+    cluster.settle()
+    original = key_states(cluster)[label]["sources"]
+    cluster.cli("endpoints", "drain", original[0])
+    wait_for("the promotion", lambda: len(key_states(cluster)[label]["sources"]) == 3)
+    damage(cluster, *((hsm, label) for hsm in original), serving=False)
+    wait_for("the return", lambda: cluster.try_json("endpoints", "enable", original[0]))
+    wait_for("an exclusion", lambda: audit_records(cluster, "key.replica-damaged"))
+    cluster.cli("endpoints", "check", ok=None)
+    wait_for("both exclusions", lambda: len(audit_records(cluster, "key.replica-damaged")) == 2)
+    wait_for("the repairs", lambda: len(key_states(cluster)[label]["replicas"]) == 3)
+    assert [stored(cluster, hsm, label) for hsm in original] == [[software_encrypt(value)]] * 2
+
+
+@pytest.mark.short
+def test_renaming_a_faulty_hsm_is_no_way_around_its_test(cluster):
+    cluster.order("hsm-a", "C_Decrypt corrupt")
+    cluster.cli("endpoints", "check", ok=False)
+    wait_for("the fault", lambda: cluster.endpoint("hsm-a").get("fault"))
+    cluster.cli("endpoints", "remove", "hsm-a", "--yes", "--force")
+    cluster.cli("endpoints", "add", "renamed", *cluster.definition("hsm-a", "hsm-a"))
+
+    def is_faulty():
+        state = cluster.endpoint("renamed")["state"]
+        assert state != "in service"
+        return state == "faulty"
+
+    wait_for("the fault under the new name", is_faulty)
+
+
+@pytest.mark.short
+def test_a_check_fails_if_the_hsm_cannot_prove_a_key(cluster):
+    create(cluster, ["CMS MK 4099"])
+    cluster.order("hsm-a", "C_Encrypt 0x80000035")
+    [report] = cluster.json("endpoints", "check", "hsm-a", ok=False)
+    assert [step["outcome"] for step in report["steps"] if step["name"] == "master keys"] == ["failed"]
 
 
 def check_often(_, configuration):

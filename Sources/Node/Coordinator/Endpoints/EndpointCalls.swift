@@ -22,8 +22,8 @@ final class EndpointCalls: Sendable {
     /// Counts the calls from which `resultChecks.sample` is drawn.
     private let sampledCalls = Atomic<UInt64>(0)
     private let numbers = Atomic<UInt64>(0)
-    /// The key that each token host has last admitted for unchecked use. An entry expires, or gives way to another key.
-    private let admitted = Mutex<[RouteName: (key: KeyIdentity, until: Instant)]>([:])
+    /// The latest check of a replica on each token host. It covers only results that had arrived before it was sent.
+    private let admitted = Mutex<[RouteName: (key: KeyIdentity, sentAt: Instant)]>([:])
 
     init(rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder, logger: Logger) {
         self.activity = activity
@@ -65,6 +65,7 @@ final class EndpointCalls: Sendable {
         let check: Check
         /// What is behind each of `way.vote.answers`.
         var answers: [Line.Answer] = []
+        var lastAnswerAt = Instant(nanoseconds: 0)
         var reasons: [String] = []
 
         init(_ line: Line, _ routed: RoutedCall, in view: KeyView, _ check: Check) {
@@ -140,7 +141,9 @@ final class EndpointCalls: Sendable {
             case .accept(let position):
                 let route = call.way.vote.answers[position].route
                 if call.check.rule == .compared, call.way.vote.confirmed == nil {
-                    if let reason = await objection(toUnchecked: call.check.key, on: view.names[route]) {
+                    if let reason = await objection(
+                        toUnchecked: call.check.key, usedBefore: call.lastAnswerAt, on: view.names[route])
+                    {
                         return .failed(.unsuitable, call.reasons + ["\(view.names[route]): \(reason)"])
                     }
                     activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
@@ -153,17 +156,23 @@ final class EndpointCalls: Sendable {
     }
 
     /// Has the token host check its replica, and returns why an unchecked result must not be used.
-    private func objection(toUnchecked key: KeyIdentity?, on route: RouteName) async -> String? {
+    private func objection(toUnchecked key: KeyIdentity?, usedBefore time: Instant, on route: RouteName) async
+        -> String?
+    {
         let now = Clock.moment.now
         let end = now + .seconds(2)
-        guard let key, admitted.withLock({ $0[route].map { $0.key == key && now < $0.until } }) != true,
+        guard let key, admitted.withLock({ $0[route].map { $0.key == key && time < $0.sentAt } }) != true
+        else { return nil }
+        guard
             let call = try? send(.reportResult(receipt: key.bytes, isDisputed: false), to: route, until: end),
             await landing(of: [call], until: end) != nil,
             let reply = try? OperationReply(decoding: call.take())
-        else { return nil }
-        guard !reply.withholdsResult else { return reply.reason }
-        // Long enough for the parts of a batch to share one request.
-        admitted.withLock { $0[route] = (key, now + .milliseconds(50)) }
+        else { return "its token host was lost before it had checked the master key" }
+        // A token host of the previous release cannot check replicas, and takes the key for an invalid receipt.
+        guard reply.returnValue == CKR.OK || reply.returnValue == CKR.ARGUMENTS_BAD else {
+            return reply.reason ?? "its token host could not check the master key"
+        }
+        admitted.withLock { $0[route] = (key, now) }
         return nil
     }
 
@@ -185,6 +194,7 @@ final class EndpointCalls: Sendable {
         switch call.line.read(flight, from: endpoint) {
         case .answer(let answer):
             call.answers.append(answer)
+            call.lastAnswerAt = Clock.moment.now
             call.way.answered(on: endpoint, call.line.ballot(of: answer), at: Clock.moment.now)
         case .failure(let reason, var outcome):
             call.reasons.append("\(view.names[endpoint]): \(reason)")
@@ -261,11 +271,14 @@ final class EndpointCalls: Sendable {
                 pump.wait(forAllOf: flights, until: end) { continuation.resume() }
             }
         }
+        // All are read first, so that unchecked results can share one check of their replica.
+        for index in calls.indices {
+            while let position = calls[index].way.flights.firstIndex(where: { $0.flight.isOver }) {
+                read(position, of: &calls[index], in: view)
+            }
+        }
         var outcomes: [Outcome<OperationReply>?] = []
         for var call in calls {
-            while let position = call.way.flights.firstIndex(where: { $0.flight.isOver }) {
-                read(position, of: &call, in: view)
-            }
             // After a crash the call goes on here, because a new one would be sent to two further HSMs at once.
             let goesOn = !call.answers.isEmpty || crashes > 0
             if !goesOn { finish(&call, in: view) }
@@ -386,10 +399,7 @@ private struct RingLine: EndpointLine {
         try calls.send(operation(endpoint), to: view.names[endpoint], as: role, until: deadline)
     }
 
-    func ballot(of reply: OperationReply) -> ResultVote.Ballot {
-        guard reply.returnValue == CKR.OK else { return reply.isInferred ? .inference : .invalidInput }
-        return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
-    }
+    func ballot(of reply: OperationReply) -> ResultVote.Ballot { ResultVote.Ballot(reply) }
 
     func landing(of flights: [any PolledCall], until: Instant) async -> Int? {
         await calls.landing(of: flights, until: until)
@@ -417,6 +427,17 @@ private struct RingLine: EndpointLine {
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
         let isWell = isOwnWord || reply.isInferred || reply.origin.isUnsuitable(reply.returnValue)
         return .failure(name, isWell ? .unsuitable : AttemptOutcome(ofOwnCall: failure))
+    }
+}
+
+extension ResultVote.Ballot {
+    /// - Parameter reply: A result, or a rejection of the input.
+    init(_ reply: OperationReply) {
+        if reply.returnValue == CKR.OK {
+            self = reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
+        } else {
+            self = reply.isInferred ? .inference : .invalidInput
+        }
     }
 }
 

@@ -107,11 +107,11 @@ extension KeyUse {
                 switch await call(name, request, within: patience).map(payload) {
                 case .success(let value?):
                     if check.rule == .compared {
-                        if let key, await isIntact(key.record, on: name) == false {
+                        if let key, await isIntact(key.record, on: name) != true {
                             handle.activity.results.record([
                                 ResultReport(.suspect, on: name, key: key.operation)
                             ])
-                            reasons.append("\(name): its replica is damaged")
+                            reasons.append("\(name): its replica has not passed its check")
                             continue
                         }
                         handle.activity.results.record([

@@ -62,7 +62,7 @@ struct KeyUse: ServicePart {
                 .verify, key: reference, signed.wireMechanism, input: signed.data,
                 signature: request.signature)
         }
-        guard key.replicas.isEmpty else {
+        guard key.objectClass == CKO.PUBLIC_KEY else {
             let outcome = await handle.calls.perform(
                 in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature,
                 check: handle.calls.check(of: key, in: view)
@@ -73,28 +73,26 @@ struct KeyUse: ServicePart {
         let end = Clock.moment.now + patience
         let what = "verify with \(signed.key)"
         var unasked = view.usable(offering: signed.mechanism.number)
-        // As in `ResultVote`, a rejection needs a second HSM, and a device error needs all of them.
-        var (accepted, stated, inferred) = (0, 0, 0)
+        var vote = ResultVote(.first)
         repeat {
-            let limit = stated == 0 ? end : min(end, Clock.moment.now + view.router.settings.hedgeAfter * 4)
+            // Once an HSM has called the signature invalid, the call can do without a second opinion.
+            let isOptional = vote.rule == .sampled
+            let limit = isOptional ? min(end, Clock.moment.now + view.router.settings.hedgeAfter * 4) : end
             do throws(ManagementError) {
                 let (reply, route) = try await verify(
                     check, withPublicKey: key, among: unasked, of: view, until: limit, what)
                 unasked = unasked.subtracting(view.router.device(at: route))
-                if reply.returnValue == CKR.OK {
-                    accepted += 1
-                } else if reply.isInferred {
-                    inferred += 1
-                } else {
-                    stated += 1
-                }
+                vote.add(ResultVote.Ballot(reply), from: route, of: view.router.device(at: route))
             } catch {
-                guard stated > 0 || inferred > 1 else { throw error }
+                guard isOptional || vote.answers.count > 1 else { throw error }
                 break
             }
-        } while !unasked.isEmpty && accepted <= stated && stated < 2
-        if accepted > 0, accepted == stated { _ = try Self.reply(.failed(.disagreement, []), what) }
-        return CheckedSignature(valid: accepted > stated)
+        } while !unasked.isEmpty && vote.missing > 0
+        if vote.isDisputed, vote.confirmed == nil { _ = try Self.reply(.failed(.disagreement, []), what) }
+        guard let best = vote.best, case .result = vote.answers[best].ballot else {
+            return CheckedSignature(valid: false)
+        }
+        return CheckedSignature(valid: true)
     }
 
     /// The public half of a pair is on no token: an endpoint gets it for this one check.

@@ -22,9 +22,11 @@ import WireFormat
     }
 
     /// The verdict for a call that has no time left.
-    private func verdict(usedAt time: Int64 = .max) throws -> ReplicaProofs.Verdict {
+    private func verdict(usedAt time: Int64 = .max, lifetime: Int64 = 86_400_000) throws
+        -> ReplicaProofs.Verdict
+    {
         let expected = ExpectedProof(
-            replica: .master(identity: key), challenge: [], proof: right, lifetimeMilliseconds: 86_400_000)
+            replica: .master(identity: key), challenge: [], proof: right, lifetimeMilliseconds: lifetime)
         return proofs.verdict(on: key, rule: try CBOREncoder.encode(expected), usedAt: time, until: 0)
     }
 
@@ -47,6 +49,20 @@ import WireFormat
         try check(.success(.proof(KeyProof(keyCheckValue: "123456", probe: "wrong"))))
         try check(.failure(full))
         #expect(try verdict() == .damaged && receipts.take().map(\.finding) == [.suspect])
+    }
+
+    @Test(arguments: [EndpointFailure.Kind.deadlineExceeded, .busy])
+    func aCheckThatDoesNotRunProvesNothing(kind: EndpointFailure.Kind) throws {
+        try check(.failure(EndpointFailure(kind, detail: "no result")))
+        #expect(try verdict() == .unknown && jobs.look { $0.count } == 1)
+    }
+
+    @Test func waitingResultsShareACheckAndLaterOnesNeedAnother() throws {
+        for _ in 0..<3 {
+            for _ in 0..<4 { _ = try verdict(lifetime: 0) }
+            #expect(jobs.look { $0.count } == 1)
+            try #require(jobs.change { $0.popLast() }).completion?(.success(.proof(right)))
+        }
     }
 
     @Test func sessionKeysFromBeforeARepairStayUnusable() throws {

@@ -1,0 +1,61 @@
+"""While one of two HSMs is absent, a proof of the master key stands in for the comparison."""
+
+import os
+
+import pytest
+
+from e2e.keys.test_damaged_replicas import HSMS
+from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
+
+LABEL = "CMS MK 4099"
+VALUE = bytes(range(32))
+
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+def create(session):
+    return session.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, VALUE=VALUE)
+
+
+@pytest.mark.parametrize(("absence", "partition"), [("failing", "cms"), ("drained", None)])
+def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absence, partition):
+    slot = partition and cluster.add_partition(partition)
+    with cluster.application() as default:
+        session = Session(default.module, slot, partition) if partition else default
+        key = create(session)
+        cluster.order("hsm-b", "operations 0x30")
+        if absence == "drained":
+            cluster.cli("endpoints", "drain", "hsm-b")
+        for serial in (os.urandom(16) for _ in range(20)):
+            assert session.encrypt(key, serial) == software_encrypt(VALUE, serial)
+        cluster.order("hsm-a", "C_Encrypt corrupt")
+        assert {outcome(session.encrypt, key) for _ in range(5)} == {"DEVICE_ERROR"}
+
+
+def test_the_api_proves_the_key_for_each_result(cluster):
+    with cluster.application() as session:
+        create(session)
+    cluster.cli("endpoints", "drain", "hsm-b")
+    body = {"master": LABEL, "method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
+    assert cluster.call("/v1/diversifications", body)[0] == 200
+    cluster.order("hsm-b", "operations 0x30")
+    cluster.order("hsm-a", "C_DeriveKey corrupt")
+    assert cluster.call("/v1/diversifications", body)[0] == 503
+
+
+def test_a_result_is_withheld_if_its_token_host_is_lost_during_the_proof(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", "C_Encrypt 0x30")
+        # Only the proof derives.
+        cluster.order("hsm-a", "C_Encrypt corrupt", "C_DeriveKey crash")
+        assert outcome(session.encrypt, key) == "DEVICE_ERROR"
+
+
+@pytest.mark.parametrize("rule", ["C_DeriveKey busy", "C_DeriveKey 0x30", "distance 100"])
+def test_a_full_or_distant_hsm_serves_alone(cluster, rule):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.order("hsm-a", rule)
+        assert {session.encrypt(key) for _ in range(4)} == {software_encrypt(VALUE)}

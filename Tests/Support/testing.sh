@@ -91,3 +91,26 @@ unpack() {
             "$bin"/{hsmclusterd,hsmtokend,hsmcluster,hsmcluster-bench,libhsmcluster-pkcs11.so}
     fi
 }
+
+check_filters() {
+    local filter problem
+    for filter; do
+        problem=$(grep -P -- "$filter" /dev/null 2>&1) || true
+        if [[ -n $problem ]]; then usage_error "--filter is not a regular expression: ${problem#grep: }"; fi
+    done
+}
+
+# select_swift_tests CONFIGURATION PREFIX FILTER... Adds the filters to the caller's `options`, and sets its `names` to
+# the tests with that prefix that match. Each filter must match one.
+select_swift_tests() {
+    local filter matches=''
+    names=$("$(swift_tests "$1")" --testing-library swift-testing --list-tests | grep -- "^$2")
+    for filter in "${@:3}"; do
+        # A full name ends with argument labels in parentheses, which an expression would take for a group.
+        if grep -qxF -- "$filter" <<<"$names"; then filter=${filter/\(/[(]} filter=${filter/%\)/[)]}; fi
+        matches+=$(grep -P -- "$filter" <<<"$names")$'\n' ||
+            usage_error "no Swift test${2:+ in $2} matches '$filter'; see: swift test list"
+        options+=("--swift-filter=$filter")
+    done
+    names=$(grep -xF -f <(say "$matches") <<<"$names")
+}

@@ -134,7 +134,9 @@ package struct NodeSettings: Sendable {
     func deadline(of request: EndpointRequest) -> Duration {
         switch request {
         case .generate(.application(let object)): callDeadline + primeSearch(for: object.key)
-        case .transportKey, .hsm(.qualify), .hsm(.sealing(.prepare)), .hsm(.testVectors): callDeadline * 6
+        case .transportKey, .hsm(.qualify), .hsm(.sealing(.prepare)), .hsm(.testVectors),
+            .hsm(.repairReplica(_, nil, _, _)):
+            callDeadline * 6
         case .hsm(.repairReplica): callDeadline * 3
         case .exportKey(_, let destination) where destination.requiresWrapTest == true: callDeadline * 2
         default: callDeadline

@@ -54,7 +54,7 @@ extension DataWorker {
         let rules = service.policy?.current.keys[identifier] ?? []
         return Lineage(
             key: identifier, isMasterKey: rules.flag(CKA.masterKeyRule) || rules.flag(CKA.checkedRule),
-            digest: identifier)
+            digest: identifier, since: startedAt)
     }
 
     /// The lineage that the keys which an operation creates keep. Only secret keys from a master key have one.
@@ -83,6 +83,25 @@ extension DataWorker {
         return lineage
     }
 
+    /// Lets the check of a master key run while the HSM computes the result that will wait for it.
+    func prepareProof(for request: OperationRequest, _ client: DataClient) {
+        let (reference, derives): (ObjectReference, Bool)
+        switch request.operation {
+        case .derive(let base, _, _), .deriveValue(let base, _, _): (reference, derives) = (base, true)
+        case .data(_, let key?, _, _, _), .streamBegin(_, _, let key?, _): (reference, derives) = (key, false)
+        default: return
+        }
+        guard case .clusterKey(CKO.SECRET_KEY, let key) = reference, let rule = proofRule(of: key),
+            (service.policy?.current.resultChecks?.masterKeys ?? .off) == .preferred,
+            !client.isNode(among: service.nodes)
+        else { return }
+        service.proofs.willUse(key, rule: rule, derives: derives, isCompared: request.check != nil)
+    }
+
+    private func proofRule(of key: [UInt8]) -> [UInt8]? {
+        service.policy?.current.keys[key]?.value(CKA.proofRule)
+    }
+
     /// Counts a master key result that is about to be returned unchecked, or refuses it.
     func admitUnchecked(_ lineage: Lineage, _ client: DataClient) throws(DataRefusal) {
         guard service.policy?.current.resultChecks?.masterKeys != .required else {
@@ -95,12 +114,17 @@ extension DataWorker {
     /// Takes a receipt back. A node counts its own unchecked results, and sends only the key's CKA_ID.
     func redeem(_ receipt: [UInt8], isDisputed: Bool, _ client: DataClient) throws {
         if KeyIdentity(bytes: receipt) != nil, client.isNode(among: service.nodes) {
-            return try demandProof(of: receipt, usedAt: RingClock.now())
+            // The API derives card keys.
+            if let rule = proofRule(of: receipt) {
+                service.proofs.willUse(receipt, rule: rule, derives: true, isCompared: false)
+            }
+            return try demandProof(of: receipt, usedAt: startedAt)
         }
         let isValid = try service.receipts.redeem(
             receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes)
         ) {
             try demandProof(of: $0.key, usedAt: $0.since)
+            service.proofs.noteUnchecked($0.key)
         }
         guard isValid else { throw DataRefusal(.argumentsBad) }
     }
@@ -122,7 +146,7 @@ extension DataWorker {
     }
 
     private func demandProof(of key: [UInt8], usedAt since: Int64) throws(DataRefusal) {
-        guard let rule = service.policy?.current.keys[key]?.value(CKA.proofRule) else { return }
+        guard let rule = proofRule(of: key) else { return }
         switch service.proofs.verdict(on: key, rule: rule, usedAt: since, until: deadline) {
         case .usable: return
         case .damaged:

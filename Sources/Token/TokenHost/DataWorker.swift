@@ -42,6 +42,7 @@ final class DataWorker: RingWorker {
 
     /// Of the current request, by `RingClock`.
     private(set) var deadline: Int64 = 0
+    private(set) var startedAt: Int64 = 0
 
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
@@ -126,7 +127,7 @@ final class DataWorker: RingWorker {
         var state = Recovery()
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
-                (usedKey, streamReceipt, self.deadline) = (nil, [], deadline)
+                (usedKey, streamReceipt, self.deadline, startedAt) = (nil, [], deadline, RingClock.now())
                 let body = try releasingIfUnwanted(request, client) {
                     try perform(request, client, until: deadline)
                 }
@@ -328,6 +329,7 @@ final class DataWorker: RingWorker {
     ) throws -> OperationReply.Body {
         client.noteRequest()
         let authorization = try authorize(request, client)
+        prepareProof(for: request, client)
         let body = try repeating(request, client, until: deadline) {
             try perform(request, authorization, client)
         }

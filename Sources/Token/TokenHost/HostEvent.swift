@@ -67,6 +67,7 @@ struct EndpointJob: Sendable {
     var latestStart: HostInstant?
     /// What a verification should show. Knowing that saves most of its HSM calls.
     var expected: ExpectedProof?
+    var prefersDerivation = false
     /// Set for the token host's own requests, whose results do not go to a node.
     var completion: (@Sendable (Result<EndpointReply, EndpointFailure>) -> Void)?
 }

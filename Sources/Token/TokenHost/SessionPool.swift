@@ -211,7 +211,9 @@ private final class SessionWorker {
 
     private func attempt(_ job: EndpointJob) throws(EndpointFailure) -> EndpointReply {
         let session = try session()
-        if let expected = job.expected, let isIntact = (session as? TokenOperator)?.reproduces(expected) {
+        if let expected = job.expected,
+            let isIntact = (session as? TokenOperator)?.reproduces(expected, derives: job.prefersDerivation)
+        {
             guard isIntact else { throw EndpointFailure(.keyMismatch, detail: "the replica fails its proof") }
             return .proof(expected.proof)
         }

@@ -99,7 +99,7 @@ extension TokenOperator {
     func probeByDerivation(
         _ key: ObjectHandle, _ algorithm: KeyAlgorithm, _ challenge: [UInt8]
     ) throws -> [UInt8] {
-        let probeKey: KeyAlgorithm = challenge.count >= KeyAlgorithm.aes256.keyBytes ? .aes256 : .aes128
+        let probeKey = Self.probeKey(forBytes: challenge.count)
         let zeros = [UInt8](repeating: 0, count: 16)
 
         let template = derivedTemplate(.aes, bytes: probeKey.keyBytes) {
@@ -119,12 +119,22 @@ extension TokenOperator {
             }
             var value = try session.encrypt(challenge, with: key, using: algorithm.codebook)
             defer { value.wipe() }
-            value.removeLast(max(0, value.count - probeKey.keyBytes))
-            return try SoftwareVault.encrypt(zeros, under: value, probeKey)
+            return try Self.probe(ofDerivedValue: &value)
         }
         return try withTemporary(derived) {
             try session.encrypt(zeros, with: $0, using: .aesECB)
         }
+    }
+
+    private static func probeKey(forBytes count: Int) -> KeyAlgorithm {
+        count >= KeyAlgorithm.aes256.keyBytes ? .aes256 : .aes128
+    }
+
+    /// The probe in software, from the encrypted challenge.
+    static func probe(ofDerivedValue value: inout [UInt8]) throws -> [UInt8] {
+        let algorithm = probeKey(forBytes: value.count)
+        value.removeLast(max(0, value.count - algorithm.keyBytes))
+        return try SoftwareVault.encrypt([UInt8](repeating: 0, count: 16), under: value, algorithm)
     }
 
     /// For a key that may not derive: with the same data, the token's own digest of the encryption.

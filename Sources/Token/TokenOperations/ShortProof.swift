@@ -6,34 +6,56 @@ import PKCS11
 
 extension TokenOperator {
     /// Whether a master key reproduces its proof. Nil after an error, which `EndpointRequest.verify` then handles.
-    package func reproduces(_ expected: ExpectedProof) -> Bool? {
+    /// - Parameter derives: Prefer a derivation, which takes longer, because applications use the key in that way.
+    package func reproduces(_ expected: ExpectedProof, derives: Bool) -> Bool? {
         do {
             let keys: [MasterObject] = try provedObjects(of: expected.replica)
-            return keys.isEmpty ? nil : try keys.allSatisfy { try reproduces(expected, with: $0) }
+            return keys.isEmpty
+                ? nil : try keys.allSatisfy { try reproduces(expected, with: $0, derives: derives) }
         } catch {
             cache.provedObjects.withLock { $0[expected.replica.identity] = nil }
             return nil
         }
     }
 
-    private func reproduces(_ expected: ExpectedProof, with key: MasterObject) throws -> Bool {
-        if case .application(let object) = expected.replica {
+    private func reproduces(_ expected: ExpectedProof, with key: MasterObject, derives: Bool) throws -> Bool {
+        // A derivation would use four blocks of a triple DES key, whose uses may be limited. If it fails, a full HSM
+        // can still encrypt.
+        if derives, key.mayDerive, key.mayEncrypt, !key.algorithm.isTripleDES,
+            cache.derivations.withLock({ $0[key.algorithm.kind] }) != false,
+            let right = try derivedProbe(of: expected, key),
+            let probe = try? probeByDerivation(key.handle, key.algorithm, expected.challenge)
+        {
+            return Hex.encode(probe) == right
+        }
+        switch expected.replica {
+        case .application(let object):
             return try secretProof(key.handle, object.kind(), object.key, expected.challenge).matches(
                 expected.proof)
+        case .master where key.mayEncrypt:
+            let checkValue: [UInt8] = try checkValueByEncryption(key.handle, key.algorithm)
+            return Hex.encode(checkValue).uppercased() == expected.proof.keyCheckValue
+        case .master:
+            return Hex.encode(try probeByDerivation(key.handle, key.algorithm, expected.challenge))
+                == expected.proof.probe
         }
-        // The check value uses only one block of a triple DES key, whose uses may be limited.
-        let derives: Bool = cache.derivations.withLock { $0[key.algorithm.kind] } != false
-        if !key.mayEncrypt || key.mayDerive && derives && !key.algorithm.isTripleDES {
-            do {
-                let probe: [UInt8] = try probeByDerivation(key.handle, key.algorithm, expected.challenge)
-                return Hex.encode(probe) == expected.proof.probe
-            } catch {
-                // A full HSM can still encrypt.
-                guard key.mayEncrypt else { throw error }
-            }
+    }
+
+    /// What `probeByDerivation` must return. The proof of a partition's key is a digest of the encrypted challenge,
+    /// which is also the value of the derived key. Nil if the HSM's encryption does not match that digest.
+    private func derivedProbe(of expected: ExpectedProof, _ key: MasterObject) throws -> String? {
+        guard case .application = expected.replica else { return expected.proof.probe }
+        if let known = cache.derivedProbes.withLock({ $0[expected.proof] }) { return known }
+        var value: [UInt8] = try session.encrypt(
+            expected.challenge, with: key.handle, using: key.algorithm.codebook)
+        defer { value.wipe() }
+        guard Self.proof(SHA256.hash(value)).matches(expected.proof) else { return nil }
+        let probe: String = Hex.encode(try Self.probe(ofDerivedValue: &value))
+        cache.derivedProbes.withLock { probes in
+            if probes.count >= MasterObject.kept { probes = [:] }
+            probes[expected.proof] = probe
         }
-        let checkValue: [UInt8] = try checkValueByEncryption(key.handle, key.algorithm)
-        return Hex.encode(checkValue).uppercased() == expected.proof.keyCheckValue
+        return probe
     }
 
     private func provedObjects(of replica: ReplicaReference) throws -> [MasterObject] {

@@ -18,6 +18,8 @@ package final class TokenCache: Sendable {
     let importDestination = Mutex<TransportPublicKey?>(nil)
     /// The objects of master keys, by CKA_ID. An entry is replaced after an error, or once a handle is invalid.
     let provedObjects = Mutex<[[UInt8]: [MasterObject]]>([:])
+    /// The result of a derivation that follows from each proof. It depends on nothing else, so it stays valid.
+    let derivedProbes = Mutex<[KeyProof: String]>([:])
     /// Held for a whole scan, so that scans do not mix their listings.
     let inventory = Mutex(Inventory())
     /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.

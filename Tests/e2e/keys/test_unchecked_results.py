@@ -14,11 +14,18 @@ pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromk
 
 
 def create(session):
-    return session.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, VALUE=VALUE)
+    return session.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, SIGN=True, VALUE=VALUE)
 
 
-@pytest.mark.parametrize(("absence", "partition"), [("failing", "cms"), ("drained", None)])
-def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absence, partition):
+@pytest.mark.parametrize(
+    ("absence", "partition", "use", "function"),
+    [
+        ("failing", "cms", Session.encrypt, "C_Encrypt"),
+        ("drained", "cms", Session.derive, "C_DeriveKey"),
+        ("drained", None, Session.encrypt, "C_Encrypt"),
+    ],
+)
+def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absence, partition, use, function):
     slot = partition and cluster.add_partition(partition)
     with cluster.application() as default:
         session = Session(default.module, slot, partition) if partition else default
@@ -27,9 +34,9 @@ def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absen
         if absence == "drained":
             cluster.cli("endpoints", "drain", "hsm-b")
         for serial in (os.urandom(16) for _ in range(20)):
-            assert session.encrypt(key, serial) == software_encrypt(VALUE, serial)
-        cluster.order("hsm-a", "C_Encrypt corrupt")
-        assert {outcome(session.encrypt, key) for _ in range(5)} == {"DEVICE_ERROR"}
+            assert use(session, key, serial) == software_encrypt(VALUE, serial)
+        cluster.order("hsm-a", f"{function} corrupt")
+        assert {outcome(use, session, key) for _ in range(5)} == {"DEVICE_ERROR"}
 
 
 def test_the_api_proves_the_key_for_each_result(cluster):
@@ -46,10 +53,10 @@ def test_the_api_proves_the_key_for_each_result(cluster):
 def test_a_result_is_withheld_if_its_token_host_is_lost_during_the_proof(cluster):
     with cluster.application() as session:
         key = create(session)
-        cluster.order("hsm-b", "C_Encrypt 0x30")
-        # Only the proof derives.
-        cluster.order("hsm-a", "C_Encrypt corrupt", "C_DeriveKey crash")
-        assert outcome(session.encrypt, key) == "DEVICE_ERROR"
+        cluster.order("hsm-b", "C_Sign 0x30")
+        # Only the proof encrypts.
+        cluster.order("hsm-a", "C_Sign corrupt", "C_Encrypt crash")
+        assert outcome(session.use, "Sign", "AES_CMAC", key) == "DEVICE_ERROR"
 
 
 @pytest.mark.parametrize("rule", ["C_DeriveKey busy", "C_DeriveKey 0x30", "distance 100"])
@@ -57,5 +64,7 @@ def test_a_full_or_distant_hsm_serves_alone(cluster, rule):
     with cluster.application() as session:
         key = create(session)
         cluster.cli("endpoints", "drain", "hsm-b")
+        # After this, the proofs derive too.
+        assert session.derive(key) == software_encrypt(VALUE)
         cluster.order("hsm-a", rule)
         assert {session.encrypt(key) for _ in range(4)} == {software_encrypt(VALUE)}

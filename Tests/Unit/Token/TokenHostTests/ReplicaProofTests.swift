@@ -65,6 +65,17 @@ import WireFormat
         }
     }
 
+    @Test func aComparedCallStartsACheckOnlyAfterAnUncheckedResult() throws {
+        let rule = try CBOREncoder.encode(
+            ExpectedProof(
+                replica: .master(identity: key), challenge: [], proof: right, lifetimeMilliseconds: 0))
+        proofs.willUse(key, rule: rule, derives: false, isCompared: true)
+        #expect(jobs.look { $0.isEmpty })
+        proofs.noteUnchecked(key)
+        proofs.willUse(key, rule: rule, derives: true, isCompared: true)
+        #expect(jobs.look { $0.map(\.prefersDerivation) } == [true])
+    }
+
     @Test func sessionKeysFromBeforeARepairStayUnusable() throws {
         let derivedAt = RingClock.now()
         try check(.failure(EndpointFailure(.keyMismatch, detail: "another key")))

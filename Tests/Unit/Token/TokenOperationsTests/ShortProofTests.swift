@@ -16,10 +16,11 @@ import TokenOperations
         let expected = ExpectedProof(
             replica: .master(identity: key.identity, algorithm: algorithm), challenge: Bench.challenge,
             proof: try bench.proof(key), lifetimeMilliseconds: 0)
-        for _ in 0..<2 { #expect(bench.endpoint.reproduces(expected) == true) }
+        func verdicts() -> [Bool?] { [false, true].map { bench.endpoint.reproduces(expected, derives: $0) } }
+        #expect(verdicts() == [true, true])
         _ = try bench.destroy(key)
-        #expect(bench.endpoint.reproduces(expected) == nil)
+        #expect(verdicts() == [nil, nil])
         _ = try bench.generate(key)
-        #expect(bench.endpoint.reproduces(expected) == false)
+        #expect(verdicts() == [false, false])
     }
 }

@@ -108,7 +108,10 @@ extension DataWorker {
         throws(DataRefusal)
     {
         let notInherited =
-            uses + [CKA.partitionRule, CKA.masterKeyRule, CKA.checkedRule, CKA.publicValueRule, CKA.LOCAL]
+            uses + [
+                CKA.partitionRule, CKA.masterKeyRule, CKA.checkedRule, CKA.publicValueRule, CKA.proofRule,
+                CKA.LOCAL,
+            ]
         try impose(rules.filter { $0.type == CKA.UNWRAP_TEMPLATE }, on: &template)
         if !rules.flag(CKA.EXTRACTABLE) {
             template.removeAll { $0.type == CKA.EXTRACTABLE }

@@ -115,7 +115,9 @@ struct ClusterRecovery: ServicePart {
         }
         let damaged = names.filter { node.damage(of: $0) != nil }
         if !damaged.isEmpty { try await submit(.refill(damaged), id) }
-        try await waitBriefly { names.allSatisfy($0.acceptsRestoredKeys) }
+        try await waitBriefly { node in
+            names.allSatisfy { node.acceptsRestoredKeys($0) || node.catalog.endpoints[$0]?.fault != nil }
+        }
     }
 
     func submit(_ command: RecoveryCommand, _ id: RequestID) async throws(ManagementError) {

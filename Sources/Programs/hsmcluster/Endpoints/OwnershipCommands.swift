@@ -74,6 +74,7 @@ struct OwnershipOptions: ParsableArguments {
                     whatToDo: "See 'hsmcluster status'. Detecting a zeroized HSM can take 30 seconds."))
         }
         var unfinished: Set<EndpointName> = []
+        var faulty: [EndpointName] = []
         if !chosen.isEmpty {
             try options.confirm(
                 yes, "\(change.effect): \(chosen.map(\.rawValue).joined(separator: ", ").printable).",
@@ -83,7 +84,7 @@ struct OwnershipOptions: ParsableArguments {
                     change.operation, body: EndpointSelection(endpoints: chosen), requestID: request.idOrNew
                 ).tokens
                 guard change == .refill else { return }
-                unfinished = try await Self.notInService(chosen, client)
+                (unfinished, faulty) = try await Self.notInService(chosen, client)
                 tokens = try await client.call(API.getRecovery).tokens
             }
         }
@@ -94,21 +95,27 @@ struct OwnershipOptions: ParsableArguments {
             let list = unfinished.sorted().map(\.rawValue).joined(separator: ", ")
             Terminal.note("Not finished: \(list). See 'hsmcluster status'.")
         }
-        guard skipped.isEmpty else { throw ExitCode(ExitStatus.failed) }
+        for name in faulty {
+            Terminal.note(
+                "\(name) is faulty. Have it repaired, then run 'hsmcluster endpoints enable \(name)'.")
+        }
+        guard skipped.isEmpty, faulty.isEmpty else { throw ExitCode(ExitStatus.failed) }
         guard unfinished.isEmpty else { throw ExitCode(ExitStatus.pending) }
     }
 
     /// Waits up to two minutes. A refilled endpoint enters service when it has received the keys.
     private static func notInService(_ names: [EndpointName], _ client: ManagementClient)
-        async throws(ManagementClientError) -> Set<EndpointName>
+        async throws(ManagementClientError) -> (waiting: Set<EndpointName>, faulty: [EndpointName])
     {
         let end = ContinuousClock.now + .seconds(120)
         while true {
-            let serving = try await client.call(API.getStatus).endpoints.filter { $0.state == .inService }
-            let waiting = Set(names).subtracting(serving.map(\.name))
+            let chosen = try await client.call(API.getStatus).endpoints.filter { names.contains($0.name) }
+            let faulty = chosen.filter { $0.state == .faulty }.map(\.name)
+            let waiting = Set(names).subtracting(
+                chosen.filter { $0.state == .inService }.map(\.name) + faulty)
             guard !waiting.isEmpty, ContinuousClock.now < end,
                 (try? await Task.sleep(for: .seconds(1))) != nil
-            else { return waiting }
+            else { return (waiting, faulty) }
         }
     }
 }

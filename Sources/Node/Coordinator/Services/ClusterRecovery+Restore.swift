@@ -91,8 +91,11 @@ extension ClusterRecovery {
         let replica = key.specification(identity, isExtractable: becomesSource || key.sources.contains(name))
         var isNew = false
         do throws(EndpointFailure) {
+            // The catalog does not know of every damaged object, for example on an HSM that was added again.
+            let isDamaged =
+                key.replicas[name]?.isDamaged == true ? true : await isIntact(key, on: name) == false
             let request =
-                key.replicas[name]?.isDamaged == true
+                isDamaged
                 ? key.repairing(generated, with: copy, isExtractable: replica.isExtractable)
                 : .importKey(replica, copy)
             isNew = try await send(request) == .made(adopted: false)

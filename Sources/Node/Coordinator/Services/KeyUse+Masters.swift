@@ -71,6 +71,9 @@ extension KeyUse {
         let rule = key == nil ? factoryRule : handle.calls.rule(settings, isMasterKey: true)
         let check = EndpointCalls.Check(rule: rule, key: key?.generated?.identity, card: card)
         var reasons: [String] = []
+        if let key, holders.isEmpty, key.record.replicas.values.contains(where: \.isDamaged) {
+            reasons.append("Every replica of \(key.label) is damaged; see 'hsmcluster status'")
+        }
         var checkFailure: ManagementError?
         if !holders.isEmpty, let view = handle.keyBoard.view {
             let line = SocketLine(request, in: view, accepts: { payload($0) != nil }) {

@@ -132,6 +132,8 @@ extension Library {
             try admitUnconfirmed(operation.sources, last.receipt, from: last.route, of: last.view)
         } else {
             try admit(unchecked: last.receipt, on: last.route, of: last.view)
+            // If the stream moves, the next token host must know that nothing compares it.
+            operation.role = nil
         }
         (operation.avoidedHSMs, operation.isOptional) = ([], false)
         defer { operation.unreleased = [] }

@@ -14,7 +14,7 @@ extension CKA {
     package static let destroyedRule: UInt64 = 0x8000_F004
     /// In the rules of an application key: its results are checked as those of a master key.
     package static let checkedRule: UInt64 = 0x8000_F005
-    /// In a private key's rules: the part of its public key that the HSM does not store.
+    /// In a private key's rules: the part of its public key that the HSM does not store, or `modulusDigest`.
     package static let publicValueRule: UInt64 = 0x8000_F006
     /// In a master key's rules: its `ExpectedProof` in CBOR.
     package static let proofRule: UInt64 = 0x8000_F007
@@ -34,9 +34,15 @@ extension [ObjectAttribute] {
 }
 
 extension KeyPolicy {
+    /// Identifies an RSA key. The modulus itself would multiply the size of the file.
+    package static func modulusDigest(_ modulus: [UInt8]) -> [UInt8] {
+        Array(SHA256.hash(Array(modulus.drop { $0 == 0 })).prefix(16))
+    }
+
     private static let guardedPrefix = Array("key rules, version 2:".utf8)
     private static let packagesIdentifier = Array("session key packages".utf8)
     private static let checksIdentifier = Array("result checks".utf8)
+    private static let faultIdentifier = Array("faulty endpoint".utf8)
     private static let mechanismIdentifier = Array("declared vendor mechanism".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
@@ -49,7 +55,7 @@ extension KeyPolicy {
         return isGuarded ? Self.guardedPrefix + identifier : identifier
     }
 
-    /// `keys`, `packagesValidSince`, `resultChecks`, `declaredMechanisms` and `access` as the file stores them.
+    /// `keys`, and the members that the file stores in the same form so that older token hosts skip them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
         var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
         if packagesValidSince > 0 {
@@ -60,6 +66,10 @@ extension KeyPolicy {
                 ))
         }
         if let resultChecks { entries.append((Self.checksIdentifier, resultChecks.attributes)) }
+        for name in faultyEndpoints {
+            entries.append(
+                (Self.faultIdentifier, [ObjectAttribute(CKA.stateRule, Array(name.rawValue.utf8))]))
+        }
         for mechanism in declaredMechanisms {
             entries.append((Self.mechanismIdentifier, [ObjectAttribute(CKA.stateRule, mechanism.encoded)]))
         }
@@ -80,6 +90,9 @@ extension KeyPolicy {
             access += part
         } else if identifier == Self.checksIdentifier {
             resultChecks = ResultChecks(rules)
+        } else if identifier == Self.faultIdentifier {
+            faultyEndpoints.append(
+                EndpointName(String(decoding: rules.value(CKA.stateRule) ?? [], as: UTF8.self)))
         } else if identifier == Self.mechanismIdentifier {
             declaredMechanisms += try VendorMechanism.list(decoding: rules.value(CKA.stateRule) ?? [])
         } else if identifier == Self.packagesIdentifier {

@@ -44,6 +44,8 @@ package struct KeyPolicy: Hashable, Sendable {
     package var access: [UInt8] = []
     /// Nil in the policy of an older node.
     package var resultChecks: ResultChecks?
+    /// In ascending order.
+    package var faultyEndpoints: [EndpointName] = []
     /// The vendor mechanisms that administrators have declared, in ascending order.
     package var declaredMechanisms: [VendorMechanism] = []
 

@@ -82,6 +82,7 @@ final class KeyPolicyPublisher: Sendable {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)
             policy.declaredMechanisms = previous.declaredMechanisms
+            policy.faultyEndpoints = previous.faultyEndpoints
             return queue.async { [self, policy] in
                 write(policy, [], current.partitions, isComplete: false, applied: previous.appliedIndex)
             }
@@ -178,6 +179,8 @@ extension KeyPolicy {
                 let value = application.publicAttributes.value(type)
             {
                 rules.append(ObjectAttribute(CKA.publicValueRule, value))
+            } else if let modulus = application.publicAttributes.value(CKA.MODULUS) {
+                rules.append(ObjectAttribute(CKA.publicValueRule, modulusDigest(modulus)))
             }
             if key.countsAsMasterKey { rules.append(ObjectAttribute(CKA.checkedRule, true)) }
         }
@@ -199,6 +202,7 @@ extension KeyPolicy {
         self.init()
         allowedDerivations = settings.allowedDerivations
         declaredMechanisms = catalog.declaredMechanisms
+        faultyEndpoints = catalog.presentEndpoints.filter { catalog.endpoints[$0]?.fault != nil }
         if settings.sessionKeyFailover {
             for endpoint in catalog.importTargets {
                 transportKeys[endpoint.name.rawValue] = endpoint.transportKey

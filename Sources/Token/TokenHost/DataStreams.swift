@@ -24,8 +24,10 @@ final class DataStream {
     var transcript: Transcript?
     /// The master key of a stream that is not compared, until its first step has been admitted.
     var uncheckedKey: Lineage?
-    /// The key whose replica is checked if the input is rejected. Nil if that would reveal invalid padding.
+    /// The key whose replica is checked if needed. Nil if that would reveal invalid padding.
     var lineage: Lineage?
+    var usesStoredKey = false
+    var isUnchecked = false
     /// Set for a sampled signature, unless the HSM fails to verify.
     var verifier: StreamVerifier?
 
@@ -114,11 +116,13 @@ extension DataWorker {
             let uncheckedKey = uncheckedKey(of: request, client)
             stream.look {
                 ($0.authorizations, $0.uncheckedKey) = ([authorization], uncheckedKey)
+                $0.isUnchecked = uncheckedKey != nil
+                if case .clusterKey? = reference { $0.usesStoredKey = true }
                 if compared { $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) } }
                 if MechanismTable.row(wire.type)?.family != .rsaPKCS { $0.lineage = lineage }
             }
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = reference, let key,
-                let publicKey = sampledPublicKey(of: key, identifier)
+                let publicKey = try sampledPublicKey(of: key, identifier, client)
             {
                 stream.look {
                     $0.verifier = try? StreamVerifier(
@@ -201,8 +205,13 @@ extension DataWorker {
         guard let stream = client.stream(number) else { throw DataRefusal(.operationNotInitialized) }
         do {
             for authorization in stream.look(\.authorizations) { try reauthorize(authorization, client) }
+            // New calls avoid a faulty HSM, but a stream stays where it began.
+            guard service.policy?.current.faultyEndpoints.contains(service.endpoint) != true else {
+                throw DataRefusal(.deviceError, "the HSM has been found faulty")
+            }
             if let key = stream.look({ $0.uncheckedKey.take() }) { try admitUnchecked(key, client) }
-            return try stream.look { stream in Result { try step(stream) } }.get()
+            return try stream.look { stream in Result { try withProof(of: stream) { try step(stream) } } }
+                .get()
         } catch {
             client.removeStream(number)
             guard

@@ -98,6 +98,21 @@ extension DataWorker {
         service.proofs.willUse(key, rule: rule, derives: derives, isCompared: request.check != nil)
     }
 
+    /// Runs a step of a multi-part operation. If its output is an unchecked master key result, it waits for a proof.
+    func withProof(of stream: DataStream, _ step: () throws -> [UInt8]) throws -> [UInt8] {
+        // A caller that loses its second stream says so only once.
+        guard let lineage = stream.lineage, let rule = proofRule(of: lineage.key),
+            stream.isUnchecked || service.proofs.wasUnchecked(lineage.key, since: lineage.since)
+        else { return try step() }
+        if stream.usesStoredKey {
+            service.proofs.willUse(lineage.key, rule: rule, derives: false, isCompared: false)
+        }
+        let output = try step()
+        try demandProof(
+            of: lineage.key, usedAt: lineage.since, latest: stream.usesStoredKey ? startedAt : .min)
+        return output
+    }
+
     private func proofRule(of key: [UInt8]) -> [UInt8]? {
         service.policy?.current.keys[key]?.value(CKA.proofRule)
     }
@@ -145,9 +160,9 @@ extension DataWorker {
         }
     }
 
-    private func demandProof(of key: [UInt8], usedAt since: Int64) throws(DataRefusal) {
+    private func demandProof(of key: [UInt8], usedAt since: Int64, latest: Int64 = .min) throws(DataRefusal) {
         guard let rule = proofRule(of: key) else { return }
-        switch service.proofs.verdict(on: key, rule: rule, usedAt: since, until: deadline) {
+        switch service.proofs.verdict(on: key, rule: rule, usedAt: since, latest: latest, until: deadline) {
         case .usable: return
         case .damaged:
             throw DataRefusal(

@@ -61,7 +61,10 @@ final class SessionPool: Sendable {
     func submit(_ job: EndpointJob) -> Bool {
         shared.change { state in
             guard state.queue.count < queueBound, !state.mustStop else { return false }
-            state.queue.append(job)
+            // Results that are already computed wait for a proof.
+            state.queue.insert(
+                job,
+                at: job.expected == nil ? state.queue.count : state.queue.prefix { $0.expected != nil }.count)
             return true
         }
     }

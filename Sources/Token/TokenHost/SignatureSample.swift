@@ -29,7 +29,7 @@ extension DataWorker {
     ) throws -> [UInt8] {
         func sign() throws -> [UInt8] { try data(.sign, key, mechanism, input, []) ?? [] }
         let signature = try sign()
-        guard let template = sampledPublicKey(of: key, identifier),
+        guard let template = try sampledPublicKey(of: key, identifier, client),
             let publicKey = try? ownSession().session.createObject(template)
         else { return signature }
         defer { try? ownSession().session.destroyObject(publicKey) }
@@ -53,10 +53,20 @@ extension DataWorker {
     }
 
     /// Counts a signature. Returns the template of the public key if it is in the sample and that key is known.
-    func sampledPublicKey(of key: ObjectHandle, _ identifier: [UInt8]) -> Template? {
+    func sampledPublicKey(of key: ObjectHandle, _ identifier: [UInt8], _ client: DataClient) throws
+        -> Template?
+    {
         let number = service.signatures.add(1, ordering: .relaxed).newValue
         guard service.policy?.current.resultChecks?.samples(call: number) == true else { return nil }
-        return try? publicKey(of: key, identifier)
+        let template = try? publicKey(of: key, identifier)
+        // The modulus comes from the replica, so another RSA key would confirm its own signatures.
+        if let modulus = template?[.modulus], !modulus.isEmpty,
+            let expected = service.policy?.current.keys[identifier]?.value(CKA.publicValueRule),
+            KeyPolicy.modulusDigest(modulus) != expected
+        {
+            throw suspicion(identifier, client)
+        }
+        return template
     }
 
     /// Nil if the HSM cannot tell.

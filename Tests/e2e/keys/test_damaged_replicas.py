@@ -8,7 +8,7 @@ from e2e.keys.test_result_checks import USES, software_mac
 from e2e.recovery.installation import key_states, warns
 from e2e.security.people import audit_records
 from e2e.support.commands import rounds, wait_for
-from e2e.support.cryptoki import Mechanism
+from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, Session, check_value, outcome, software_encrypt
 
 HSMS = ["hsm-a", "hsm-b"]
@@ -203,6 +203,7 @@ def test_renaming_a_faulty_hsm_is_no_way_around_its_test(cluster):
         return state == "faulty"
 
     wait_for("the fault under the new name", is_faulty)
+    assert "faulty" in cluster.cli("endpoints", "refill", "renamed", "--yes", ok=False).stderr
 
 
 @pytest.mark.short
@@ -211,6 +212,46 @@ def test_a_check_fails_if_the_hsm_cannot_prove_a_key(cluster):
     cluster.order("hsm-a", "C_Encrypt 0x80000035")
     [report] = cluster.json("endpoints", "check", "hsm-a", ok=False)
     assert [step["outcome"] for step in report["steps"] if step["name"] == "master keys"] == ["failed"]
+
+
+@pytest.mark.short
+def test_sampled_signatures_reveal_another_rsa_key(cluster):
+    def generate(session, is_stored, **private):
+        public = {"TOKEN": is_stored, "MODULUS_BITS": 2048, "PUBLIC_EXPONENT": b"\1\0\1"}
+        private |= {"TOKEN": True, "SIGN": True}
+        session("C_GenerateKeyPair", Mechanism("RSA_PKCS_KEY_PAIR_GEN"), public, private, Words(), Words())
+
+    def signatures(session):
+        key = session.key("rsa", CLASS="CKO_PRIVATE_KEY")
+        return {session.use("Sign", "SHA256_RSA_PKCS", key) for _ in range(100)}
+
+    with cluster.application() as session:
+        generate(session, True, LABEL=b"rsa")
+        [right] = signatures(session)
+    label = token_label(cluster, "rsa")
+    cluster.script("down")
+    with cluster.direct("hsm-a") as token:
+        old = token.key(label, CLASS="CKO_PRIVATE_KEY")
+        generate(token, False, **{name: token.get(old, name) for name in ("LABEL", "ID", "SENSITIVE", "EXTRACTABLE")})
+        token("C_DestroyObject", old)
+    cluster.script("start", "node", 1)
+    cluster.await_service()
+    with cluster.application() as session:
+        wait_for("the exclusion", lambda: signatures(session) and audit_records(cluster, "key.replica-damaged"))
+        wait_for("the repair", lambda: key_states(cluster)["rsa"]["replicas"] == HSMS)
+        assert signatures(session) == {right}
+
+
+@pytest.mark.short
+def test_a_restore_repairs_damage_that_nobody_has_noticed(cluster):
+    value = create(cluster, ["CMS MK 4099"])["CMS MK 4099"]
+    cluster.cli("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2)
+    cluster.cli("recovery-keys", "add", "vault", "vault.pem", "--yes")
+    cluster.cli("backups", "save", "early.backup")
+    damage(cluster, *((hsm, "CMS MK 4099") for hsm in HSMS))
+    shares = "--share", "vault.share-1", "--share", "vault.share-2"
+    cluster.cli("backups", "restore", "early.backup", "--only", 4099, *shares)
+    assert [stored(cluster, hsm, "CMS MK 4099") for hsm in HSMS] == [[software_encrypt(value)]] * 2
 
 
 def check_often(_, configuration):

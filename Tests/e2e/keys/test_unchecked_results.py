@@ -5,6 +5,8 @@ import os
 import pytest
 
 from e2e.keys.test_damaged_replicas import HSMS
+from e2e.support.commands import wait_for
+from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
 
 LABEL = "CMS MK 4099"
@@ -68,3 +70,31 @@ def test_a_full_or_distant_hsm_serves_alone(cluster, rule):
         assert session.derive(key) == software_encrypt(VALUE)
         cluster.order("hsm-a", rule)
         assert {session.encrypt(key) for _ in range(4)} == {software_encrypt(VALUE)}
+
+
+@pytest.mark.parametrize("case", ["alone", "second-lost", "found-faulty"])
+def test_an_open_stream_ends_when_its_hsm_turns_corrupt(cluster, case):
+    with cluster.application() as session:
+        key = create(session)
+        if case != "second-lost":
+            cluster.cli("endpoints", "drain", "hsm-b")
+        session("C_EncryptInit", Mechanism("AES_ECB"), key)
+        for _ in range(3):
+            assert session("C_EncryptUpdate", BLOCK, Buffer(16)) == software_encrypt(VALUE)
+            cluster.order("hsm-b", "C_EncryptInit 0x30", "C_EncryptUpdate 0x30")
+        if case == "found-faulty":
+            # The proof does not use this function.
+            cluster.order("hsm-a", "C_EncryptUpdate corrupt")
+            cluster.cli("endpoints", "check", "hsm-a", ok=False)
+            wait_for("the fault", lambda: outcome(session.another().encrypt, key) == "DEVICE_ERROR")
+        else:
+            cluster.order("hsm-a", "results corrupt")
+        assert outcome(session, "C_EncryptUpdate", BLOCK, Buffer(16)) == "DEVICE_ERROR"
+
+
+def test_a_copy_of_a_master_key_does_not_inherit_its_proof(cluster):
+    slot = cluster.add_partition("cms")
+    with cluster.module() as module:
+        session = Session(module, slot, "cms")
+        copy = session("C_CopyObject", create(session), {"TOKEN": True, "LABEL": b"copy"}, Words())
+        assert session.encrypt(copy) == software_encrypt(VALUE)

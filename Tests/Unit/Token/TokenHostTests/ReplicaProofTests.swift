@@ -57,6 +57,17 @@ import WireFormat
         #expect(try verdict() == .unknown && jobs.look { $0.count } == 1)
     }
 
+    @Test func aBusyHSMGetsOneResultForEachPassedCheck() throws {
+        let busy = EndpointFailure(.returnValue, returnValue: CKR.DEVICE_MEMORY, detail: "busy")
+        var verdicts: [ReplicaProofs.Verdict] = [try verdict(lifetime: 0)]
+        for passes in [true, false, false, true] {
+            try #require(jobs.change { $0.popLast() }).completion?(
+                passes ? .success(.proof(right)) : .failure(busy))
+            verdicts.append(try verdict(lifetime: 0))
+        }
+        #expect(verdicts == [.usable, .usable, .unknown, .unknown, .usable])
+    }
+
     @Test func waitingResultsShareACheckAndLaterOnesNeedAnother() throws {
         for _ in 0..<3 {
             for _ in 0..<4 { _ = try verdict(lifetime: 0) }

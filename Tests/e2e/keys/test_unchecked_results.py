@@ -1,6 +1,7 @@
 """While one of two HSMs is absent, a proof of the master key stands in for the comparison."""
 
 import os
+import time
 
 import pytest
 
@@ -87,6 +88,8 @@ def test_an_open_stream_ends_when_its_hsm_turns_corrupt(cluster, case):
             cluster.order("hsm-a", "C_EncryptUpdate corrupt")
             cluster.cli("endpoints", "check", "hsm-a", ok=False)
             wait_for("the fault", lambda: outcome(session.another().encrypt, key) == "DEVICE_ERROR")
+            # The key policy is written before the directory, but a token host keeps its copy for 100 ms.
+            time.sleep(0.2)
         else:
             cluster.order("hsm-a", "results corrupt")
         assert outcome(session, "C_EncryptUpdate", BLOCK, Buffer(16)) == "DEVICE_ERROR"

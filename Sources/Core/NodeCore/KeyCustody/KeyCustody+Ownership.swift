@@ -70,6 +70,13 @@ extension Knowledge {
                 var claim = catalog.claim(to: name)
             else { return request }
             claim.replacing = nil
+            // A token that has lost its marker may have been zeroized. With a key on it, a restored cluster would take
+            // it for another cluster's token after the refill.
+            if catalog.recovery.settings?.isRestored == true,
+                catalog.endpoints[name]?.standing?.ownership.marker != nil
+            {
+                claim.includesUnmarked = false
+            }
             return .asOwner(claim, request)
         }
     }

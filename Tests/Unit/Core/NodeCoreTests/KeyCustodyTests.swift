@@ -453,6 +453,32 @@ private struct Leader {
         #expect(try copies().map(\.isSuspect) == [false, false])
     }
 
+    /// A key reached a zeroized token, which then looked like another cluster's (simulator, seed 810275).
+    @Test(arguments: [true, false])
+    func aRestoredClusterDoesNotChangeATokenThatHasLostItsMarker(storesMarker: Bool) throws {
+        var leader = try Leader()
+        try leader.establish()
+        let backup = CatalogBackup(
+            cluster: "test", node: NodeID(1), madeAt: 0, index: .zero, term: .zero, rows: [])
+        leader.recoverFromQuorumLoss()
+        leader.known.catalog.beginIncarnation(cluster: "test", from: backup, on: NodeID(1), at: 0)
+        let name = Leader.names[0]
+        let owner = try #require(leader.known.catalog.recovery.settings?.owner)
+        let marker = storesMarker ? OwnerMarker(sequence: 2, owner: owner) : nil
+        let ownership = TokenOwnership(marker: marker, isOwned: true, isZeroized: false)
+        try leader.change(.recordOwnership(name, serialNumber: "serial-\(name)", ownership))
+        let key = KeySpecification(
+            identity: [1], label: "key", algorithm: .aes256, usage: .derive, isExtractable: false)
+        guard case .asOwner(let claim, _) = leader.known.guarded(.generate(.master(key)), at: name) else {
+            Issue.record("the request carries no claim")
+            return
+        }
+        #expect(claim.covers(marker))
+        #expect(claim.covers(nil) == !storesMarker)
+        // The periodic claim still replaces a marker that was merely deleted.
+        #expect(leader.known.catalog.claim(to: name)?.covers(nil) == true)
+    }
+
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {
         var leader = try Leader()
         let imported = ClientRequest.ImportKey(

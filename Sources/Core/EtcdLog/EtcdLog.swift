@@ -96,7 +96,7 @@ package struct EtcdLog: ReplicatedLog {
         case .stop:
             resign()
             stopWatch()
-        case .tick, .readmit, .received: break
+        case .tick, .poll, .readmit, .received: break
         }
     }
 
@@ -324,6 +324,7 @@ package struct EtcdLog: ReplicatedLog {
     package func isResponsive(_ peer: PeerStatus) -> Bool {
         peer.hasAnswered && settings.tick * peer.silentTicks < .seconds(1)
     }
+    package func hasAnsweredPoll(_ peer: NodeID) -> Bool { true }
     package func entry(at index: LogIndex) -> LogEntry? { local.unapplied.first { $0.index == index } }
     package func term(at index: LogIndex) -> Term? {
         index == local.applied.lastIndex ? local.applied.lastTerm : entry(at: index)?.term

@@ -25,6 +25,8 @@ struct MemberCustody: Sendable {
         /// Make sure with a majority that this node still leads; then comes `confirmed`.
         case confirm(VotesLostQuestion)
         case readmit(VotesLostQuestion)
+        /// Ask every follower for a new response.
+        case poll
         case answer(Ticket, ClientReply)
     }
 
@@ -46,6 +48,8 @@ struct MemberCustody: Sendable {
         change = MembershipChange(
             task: task, ticket: ticket, since: node.moment.now, committed: node.log.commitIndex)
         isDirty = true
+        if case .add = task { return }
+        effects.append(.poll)
     }
 
     mutating func advance(_ node: Node, _ effects: inout [Effect]) {

@@ -82,7 +82,7 @@ struct MembershipChange: Sendable {
         else { return .end(.refused(.nodeLagging(learner, behind: behind))) }
         // One that has lost its votes gives none before it holds what it was told of then. If its vote were needed
         // earlier than that, because this leader loses its majority, nobody could send it the rest.
-        guard progress.matchIndex >= committed else { return .wait }
+        guard progress.matchIndex >= committed, node.log.hasAnsweredPoll(learner) else { return .wait }
         return change(to: members.addingVoter(learner), node)
     }
 
@@ -101,6 +101,13 @@ struct MembershipChange: Sendable {
     }
 
     private func change(to proposed: VoterConfiguration, _ node: Node) -> Step {
-        node.quorumRefusal(of: proposed).map { .end(.refused($0)) } ?? .change(proposed)
+        if let refusal = node.quorumRefusal(of: proposed) { return .end(.refused(refusal)) }
+        guard proposed.voters != node.voters else { return .change(proposed) }
+        // A node may have lost its state just before the request, while its link still seems to be up. It does not
+        // answer the poll, and the change is refused once it has been silent for an election timeout.
+        let confirmed = proposed.voters.count {
+            $0 == node.settings.id || node.isHeard($0) && node.log.hasAnsweredPoll($0)
+        }
+        return confirmed >= node.log.quorum(of: proposed.voters.count) ? .change(proposed) : .wait
     }
 }

@@ -186,6 +186,7 @@ extension Node {
                 let token = ids.next()
                 leading?.members.questions[token] = question
                 ask(.confirmRead(token: token))
+            case .poll: ask(.poll)
             case .readmit(let question): ask(.readmit(question.peer, incarnation: question.life))
             case .answer(let ticket, let reply): answer(ticket, reply)
             }

@@ -48,6 +48,8 @@ package protocol ReplicatedLog: Sendable {
     func quorum(of voters: Int) -> Int
     /// Whether a follower has responded recently enough to be counted.
     func isResponsive(_ peer: PeerStatus) -> Bool
+    /// Whether a follower has responded to the latest `poll`. Always true if a quorum needs no follower.
+    func hasAnsweredPoll(_ peer: NodeID) -> Bool
     /// Nil if the entry is not in memory.
     func entry(at index: LogIndex) -> LogEntry?
     /// Nil if unknown. Always known for the last entry reported.
@@ -84,6 +86,8 @@ package enum LogRequest: Sendable {
     case proposeMembers(VoterConfiguration, token: UInt64)
     /// Verify that this node is still the leader.
     case confirmRead(token: UInt64)
+    /// Ask every follower for a new response.
+    case poll
     case transferLeadership(to: NodeID)
     /// The response to `memberLostState`, once the member is confirmed to be no voter.
     case readmit(NodeID, incarnation: UInt64)

@@ -80,6 +80,20 @@ extension Consensus {
         startReads()
     }
 
+    /// Starts a round without reads. Followers echo its number, which tells new responses from delayed ones.
+    mutating func poll() {
+        guard let round = leadership?.reads.round else { return }
+        leadership?.reads.round = round + 1
+        leadership?.pollRound = round + 1
+        heartbeat()
+    }
+
+    /// Whether the follower has responded to a request that this leader sent since its latest poll began.
+    package func hasAnsweredPoll(_ peer: NodeID) -> Bool {
+        guard case .leader(let current) = role, let round = current.pollRound else { return false }
+        return current.peers[peer]?.readRound ?? 0 >= round
+    }
+
     /// Answers all reads of a leadership that ends.
     mutating func failReads(leader newLeader: NodeID?) {
         guard let reads = leadership?.reads else { return }

@@ -103,6 +103,7 @@ package struct Consensus: Sendable {
         case .received(let message, let sender): receive(message, from: sender)
         case .proposed(let command, let token): propose(command, token: token)
         case .readRequested(let token): requestRead(token)
+        case .pollRequested: poll()
         case .persisted(let token): persisted(through: token)
         case .transferRequested(let target): requestTransfer(to: target)
         case .configurationProposed(let configuration, let token): propose(configuration, token: token)

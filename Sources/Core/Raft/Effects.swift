@@ -29,6 +29,8 @@ extension Consensus {
         case readRequested(token: UInt64)
         /// All batches up to this token are durable.
         case persisted(through: PersistToken)
+        /// Asks every follower for a new response; see `hasAnsweredPoll`. Ignored unless this node leads.
+        case pollRequested
         /// An operator wants another voter to lead. Ignored unless this node leads and the target votes.
         case transferRequested(to: NodeID)
         /// Someone wants this configuration in the log. The token comes back in `Effects.proposals`.

@@ -55,6 +55,8 @@ package struct Leadership: Hashable, Sendable {
     var gathered: [[UInt8]] = []
     var transfer: Transfer?
     var reads = ReadQueue()
+    /// The read round that the latest poll started.
+    var pollRound: UInt64?
 
     init(peers: [NodeID: Progress]) { self.peers = peers }
 

@@ -73,6 +73,7 @@ package struct BuiltinLog: ReplicatedLog {
         case .propose(let command, let token): step(.proposed(command, token: token))
         case .proposeMembers(let members, let token): step(.configurationProposed(members, token: token))
         case .confirmRead(let token): step(.readRequested(token: token))
+        case .poll: step(.pollRequested)
         case .transferLeadership(let target): step(.transferRequested(to: target))
         case .readmit(let peer, let incarnation):
             let message = RejoinMessage.demoted(life: incarnation, term: term, index: commitIndex)
@@ -228,6 +229,7 @@ package struct BuiltinLog: ReplicatedLog {
     package func isResponsive(_ peer: PeerStatus) -> Bool {
         peer.hasAnswered && peer.silentTicks < raft.settings.electionTicks
     }
+    package func hasAnsweredPoll(_ peer: NodeID) -> Bool { raft.hasAnsweredPoll(peer) }
     package func entry(at index: LogIndex) -> LogEntry? { raft.entry(at: index) }
     package func term(at index: LogIndex) -> Term? { raft.term(at: index) }
 }

@@ -77,10 +77,10 @@ import Testing
         for number in 1...40 as ClosedRange<UInt64> {
             _ = cluster.ask(.change(.noteTransfer(RequestID(high: 1, low: number))), of: former)
         }
-        _ = cluster.ask(.promoteNode(four), of: former)
+        _ = cluster.ask(.removeNode(four), of: former)
         cluster.run(milliseconds: 100)
         let cutOff = try #require(cluster.nodes[former]?.node)
-        #expect(cutOff.raft.configuration.isVoter(four))
+        #expect(!cutOff.raft.configuration.isMember(four))
         let others = Self.founders.filter { $0 != former }
         #expect(cluster.run(until: { cluster.leader.map(others.contains) == true }))
         let leader = try #require(cluster.leader)
@@ -193,6 +193,32 @@ import Testing
             Issue.record("no majority is left")
             return
         }
+    }
+
+    /// The leader had not noticed the crash and made the learner the second of two voters (simulator, seed 810210).
+    @Test func aLearnerIsNotPromotedForWhatItSaidBeforeTheRequest() throws {
+        let cluster = TestCluster.ready(nodes: 1)
+        let leader = try #require(cluster.leader)
+        cluster.join(four)
+        #expect(ask(cluster, .addNode(record(four)), of: leader) == .done)
+        cluster.run(milliseconds: 3_000)
+        cluster.cut.insert([four, leader])
+        #expect(ask(cluster, .promoteNode(four), of: leader) == .refused(.nodeLagging(four, behind: 0)))
+        #expect(cluster.nodes[leader]?.node.voters == [leader])
+        cluster.cut = []
+        cluster.run(milliseconds: 1_000)
+        #expect(ask(cluster, .promoteNode(four), of: leader) == .done)
+    }
+
+    @Test func aRemovalCountsNoVoterForWhatItSaidBeforeTheRequest() throws {
+        let cluster = TestCluster.ready()
+        let leader = try #require(cluster.leader)
+        let silent = try #require(Self.founders.first { $0 != leader })
+        let well = try #require(Self.founders.last { $0 != leader })
+        cluster.cut.insert([silent, leader])
+        let reply = ask(cluster, .removeNode(well), of: leader)
+        #expect(reply == .refused(.quorumAtRisk(reachable: 1, voters: 2)))
+        #expect(cluster.nodes[leader]?.node.voters == Self.founders)
     }
 
     /// A new node that had been promoted while it applied what was before it took itself for removed and gave no vote,

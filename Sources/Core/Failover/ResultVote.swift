@@ -37,14 +37,10 @@ package struct ResultVote: Sendable {
         case invalidInput
         /// An error that another HSM may not have. It is returned only if no HSM has a result.
         case abstention
-        /// An abstention that blames the input for a device error. It can confirm `invalidInput`.
+        /// An abstention that blames the input for a device error.
         case inference
 
         var abstains: Bool { self == .abstention || self == .inference }
-
-        fileprivate func isConfirmed(by other: Ballot) -> Bool {
-            !abstains && (other == self || self == .invalidInput && other == .inference)
-        }
     }
 
     package struct Answer: Hashable, Sendable {
@@ -70,7 +66,7 @@ package struct ResultVote: Sendable {
     package var confirmed: Int? {
         guard rule.compares else { return nil }
         return answers.firstIndex { one in
-            answers.contains { one.ballot.isConfirmed(by: $0.ballot) && $0.device != one.device }
+            !one.ballot.abstains && answers.contains { $0.ballot == one.ballot && $0.device != one.device }
         }
     }
 

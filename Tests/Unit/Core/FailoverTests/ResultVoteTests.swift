@@ -312,10 +312,17 @@ private struct World {
     }
 
     @Test(arguments: turns) func invalidInputIsReportedEvenIfChecksAreRequired(turn: UInt64) {
-        var world = World([.rejecting, .inferring, .right], firstTurn: turn)
+        var world = World([.rejecting, .inferring, .rejecting], firstTurn: turn)
         #expect(world.call(.required) == .confirmed(.invalidInput))
+        world = World([.rejecting, .inferring], firstTurn: turn)
+        #expect(world.call(.required) == .unconfirmed(.invalidInput))
         world = World([.rejecting, .down], firstTurn: turn)
         #expect(world.call(.required) == .unconfirmed(.invalidInput))
+    }
+
+    @Test(arguments: turns) func deviceErrorDoesNotConfirmThatInputIsInvalid(turn: UInt64) {
+        var world = World([.rejecting, .inferring, .right], firstTurn: turn)
+        #expect(world.call(.compared) == .failed(.disagreement))
     }
 
     @Test(arguments: turns) func pairedCallAsksTwoHSMsWhateverTheyAnswer(turn: UInt64) {

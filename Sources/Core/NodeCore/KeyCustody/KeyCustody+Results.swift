@@ -32,6 +32,8 @@ struct ResultWork: Sendable {
         var failedTests = 0
         /// It has completed a test in this term, and no fault was recorded afterwards.
         var hasPassedTest = false
+        /// It was enabled after a removal. An operator may have removed it for a fault that was never recorded.
+        var wasRemoved = false
         /// The keys whose replicas the next tests check.
         var keysToProve: [OperationID] = []
         /// Each counts against the HSM once its replica has been found intact.
@@ -229,7 +231,7 @@ extension KeyCustody {
         let earlier = resultState(of: name)
         guard earlier.wasFaulty || !endpoint.isEnrolled else { return }
         var state = ResultWork.Endpoint(record: earlier.record, testDue: moment.now)
-        state.enabledAt = moment.now
+        (state.enabledAt, state.wasRemoved) = (moment.now, !endpoint.wasInService)
         // The responses to a test from before the repair must not be taken for those of the next.
         state.test = earlier.test
         state.test?.isObsolete = true

@@ -54,8 +54,11 @@ extension KeyCustody {
 
     /// Removing or refilling an endpoint erases its fault, which must not be a way around the test.
     func awaitsEntryTest(_ endpoint: EndpointRecord) -> Bool {
-        !endpoint.wasInService && results.endpoints[endpoint.name]?.hasPassedTest != true
-            && catalog.needsEntryTest(
+        guard !endpoint.wasInService, results.endpoints[endpoint.name]?.hasPassedTest != true else {
+            return false
+        }
+        return results.endpoints[endpoint.name]?.wasRemoved == true
+            || catalog.needsEntryTest(
                 endpoint, serialNumber: known.reachableToken(at: endpoint.name)?.serialNumber)
     }
 

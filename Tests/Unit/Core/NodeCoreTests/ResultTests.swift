@@ -154,7 +154,17 @@ import Testing
         #expect(catalog.endpoints[a]?.resultChecks?.testPassedAt != nil)
     }
 
-    @Test(arguments: [false, true]) func removalIsNoWayAroundTheTest(isRepaired: Bool) throws {
+    @Test(arguments: [false, true]) func removalIsNoWayAroundTheTest(isFaulty: Bool) {
+        cluster.tokens[c]?.failsKnownAnswers = isFaulty
+        ask(.removeEndpoint(c, isForced: true))
+        ask(.enableEndpoint(c))
+        cluster.run(milliseconds: 10_000)
+        #expect(
+            (catalog.endpoints[c]?.fault != nil) == isFaulty
+                && catalog.endpoints[c]?.wasInService == !isFaulty)
+    }
+
+    @Test(arguments: [false, true]) func aRecordedFaultOutlastsRemovalAndTheLeader(isRepaired: Bool) throws {
         cluster.tokens[c]?.failsKnownAnswers = true
         ask(.reportResults([ResultReport(.suspect, on: c, key: nil)]))
         ask(.removeEndpoint(c, isForced: true))

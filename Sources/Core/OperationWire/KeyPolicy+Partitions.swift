@@ -18,6 +18,8 @@ extension CKA {
     package static let publicValueRule: UInt64 = 0x8000_F006
     /// In a master key's rules: its `ExpectedProof` in CBOR.
     package static let proofRule: UInt64 = 0x8000_F007
+    /// The range for all rules that are not attributes of the key.
+    package static let internalRules: ClosedRange<UInt64> = 0x8000_F000...0x8000_F0FF
 }
 
 extension [ObjectAttribute] {

@@ -107,16 +107,14 @@ extension DataWorker {
     private static func inherit(_ rules: [ObjectAttribute], into template: inout [ObjectAttribute])
         throws(DataRefusal)
     {
-        let notInherited =
-            uses + [
-                CKA.partitionRule, CKA.masterKeyRule, CKA.checkedRule, CKA.publicValueRule, CKA.proofRule,
-                CKA.LOCAL,
-            ]
+        let inherited = rules.filter {
+            !uses.contains($0.type) && $0.type != CKA.LOCAL && !CKA.internalRules.contains($0.type)
+        }
         try impose(rules.filter { $0.type == CKA.UNWRAP_TEMPLATE }, on: &template)
         if !rules.flag(CKA.EXTRACTABLE) {
             template.removeAll { $0.type == CKA.EXTRACTABLE }
         }
-        for rule in rules where !notInherited.contains(rule.type) && template.value(rule.type) == nil {
+        for rule in inherited where template.value(rule.type) == nil {
             template.append(rule)
         }
         let authentication = CKA.storedAlwaysAuthenticate

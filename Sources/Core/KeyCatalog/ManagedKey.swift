@@ -132,6 +132,9 @@ package struct ManagedKey: Hashable, Sendable {
         replicas.compactMap { $0.value.isVerified ? $0.key : nil }.sorted()
     }
 
+    /// Whether damage has left it without a verified replica.
+    package var isDamaged: Bool { replicas.values.contains(where: \.isDamaged) && verifiedEndpoints.isEmpty }
+
     /// The endpoints whose verified replica others can be copied from, in order.
     package var sources: [EndpointName] {
         replicas.compactMap { $0.value.isVerified && $0.value.isExtractable ? $0.key : nil }.sorted()

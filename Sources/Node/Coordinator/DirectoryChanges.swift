@@ -45,11 +45,10 @@ struct DirectoryTracker {
             }
             // Providers hide a key that has no replica at all.
             let isServed = key.verifiedEndpoints.contains { positions[$0] != nil }
-            let isDamaged = key.verifiedEndpoints.isEmpty && key.replicas.values.contains(where: \.isDamaged)
             for var entry in DirectoryPublisher.entries(
                 of: key, catalog.partitions, isServed ? positions : all)
             {
-                if isDamaged, entry.objectClass != CKO.PUBLIC_KEY { entry.flags.insert(.damaged) }
+                if key.isDamaged, entry.objectClass != CKO.PUBLIC_KEY { entry.flags.insert(.damaged) }
                 owners[entry.number] = key.operation
                 changes.entries[entry.number] = entry
             }

@@ -92,14 +92,15 @@ extension ClusterRecovery {
         var isNew = false
         do throws(EndpointFailure) {
             // The catalog does not know of every damaged object, for example on an HSM that was added again.
-            let isDamaged =
-                key.replicas[name]?.isDamaged == true ? true : await isIntact(key, on: name) == false
+            let wasIntact = key.replicas[name]?.isDamaged == true ? false : await isIntact(key, on: name)
             let request =
-                isDamaged
+                wasIntact == false
                 ? key.repairing(generated, with: copy, isExtractable: replica.isExtractable)
                 : .importKey(replica, copy)
             isNew = try await send(request) == .made(adopted: false)
-            guard try await send(key.proving(identity)).keyProof?.matches(generated.proof) == true else {
+            if isNew || wasIntact != true,
+                try await send(key.proving(identity)).keyProof?.matches(generated.proof) != true
+            {
                 throw EndpointFailure(.keyMismatch, detail: "the unwrapped key fails verification")
             }
             if becomesSource, !isNew {

@@ -71,7 +71,7 @@ extension KeyUse {
         let rule = key == nil ? factoryRule : handle.calls.rule(settings, isMasterKey: true)
         let check = EndpointCalls.Check(rule: rule, key: key?.generated?.identity, card: card)
         var reasons: [String] = []
-        if let key, holders.isEmpty, key.record.replicas.values.contains(where: \.isDamaged) {
+        if let key, key.record.isDamaged {
             reasons.append("Every replica of \(key.label) is damaged; see 'hsmcluster status'")
         }
         var checkFailure: ManagementError?

@@ -7,7 +7,7 @@ struct FairQueue {
     final class Client {
         let connection: HostConnection
         fileprivate var group: Group
-        /// Its requests that have no reply yet.
+        /// Its requests that count against its share.
         fileprivate var serving = 0
         fileprivate var isQueued = false
 

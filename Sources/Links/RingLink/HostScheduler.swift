@@ -111,16 +111,16 @@ final class HostScheduler: Sendable {
     /// What a worker does next.
     /// - Parameters:
     ///   - finished: The request that it has just served.
-    ///   - hasReplied: False if another thread replies to that request.
+    ///   - releasesShare: False if the thread that replies to that request does so.
     ///   - maySpin: Spinning for the next request has paid recently.
     func next(
-        for word: WaitWord, after finished: FairQueue.Claim? = nil, hasReplied: Bool = true,
+        for word: WaitWord, after finished: FairQueue.Claim? = nil, releasesShare: Bool = true,
         maySpin: () -> Bool = { false }, at now: Int64
     ) -> Step {
         update { state in
             if let finished {
                 state.queue.release(finished)
-                if hasReplied { state.queue.replied(to: finished.client) }
+                if releasesShare { state.queue.replied(to: finished.client) }
             }
             guard !isStopping else { return .stop }
             if let watched = state.watched { state.queue.enqueue(watched) }

@@ -40,9 +40,9 @@ struct HostWorker {
         while true {
             switch consume step {
             case .serve(var claim):
-                let outcome = serve(&claim.request, of: claim.client.connection)
+                let share = serve(&claim.request, of: claim.client.connection)
                 step = scheduler.next(
-                    for: word, after: claim, hasReplied: outcome != .deferred,
+                    for: word, after: claim, releasesShare: share == .released,
                     maySpin: { spinning.allowsSpinning() }, at: RingClock.now())
             case .poll(let blocks): step = scheduler.next(for: word, at: scheduler.poll(blocks: blocks))
             case .spin(let connection):
@@ -56,11 +56,9 @@ struct HostWorker {
         }
     }
 
-    private enum Outcome {
-        case replied, deferred
-    }
-
-    private mutating func serve(_ request: inout HostRequest, of connection: HostConnection) -> Outcome {
+    private mutating func serve(_ request: inout HostRequest, of connection: HostConnection)
+        -> RingAnswer.Share
+    {
         let lane = RingLane(connection: connection, source: request.source)
         guard case .lane(let number) = request.source else {
             let deadline = request.deadline
@@ -68,20 +66,20 @@ struct HostWorker {
         }
         guard let bytes = connection.read(number, into: scratch) else {
             connection.condemn()
-            return .replied
+            return .released
         }
         stepAside(from: connection, number)
         return serve(bytes, in: lane, deadline: request.deadline)
     }
 
     private mutating func serve(_ request: UnsafeMutableRawBufferPointer, in lane: RingLane, deadline: Int64)
-        -> Outcome
+        -> RingAnswer.Share
     {
         defer { if let start = request.baseAddress { explicit_bzero(start, request.count) } }
         let begin = RingClock.now()
         guard begin < deadline else {
             lane.expire()
-            return .replied
+            return .released
         }
         // Includes the reply, which a stopping host waits for.
         record.since.store(begin, ordering: .relaxed)
@@ -95,12 +93,17 @@ struct HostWorker {
         let elapsed = RingClock.now() - begin
         if let isComputing = effort.end(after: elapsed) { scheduler.page.note(isComputing: isComputing) }
         count(-1)
-        if worker.finishLater({ RingAnswer(lane, scheduler) }) { return .deferred }
+        var share = RingAnswer.Share.released
+        let isDeferred = worker.finishLater { [scheduler] in
+            share = $0
+            return RingAnswer(lane, share == .kept ? scheduler : nil)
+        }
+        guard share == .released else { return share }
         learn(elapsed)
         if let deed = worker.lastDeed { scheduler.page.count(deed, nanoseconds: elapsed) }
-        lane.send(reply, mayBatch: scheduler.isQuick)
+        if !isDeferred { lane.send(reply, mayBatch: scheduler.isQuick) }
         explicit_bzero(&reply, reply.count)
-        return .replied
+        return .released
     }
 
     /// A thread that is woken often finds itself on the processor of the one that woke it. The client would then look

@@ -37,11 +37,15 @@ package struct RingLane: Sendable {
 
 /// A reply that another thread sends. If it is released without one, the client learns that the request has expired.
 package final class RingAnswer: Sendable {
+    /// Whether the request counts against its client's share of the workers until it has a reply.
+    package enum Share { case kept, released }
+
     private let lane: RingLane
-    private let scheduler: HostScheduler
+    /// Nil if the share is already released.
+    private let scheduler: HostScheduler?
     private let isGiven = Atomic<Bool>(false)
 
-    init(_ lane: RingLane, _ scheduler: HostScheduler) {
+    init(_ lane: RingLane, _ scheduler: HostScheduler?) {
         self.lane = lane
         self.scheduler = scheduler
     }
@@ -54,6 +58,6 @@ package final class RingAnswer: Sendable {
     private func end(_ reply: [UInt8]?) {
         guard !isGiven.exchange(true, ordering: .relaxed) else { return }
         if let reply { lane.send(reply, mayBatch: false) } else { lane.expire() }
-        scheduler.replied(to: lane.connection.number)
+        scheduler?.replied(to: lane.connection.number)
     }
 }

@@ -149,6 +149,11 @@ package final class RingServer: Sendable {
         scheduler.page.count(deed, nanoseconds: nanoseconds)
     }
 
+    /// Whether as many requests are being served as one client may have. One worker is reserved for the others.
+    package var areWorkersBusy: Bool {
+        Int(scheduler.page.memory.load32(HealthLayout.outstanding)) >= max(1, settings.workers - 1)
+    }
+
     /// How many clients there are.
     package var connectionCount: Int { scheduler.connectionCount }
 

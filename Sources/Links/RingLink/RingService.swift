@@ -12,7 +12,7 @@ package protocol RingWorker: AnyObject {
         _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8])
     /// Whether another thread finishes the last request, because that takes longer than this one should wait.
     /// - Parameter makeAnswer: Called once if so; what was put into `reply` then counts for nothing.
-    func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool
+    func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool
     /// What the last request was, to be counted; nil for what is not.
     var lastDeed: RingDeed? { get }
 }
@@ -23,7 +23,7 @@ extension RingWorker {
     /// Nothing is counted.
     package var lastDeed: RingDeed? { nil }
     /// Everything is done at once.
-    package func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool { false }
+    package func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool { false }
 }
 
 /// What a host serves.

@@ -176,7 +176,8 @@ final class DataService: RingService {
         self.endpoint = endpoint
         self.vendor = vendor
         receipts = ResultReceipts(endpoint: endpoint)
-        proofs = ReplicaProofs(receipts: receipts, submit: submit)
+        proofs = ReplicaProofs(
+            receipts: receipts, meaning: custodian.meaning, saturation: saturation, submit: submit)
         self.policy = policy
         self.nodes = nodes
         self.login = login

@@ -22,12 +22,13 @@ final class DataStream {
     var rest: [UInt8] = []
     /// Set if the caller compares the output with that of another HSM.
     var transcript: Transcript?
-    /// The master key of a stream that is not compared, until its first step has been admitted.
-    var uncheckedKey: Lineage?
     /// The key whose replica is checked if needed. Nil if that would reveal invalid padding.
     var lineage: Lineage?
     var usesStoredKey = false
+    /// It uses a master key, and its caller does not compare the output.
     var isUnchecked = false
+    /// An unchecked result has been computed.
+    var hasResult = false
     /// Set for a sampled signature, unless the HSM fails to verify.
     var verifier: StreamVerifier?
 
@@ -96,6 +97,7 @@ struct StreamFailure: Error {
     var value: ReturnValue
     var input: UntrustedInput
     var lineage: Lineage?
+    var isCompared: Bool
 }
 
 extension DataWorker {
@@ -113,10 +115,9 @@ extension DataWorker {
             let stream = Monitor(try Self.begin(function, token, key, mechanism))
             let compared = request.check != nil && wire.isComparable(in: DataFunction(function))
             let lineage = lineage(of: request.operation, client, needsDigest: compared)
-            let uncheckedKey = uncheckedKey(of: request, client)
+            let isUnchecked = uncheckedKey(of: request, client) != nil
             stream.look {
-                ($0.authorizations, $0.uncheckedKey) = ([authorization], uncheckedKey)
-                $0.isUnchecked = uncheckedKey != nil
+                ($0.authorizations, $0.isUnchecked) = ([authorization], isUnchecked)
                 if case .clusterKey? = reference { $0.usesStoredKey = true }
                 if compared { $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) } }
                 if MechanismTable.row(wire.type)?.family != .rsaPKCS { $0.lineage = lineage }
@@ -148,7 +149,7 @@ extension DataWorker {
                     return []
                 })
         case .streamEnd(let number, let signature):
-            let rest = try advance(number, client) { stream in
+            let rest = try advance(number, client, isLast: true) { stream in
                 let rest = try stream.end(signature) { input in
                     try data(
                         DataFunction(stream.function), stream.key, stream.mechanism, input, signature)
@@ -200,7 +201,8 @@ extension DataWorker {
 
     /// One step; an error ends the stream.
     private func advance(
-        _ number: StreamNumber, _ client: DataClient, _ step: (DataStream) throws -> [UInt8]
+        _ number: StreamNumber, _ client: DataClient, isLast: Bool = false,
+        _ step: (DataStream) throws -> [UInt8]
     ) throws -> [UInt8] {
         guard let stream = client.stream(number) else { throw DataRefusal(.operationNotInitialized) }
         do {
@@ -209,9 +211,10 @@ extension DataWorker {
             guard service.policy?.current.faultyEndpoints.contains(service.endpoint) != true else {
                 throw DataRefusal(.deviceError, "the HSM has been found faulty")
             }
-            if let key = stream.look({ $0.uncheckedKey.take() }) { try admitUnchecked(key, client) }
-            return try stream.look { stream in Result { try withProof(of: stream) { try step(stream) } } }
-                .get()
+            return try stream.look { stream in
+                Result { try withProof(of: stream, number, isLast: isLast, client) { try step(stream) } }
+            }
+            .get()
         } catch {
             client.removeStream(number)
             guard
@@ -223,7 +226,9 @@ extension DataWorker {
                     || input.kind == .ciphertext
                         && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
-            throw StreamFailure(value: failure.returnValue, input: input, lineage: stream.look(\.lineage))
+            throw StreamFailure(
+                value: failure.returnValue, input: input, lineage: stream.look(\.lineage),
+                isCompared: stream.look { $0.transcript != nil })
         }
     }
 }

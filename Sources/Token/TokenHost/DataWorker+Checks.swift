@@ -98,18 +98,29 @@ extension DataWorker {
         service.proofs.willUse(key, rule: rule, derives: derives, isCompared: request.check != nil)
     }
 
-    /// Runs a step of a multi-part operation. If its output is an unchecked master key result, it waits for a proof.
-    func withProof(of stream: DataStream, _ step: () throws -> [UInt8]) throws -> [UInt8] {
+    /// Runs a step of a multi-part operation. If it gives an unchecked master key result, that waits for a proof.
+    /// - Parameter isLast: The step ends the operation. Before that, a MAC has no output.
+    func withProof(
+        of stream: DataStream, _ number: StreamNumber, isLast: Bool, _ client: DataClient,
+        _ step: () throws -> [UInt8]
+    ) throws -> [UInt8] {
+        if stream.isUnchecked { try admitUnchecked() }
         // A caller that loses its second stream says so only once.
-        guard let lineage = stream.lineage, let rule = proofRule(of: lineage.key),
+        guard let lineage = stream.lineage, lineage.isMasterKey,
             stream.isUnchecked || service.proofs.wasUnchecked(lineage.key, since: lineage.since)
         else { return try step() }
-        if stream.usesStoredKey {
+        let isCipher = stream.function == .encrypt || stream.function == .decrypt
+        if stream.usesStoredKey, isCipher != isLast, let rule = proofRule(of: lineage.key) {
             service.proofs.willUse(lineage.key, rule: rule, derives: false, isCompared: false)
         }
         let output = try step()
-        try demandProof(
-            of: lineage.key, usedAt: lineage.since, latest: stream.usesStoredKey ? startedAt : .min)
+        // An operation without any output still has a result, such as a valid MAC.
+        guard !output.isEmpty || isLast && !stream.hasResult else { return output }
+        let isCounted = !exchange(&stream.hasResult, with: true) && stream.isUnchecked
+        demandProof(
+            of: lineage.key, usedAt: lineage.since, provedAfter: stream.usesStoredKey ? startedAt : nil,
+            countedFor: isCounted ? client : nil)
+        demand?.stream = number
         return output
     }
 
@@ -117,13 +128,11 @@ extension DataWorker {
         service.policy?.current.keys[key]?.value(CKA.proofRule)
     }
 
-    /// Counts a master key result that is about to be returned unchecked, or refuses it.
-    func admitUnchecked(_ lineage: Lineage, _ client: DataClient) throws(DataRefusal) {
+    /// Throws if the configuration allows no unchecked master key result.
+    func admitUnchecked() throws(DataRefusal) {
         guard service.policy?.current.resultChecks?.masterKeys != .required else {
             throw DataRefusal(.deviceError, "resultChecks requires a second HSM to confirm this result")
         }
-        try demandProof(of: lineage.key, usedAt: lineage.since)
-        service.receipts.noteUnchecked(lineage.key, by: client.caller(among: service.nodes))
     }
 
     /// Takes a receipt back. A node counts its own unchecked results, and sends only the key's CKA_ID.
@@ -133,46 +142,44 @@ extension DataWorker {
             if let rule = proofRule(of: receipt) {
                 service.proofs.willUse(receipt, rule: rule, derives: true, isCompared: false)
             }
-            return try demandProof(of: receipt, usedAt: startedAt)
+            return demandProof(of: receipt, usedAt: startedAt)
         }
-        let isValid = try service.receipts.redeem(
-            receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes)
-        ) {
-            try demandProof(of: $0.key, usedAt: $0.since)
-            service.proofs.noteUnchecked($0.key)
-        }
-        guard isValid else { throw DataRefusal(.argumentsBad) }
+        guard
+            let content = service.receipts.redeem(
+                receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes))
+        else { throw DataRefusal(.argumentsBad) }
+        guard !isDisputed else { return }
+        demandProof(of: content.key, usedAt: content.since, countedFor: client)
+        service.proofs.noteUnchecked(content.key)
     }
 
-    /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. A master key is
-    /// proved at once. The leader has the proofs of the other keys.
-    func excludingDamage(_ reply: OperationReply, to lineage: Lineage?) -> OperationReply {
-        guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return reply }
+    /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. The token host
+    /// proves a master key, and the leader has the proofs of the other keys.
+    /// - Parameter isCompared: The caller asks a second HSM, so a recent proof is enough unless that is absent.
+    func excludeDamage(to lineage: Lineage?, before reply: OperationReply, isCompared: Bool) {
+        guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return }
         if !lineage.isMasterKey { service.receipts.noteRejectedInput(for: lineage.key) }
-        do {
-            try demandProof(of: lineage.key, usedAt: lineage.since)
-            return reply
-        } catch {
-            var failure = OperationReply(
-                number: reply.number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
-            failure.reason = error.reason
-            return failure
-        }
+        let isAlone =
+            !isCompared || service.proofs.wasUnchecked(lineage.key, since: startedAt - ProofSchedule.recent)
+        demandProof(of: lineage.key, usedAt: lineage.since, provedAfter: isAlone ? nil : .min)
     }
 
-    private func demandProof(of key: [UInt8], usedAt since: Int64, latest: Int64 = .min) throws(DataRefusal) {
-        guard let rule = proofRule(of: key) else { return }
-        switch service.proofs.verdict(on: key, rule: rule, usedAt: since, latest: latest, until: deadline) {
-        case .usable: return
-        case .damaged:
-            throw DataRefusal(
-                .deviceError,
-                "the master key has failed its check on the only available HSM; see 'hsmcluster status'")
-        case .unknown:
-            throw DataRefusal(
-                .deviceError, "the only available HSM could not check the master key in time; repeat the call"
-            )
+    /// Makes the reply to the current request wait for a recent check of the replica.
+    /// - Parameters:
+    ///   - provedAfter: The check must also have ended after this time, which is `since` by default.
+    ///   - client: For whom the result is counted as unchecked.
+    func demandProof(
+        of key: [UInt8], usedAt since: Int64, provedAfter: Int64? = nil, countedFor client: DataClient? = nil
+    ) {
+        let (now, caller) = (RingClock.now(), client?.caller(among: service.nodes))
+        guard let rule = proofRule(of: key) else {
+            if let caller { service.receipts.noteUnchecked(key, by: caller) }
+            return
         }
+        let use = ProofSchedule.Use(
+            beganAt: since, provedAfter: max(provedAfter ?? since, now - ProofSchedule.recent),
+            waitsUntil: now + max(0, deadline - now) / 4 * 3)
+        demand = ProofDemand(key: key, rule: rule, use: use, caller: caller)
     }
 
     /// Empty unless the request is compared and has a result.

@@ -47,13 +47,21 @@ final class DataWorker: RingWorker {
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
 
+    /// What the reply to the current request must wait for.
+    var demand: ProofDemand?
+    private var withheld: WithheldReply?
+
     func willServe(in lane: RingLane) { self.lane = lane }
 
-    func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool {
+    func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool {
+        if let withheld = withheld.take() {
+            withheld.sendAfterProof(through: makeAnswer(.released), service)
+            return true
+        }
         guard var login else { return false }
         self.login = nil
         let (number, session, claim, client) = (login.number, login.session, login.claim, login.client)
-        let (answer, service, deadline) = (makeAnswer(), service, end(login.deadline))
+        let (answer, service, deadline) = (makeAnswer(.kept), service, end(login.deadline))
         service.login.logIn(
             claim, password: &login.password, from: client.account(among: service.nodes), until: deadline
         ) { accepted in
@@ -96,10 +104,18 @@ final class DataWorker: RingWorker {
             return
         }
         let start = service.willServe(decoded.operation)
-        let answer = crashSlot.serve(
+        var answer = crashSlot.serve(
             in: lane, sender: client?.sender(among: service.nodes) ?? [],
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
+        var awaited = demand.take()
+        if let demand = awaited, let verdict = service.proofs.verdict(on: demand.key, for: demand.use) {
+            awaited = nil
+            if let rejection = service.rejection(of: decoded.number, demand, verdict) {
+                if let stream = demand.stream { client?.removeStream(stream) }
+                answer = rejection
+            }
+        }
         if decoded.operation.kind != nil, !answer.isFailure { hasServed = true }
         service.didServe(decoded.operation, answer, since: start, for: client)
         lastDeed = decoded.operation.kind.map { kind in
@@ -107,6 +123,9 @@ final class DataWorker: RingWorker {
         }
         do throws(WireError) {
             reply = try answer.encode()
+            if let awaited, let client {
+                withheld = WithheldReply(&reply, number: decoded.number, of: client, until: awaited)
+            }
         } catch {
             let tooLarge = OperationReply(
                 number: decoded.number, returnValue: UInt64(ReturnValue.deviceMemory.rawValue))
@@ -145,9 +164,12 @@ final class DataWorker: RingWorker {
                     streamReceipt.isEmpty ? receipt(for: body, of: request, client) : streamReceipt
                 return answer
             } catch let failure as StreamFailure {
-                return self.reply(to: request.number, failedWith: failure.value, blaming: failure.input)
-                    .map { excludingDamage($0, to: failure.lineage) }
-                    ?? reply(failure.value, .module)
+                guard
+                    let answer = self.reply(
+                        to: request.number, failedWith: failure.value, blaming: failure.input)
+                else { return reply(failure.value, .module) }
+                excludeDamage(to: failure.lineage, before: answer, isCompared: failure.isCompared)
+                return answer
             } catch let refusal as DataRefusal {
                 var last = reply(refusal.returnValue, .tokenHost)
                 last.reason = refusal.reason
@@ -171,8 +193,10 @@ final class DataWorker: RingWorker {
                 {
                     // A check of the replica would reveal that the padding was invalid.
                     guard !request.operation.removesPadding else { return answer }
-                    return excludingDamage(
-                        answer, to: lineage(of: request.operation, client, needsDigest: false))
+                    excludeDamage(
+                        to: lineage(of: request.operation, client, needsDigest: false), before: answer,
+                        isCompared: request.check != nil)
+                    return answer
                 }
                 switch recover(from: error, &state, until: deadline) {
                 case .stale, .interrupted: if request.operation.advancesStream { return last }
@@ -336,7 +360,8 @@ final class DataWorker: RingWorker {
         if request.operation.givesResult, let key = uncheckedKey(of: request, client),
             body.digest(ofDESKey: false) != nil
         {
-            try admitUnchecked(key, client)
+            try admitUnchecked()
+            demandProof(of: key.key, usedAt: key.since, countedFor: client)
         }
         return body
     }

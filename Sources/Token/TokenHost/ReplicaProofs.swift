@@ -1,189 +1,167 @@
 import ClusterModel
+import Glibc
+import PKCS11
 import RingLink
+import Synchronization
 import TokenHostLink
 import TokenOperations
 import WireFormat
 
 // Without a second HSM, nothing would reveal a damaged replica of a master key. The token host therefore checks the
 // replica against its recorded proof before it releases an unchecked result. This needs neither a node nor a quorum.
-// The check runs beside the call, and concurrent calls share it.
+// A result that waits occupies no worker, so a busy HSM computes many results for each check.
 
-/// The latest check of each replica. An entry is invalid after its lifetime, or once the key's handle has changed.
+/// Runs the `ProofSchedule` of each replica, and holds the results that wait for it.
 final class ReplicaProofs: Sendable {
-    enum Verdict { case usable, damaged, unknown }
+    typealias Completion = @Sendable (ProofSchedule.Verdict) -> Void
 
-    /// Times are those of `RingClock`.
     private struct Entry {
-        var verdict: Verdict = .unknown
-        /// When the check in progress began.
-        var startedAt: Int64?
-        /// When the latest check that was not interrupted ended.
-        var finishedAt: Int64 = .min
-        /// Until then, the check also covers later uses of the key.
-        var validUntil: Int64 = .min
-        var lastFailureAt: Int64 = .min
-        var lastUncheckedAt: Int64 = .min
-        var lastDerivationAt: Int64 = .min
-        /// A result has been released without a check since `finishedAt`.
-        var wasUsedUnproved: Bool = false
-        /// The key is kept on this HSM alone, so the previous verdict applies while a check is late.
-        var isCheckedRarely: Bool = false
-        /// A check that derives would not fit into a call.
-        var isSlow: Bool = false
-        /// The checks in a row for which the HSM has returned a device error.
-        var errors: (count: Int, since: Int64) = (0, 0)
+        var schedule = ProofSchedule()
+        /// Decoded again when the key's rule changes.
+        var expected: ExpectedProof?
+        var rule: [UInt8] = []
+        var waiting: [(use: ProofSchedule.Use, completion: Completion)] = []
+        var isActive: Bool { schedule.isWanted || !waiting.isEmpty }
     }
 
-    /// How many checks a call waits for if each is interrupted.
-    private static let attempts: Int = 16
-    /// A busy HSM returns the same errors as a full one, but not to every check for this long.
-    private static let persistenceNanoseconds: Int64 = 10_000_000_000
-    /// Of one HSM operation.
-    private static let slowNanoseconds: Int64 = 500_000_000
-    private static let deadlineMilliseconds: Int64 = 5_000
-    /// How long a failed or forbidden check counts, and how long a check covers the session keys from before it.
-    private static let repeatNanoseconds: Int64 = 1_000_000_000
-    /// For this long after a derivation, checks derive too.
-    private static let derivationNanoseconds: Int64 = 10_000_000_000
+    private struct State {
+        var entries: [[UInt8]: Entry] = [:]
+        /// The keys that the timer looks at.
+        var active: Set<[UInt8]> = []
+        var hasTimer: Bool = false
+    }
 
-    private let entries: Monitor<[[UInt8]: Entry]> = Monitor([:])
+    /// What is done after the lock is released.
+    private struct Effects {
+        var check: (check: ProofSchedule.Check, expected: ExpectedProof?)?
+        var verdicts: [(completion: Completion, verdict: ProofSchedule.Verdict)] = []
+        var startsTimer: Bool = false
+    }
+
+    private static let tickMicroseconds: UInt32 = 5_000
+    private static let waitingPerKey: Int = 1_024
+
+    private let state: Mutex<State> = Mutex(State())
     private let receipts: ResultReceipts
+    private let meaning: FailureMeaning
+    private let saturation: Saturation
     private let submit: @Sendable (EndpointJob) -> Bool
 
-    init(receipts: ResultReceipts, submit: @escaping @Sendable (EndpointJob) -> Bool) {
+    init(
+        receipts: ResultReceipts, meaning: FailureMeaning, saturation: Saturation,
+        submit: @escaping @Sendable (EndpointJob) -> Bool
+    ) {
         self.receipts = receipts
+        self.meaning = meaning
+        self.saturation = saturation
         self.submit = submit
     }
 
-    func invalidate(_ key: [UInt8]) { entries.change { $0[key]?.validUntil = .min } }
+    func invalidate(_ key: [UInt8]) { state.withLock { $0.entries[key]?.schedule.invalidate() } }
 
     /// A caller that compares results has found no second HSM.
-    func noteUnchecked(_ key: [UInt8]) { entries.change { $0[key]?.lastUncheckedAt = RingClock.now() } }
+    func noteUnchecked(_ key: [UInt8]) {
+        state.withLock { $0.entries[key, default: Entry()].schedule.lastUncheckedAt = RingClock.now() }
+    }
 
     func wasUnchecked(_ key: [UInt8], since: Int64) -> Bool {
-        entries.look { $0[key]?.lastUncheckedAt ?? .min } > since
+        state.withLock { $0.entries[key]?.schedule.lastUncheckedAt ?? .min } > since
     }
 
     /// Notes a use of the key that begins now, and starts the check if its result will probably need one.
-    /// - Parameter isCompared: The caller asks a second HSM. If that has just been absent, it probably still is.
+    /// - Parameter rule: The key's `CKA.proofRule`.
     func willUse(_ key: [UInt8], rule: [UInt8], derives: Bool, isCompared: Bool) {
-        start(key, rule) { entry, now in
-            if derives { entry.lastDerivationAt = now }
-            return now >= entry.validUntil
-                && (!isCompared || entry.lastUncheckedAt > now - Self.repeatNanoseconds)
+        advance(key, rule: rule) { $0.schedule.willUse(derives: derives, isCompared: isCompared, at: $1) }
+    }
+
+    /// Nil if the result has to wait for a check.
+    func verdict(on key: [UInt8], for use: ProofSchedule.Use) -> ProofSchedule.Verdict? {
+        state.withLock { $0.entries[key]?.schedule.verdict(on: use, at: RingClock.now()) }
+    }
+
+    /// Calls `completion` once, on any thread. It must not block.
+    func awaitVerdict(
+        on key: [UInt8], rule: [UInt8], for use: ProofSchedule.Use, completion: @escaping Completion
+    ) {
+        advance(key, rule: rule) { entry, now in
+            var use: ProofSchedule.Use = use
+            if entry.waiting.count >= Self.waitingPerKey { use.waitsUntil = now }
+            entry.waiting.append((use, completion))
         }
     }
 
-    /// Checks the replica if that is due, and waits for a part of the time until `deadline`.
-    /// - Parameters:
-    ///   - rule: The key's `CKA.proofRule`.
-    ///   - since: When the replica was used. A session key from before a failed check stays wrong after a repair.
-    ///   - latest: When a multi-part operation has last used it.
-    func verdict(
-        on key: [UInt8], rule: [UInt8], usedAt since: Int64, latest: Int64 = .min, until deadline: Int64
-    ) -> Verdict {
-        let now: Int64 = RingClock.now()
-        func isCurrent(_ entry: Entry) -> Bool {
-            now < entry.validUntil || entry.finishedAt > max(since, latest, now - Self.repeatNanoseconds)
-        }
-        let end: HostInstant = .now.adding(milliseconds: max(0, deadline - now) / 1_000_000 * 3 / 4)
-        for _ in 0..<Self.attempts {
-            start(key, rule) { entry, _ in !isCurrent(entry) }
-            let settled: Entry? = entries.wait(until: end) {
-                $0[key].flatMap { isCurrent($0) || $0.startedAt == nil ? $0 : nil }
+    private func advance(_ key: [UInt8], rule: [UInt8]? = nil, _ change: (inout Entry, _ now: Int64) -> Void)
+    {
+        var effects = Effects()
+        func update(_ entry: inout Entry, at now: Int64) -> Bool {
+            if let rule, rule != entry.rule {
+                (entry.rule, entry.expected) = (rule, try? CBORDecoder.decode(ExpectedProof.self, from: rule))
+                entry.schedule.lifetime = (entry.expected?.lifetimeMilliseconds ?? 0) * 1_000_000
+                entry.schedule.invalidate()
             }
-            guard let settled, !isCurrent(settled) else { break }
+            change(&entry, now)
+            guard entry.isActive else { return false }
+            entry.waiting.removeAll { use, completion in
+                guard let verdict = entry.schedule.verdict(on: use, at: now) else { return false }
+                effects.verdicts.append((completion, verdict))
+                return true
+            }
+            let end: Int64? = entry.waiting.lazy.map { $0.use.waitsUntil }.min()
+            effects.check = entry.schedule.start(earliestEnd: end, at: now).map { ($0, entry.expected) }
+            return entry.isActive
         }
-        return entries.change { entries in
-            let entry: Entry = entries[key] ?? Entry()
-            if since <= entry.lastFailureAt || entry.verdict == .damaged { return .damaged }
-            if entry.verdict == .usable, isCurrent(entry) || entry.isCheckedRarely { return .usable }
-            // An HSM that is too slow to check a key within a call must still be able to serve a single caller.
-            entries[key]?.wasUsedUnproved = true
-            return entry.wasUsedUnproved ? .unknown : .usable
+        state.withLock { state in
+            guard update(&state.entries[key, default: Entry()], at: RingClock.now()) else { return }
+            state.active.insert(key)
+            effects.startsTimer = !exchange(&state.hasTimer, with: true)
+        }
+        if let (check, expected) = effects.check { run(check, of: key, expected) }
+        for (completion, verdict) in effects.verdicts { completion(verdict) }
+        if effects.startsTimer, (try? OwnedThread.start { [self] in runTimer() }) == nil {
+            state.withLock { $0.hasTimer = false }
         }
     }
 
-    private func start(_ key: [UInt8], _ rule: [UInt8], if isDue: (inout Entry, _ now: Int64) -> Bool) {
-        let now: Int64 = RingClock.now()
-        let started: Entry? = entries.change { entries in
-            var entry: Entry = entries[key] ?? Entry()
-            defer { entries[key] = entry }
-            let isRunning: Bool =
-                entry.startedAt.map { now - $0 < Self.deadlineMilliseconds * 1_000_000 } == true
-            guard isDue(&entry, now), !isRunning else { return nil }
-            entry.startedAt = now
-            return entry
+    /// Ends pauses and waits, for as long as there are any.
+    private func runTimer() {
+        while true {
+            usleep(Self.tickMicroseconds)
+            let keys: Set<[UInt8]> = state.withLock { state in
+                state.hasTimer = !state.active.isEmpty
+                return exchange(&state.active, with: [])
+            }
+            guard !keys.isEmpty else { return }
+            let isUnderLoad: Bool = saturation.isUnderLoad
+            for key in keys { advance(key) { entry, _ in if !isUnderLoad { entry.schedule.endPause() } } }
         }
-        guard let started else { return }
-        guard let expected = try? CBORDecoder.decode(ExpectedProof.self, from: rule) else {
-            return finish(key, .forbidden)
-        }
-        let derives: Bool = !started.isSlow && started.lastDerivationAt > now - Self.derivationNanoseconds
+    }
+
+    private func run(_ check: ProofSchedule.Check, of key: [UInt8], _ expected: ExpectedProof?) {
+        guard let expected else { return finish(check, of: key, .forbidden) }
         let job = EndpointJob(
             number: 0, request: .verify(expected.replica, challenge: expected.challenge),
-            deadline: .now.adding(milliseconds: Self.deadlineMilliseconds), expected: expected,
-            prefersDerivation: derives
-        ) { [self] result in
-            entries.change {
-                $0[key]?.isSlow = RingClock.now() - now > Self.slowNanoseconds * (derives ? 2 : 1)
-                $0[key]?.isCheckedRarely = expected.lifetimeMilliseconds > 0
-            }
-            finish(key, Outcome(result, expected))
-        }
-        if !submit(job) { finish(key, .interrupted) }
+            deadline: .now.adding(milliseconds: ProofSchedule.timeLimit / 1_000_000), expected: expected,
+            prefersDerivation: check.derives
+        ) { [self] result in finish(check, of: key, outcome(of: result, expected)) }
+        if !submit(job) { finish(check, of: key, .interrupted) }
     }
 
-    private func finish(_ key: [UInt8], _ outcome: Outcome) {
-        entries.change { entries in
-            let now: Int64 = RingClock.now()
-            var entry: Entry = entries[key] ?? Entry()
-            defer { entries[key] = entry }
-            entry.startedAt = nil
-            var lifetime: Int64 = Self.repeatNanoseconds
-            switch outcome {
-            case .passed(let nanoseconds):
-                (entry.verdict, entry.errors.count, lifetime) = (.usable, 0, nanoseconds)
-            case .failed: (entry.verdict, entry.lastFailureAt) = (.damaged, now)
-            case .forbidden: break
-            case .deviceError:
-                entry.errors = (entry.errors.count + 1, entry.errors.count == 0 ? now : entry.errors.since)
-                let persists: Bool =
-                    entry.errors.count > Self.attempts
-                    && now - entry.errors.since > Self.persistenceNanoseconds
-                guard persists || entry.isCheckedRarely else { return }
-            case .interrupted: return
-            }
-            if entry.verdict == .unknown { entry.verdict = .usable }
-            (entry.finishedAt, entry.validUntil, entry.wasUsedUnproved) = (now, now + lifetime, false)
-        }
-        if case .failed = outcome { receipts.note(.suspect, key, by: nil) }
+    private func finish(_ check: ProofSchedule.Check, of key: [UInt8], _ outcome: ProofSchedule.Outcome) {
+        if outcome == .failed { receipts.note(.suspect, key, by: nil) }
+        let isUnderLoad: Bool = saturation.isUnderLoad
+        advance(key) { $0.schedule.finish(check, outcome, isUnderLoad: isUnderLoad, at: $1) }
     }
-}
 
-/// How one check has ended.
-private enum Outcome {
-    case passed(lifetimeNanoseconds: Int64)
-    case failed
-    /// An HSM whose policy has changed can refuse the check and still serve the application.
-    case forbidden
-    /// Counts as `forbidden` if it persists, as on an HSM that is full.
-    case deviceError
-    /// A timeout or a full queue, which shows nothing.
-    case interrupted
-
-    init(_ result: Result<EndpointReply, EndpointFailure>, _ expected: ExpectedProof) {
-        if let isIntact = expected.proof.isReproduced(by: result) {
-            self =
-                isIntact ? .passed(lifetimeNanoseconds: expected.lifetimeMilliseconds * 1_000_000) : .failed
-        } else if case .failure(let failure) = result, ErrorEvidence(failure) == .rejection {
-            self = .forbidden
-        } else if case .failure(let failure) = result,
-            failure.returnValue != nil || ErrorEvidence(failure) == .ambiguous
-        {
-            self = .deviceError
-        } else {
-            self = .interrupted
+    private func outcome(of result: Result<EndpointReply, EndpointFailure>, _ expected: ExpectedProof)
+        -> ProofSchedule.Outcome
+    {
+        if let isIntact = expected.proof.isReproduced(by: result) { return isIntact ? .passed : .failed }
+        guard case .failure(let failure) = result else { return .interrupted }
+        let evidence = ErrorEvidence(failure)
+        if evidence == .rejection { return .forbidden }
+        guard let value = failure.returnValue else {
+            return evidence == .ambiguous ? .deviceError : .interrupted
         }
+        return meaning.isLackOfCapacity(ReturnValue(rawValue: UInt(value))) ? .lackOfCapacity : .deviceError
     }
 }

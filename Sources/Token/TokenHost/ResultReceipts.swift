@@ -56,27 +56,20 @@ final class ResultReceipts: Sendable {
     /// The inner hash has a fixed length, so the outer one cannot be extended.
     private func tag(of bytes: [UInt8]) -> [UInt8] { SHA256.hash(secret + SHA256.hash(bytes)) }
 
-    /// False if this process has not issued the receipt, or has issued it too long ago.
-    /// - Parameter admit: Throws if an unchecked result must not be used.
-    func redeem(
-        _ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller,
-        admit: (Content) throws -> Void
-    ) rethrows -> Bool {
+    /// Reports a disputed result. Nil if this process has not issued the receipt, or has issued it too long ago.
+    func redeem(_ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller) -> Content? {
         let bytes = Array(receipt.dropFirst(Self.hashBytes))
         // Hashing both sides again hides how much of a forged tag is right.
         guard tag(of: Array(receipt.prefix(Self.hashBytes))) == tag(of: tag(of: bytes)),
             let (content, time) = bytes.withUnsafeBytes({ try? Self.read($0) }),
             RingClock.now() - time < Self.lifetimeNanoseconds
-        else { return false }
-        if !isDisputed {
-            try admit(content)
-            noteUnchecked(content.key, by: caller)
-        } else {
+        else { return nil }
+        if isDisputed {
             let finding: ResultReport.Finding =
                 content.call.isEmpty ? .suspect : .disputed(call: content.call, content.result)
             note(finding, content.key, by: caller, at: content.since)
         }
-        return true
+        return content
     }
 
     private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> (Content, Int64) {

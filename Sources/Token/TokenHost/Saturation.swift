@@ -16,6 +16,9 @@ final class Saturation: Sendable {
 
     func publish(on server: RingServer) { target.change { $0.server = server } }
 
+    /// Whether a further HSM operation would take the place of an application's.
+    var isUnderLoad: Bool { target.look { $0.server?.areWorkersBusy == true } }
+
     func announce() {
         target.look { $0.server?.announce(saturatedUntil: RingClock.now() + Self.lifetimeNanoseconds) }
     }

@@ -53,7 +53,9 @@ final class GatedWorker: RingWorker {
     var lastDeed: RingDeed? { hasRejected ? nil : worker.lastDeed }
 
     func willServe(in lane: RingLane) { worker.willServe(in: lane) }
-    func finishLater(_ makeAnswer: () -> RingAnswer) -> Bool { worker.finishLater(makeAnswer) }
+    func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool {
+        worker.finishLater(makeAnswer)
+    }
 
     func serve(
         _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8]

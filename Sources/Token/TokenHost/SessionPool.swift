@@ -215,7 +215,8 @@ private final class SessionWorker {
     private func attempt(_ job: EndpointJob) throws(EndpointFailure) -> EndpointReply {
         let session = try session()
         if let expected = job.expected,
-            let isIntact = (session as? TokenOperator)?.reproduces(expected, derives: job.prefersDerivation)
+            let isIntact = try (session as? TokenOperator)?.reproduces(
+                expected, derives: job.prefersDerivation, isBusy: custodian.meaning.isLackOfCapacity)
         {
             guard isIntact else { throw EndpointFailure(.keyMismatch, detail: "the replica fails its proof") }
             return .proof(expected.proof)

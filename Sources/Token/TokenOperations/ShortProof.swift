@@ -6,12 +6,18 @@ import PKCS11
 
 extension TokenOperator {
     /// Whether a master key reproduces its proof. Nil after an error, which `EndpointRequest.verify` then handles.
-    /// - Parameter derives: Prefer a derivation, which takes longer, because applications use the key in that way.
-    package func reproduces(_ expected: ExpectedProof, derives: Bool) -> Bool? {
+    /// - Parameters:
+    ///   - derives: Prefer a derivation, which takes longer, because applications use the key in that way.
+    ///   - isBusy: The errors that are thrown instead, because the longer form would only add to the load.
+    package func reproduces(_ expected: ExpectedProof, derives: Bool, isBusy: (ReturnValue) -> Bool)
+        throws(EndpointFailure) -> Bool?
+    {
         do {
             let keys: [MasterObject] = try provedObjects(of: expected.replica)
             return keys.isEmpty
                 ? nil : try keys.allSatisfy { try reproduces(expected, with: $0, derives: derives) }
+        } catch let error as PKCS11Error where isBusy(error.returnValue) {
+            throw EndpointFailure(error, during: "a replica check")
         } catch {
             cache.provedObjects.withLock { $0[expected.replica.identity] = nil }
             return nil

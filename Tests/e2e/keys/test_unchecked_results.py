@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromk
 
 
 def create(session):
-    return session.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, SIGN=True, VALUE=VALUE)
+    return session.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, SIGN=True, VERIFY=True, VALUE=VALUE)
 
 
 @pytest.mark.parametrize(
@@ -101,3 +101,37 @@ def test_a_copy_of_a_master_key_does_not_inherit_its_proof(cluster):
         session = Session(module, slot, "cms")
         copy = session("C_CopyObject", create(session), {"TOKEN": True, "LABEL": b"copy"}, Words())
         assert session.encrypt(copy) == software_encrypt(VALUE)
+
+
+def test_invalid_input_costs_no_proof_of_its_own_while_two_hsms_agree(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        before, start = cluster.calls("hsm-a").count("C_EncryptInit"), time.monotonic()
+        assert {outcome(session.verify, "AES_CMAC", key, BLOCK) for _ in range(200)} == {"SIGNATURE_INVALID"}
+        # A proof lasts for a second, and a known-answer test may run meanwhile.
+        assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 50 + time.monotonic() - start
+
+
+@pytest.mark.parametrize("error", ["0x80000035", "0x30"])
+def test_an_error_in_the_proof_alone_fails_no_call(cluster, error):
+    with cluster.application() as session:
+        key = create(session)
+        right = session.use("Sign", "AES_CMAC", key)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.order("hsm-a", f"C_Encrypt {error}")
+        for _ in range(8):
+            assert session.use("Sign", "AES_CMAC", key) == right
+            time.sleep(0.3)
+
+
+def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        before = cluster.calls("hsm-a").count("C_EncryptInit")
+        session("C_SignInit", Mechanism("AES_CMAC"), key)
+        for _ in range(200):
+            session("C_SignUpdate", bytes(65_536))
+        assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 100
+        cluster.order("hsm-a", "results corrupt")
+        assert outcome(session, "C_SignFinal", Buffer(16)) == "DEVICE_ERROR"

@@ -14,7 +14,7 @@ import Testing
 
     @Test func receiptBecomesOneReport() {
         let receipt = receipts.issue(content)
-        for _ in 0..<2 { #expect(receipts.redeem(receipt, isDisputed: true, for: caller)) }
+        for _ in 0..<2 { #expect(receipts.redeem(receipt, isDisputed: true, for: caller) != nil) }
         #expect(receipts.take().map(\.finding) == [.disputed(call: content.call, content.result)])
         #expect(receipts.take().isEmpty)
     }
@@ -24,11 +24,11 @@ import Testing
         for index in receipt.indices {
             var altered = receipt
             altered[index] ^= 1
-            #expect(!receipts.redeem(altered, isDisputed: true, for: caller))
-            #expect(!receipts.redeem(Array(receipt[..<index]), isDisputed: true, for: caller))
+            #expect(receipts.redeem(altered, isDisputed: true, for: caller) == nil)
+            #expect(receipts.redeem(Array(receipt[..<index]), isDisputed: true, for: caller) == nil)
         }
         let foreign = ResultReceipts(endpoint: EndpointName("hsm-a")).issue(content)
-        #expect(!receipts.redeem(foreign, isDisputed: true, for: caller))
+        #expect(receipts.redeem(foreign, isDisputed: true, for: caller) == nil)
         #expect(receipts.take().isEmpty)
     }
 
@@ -38,14 +38,8 @@ import Testing
             other.result = ResultDigest(length: number, hash: content.result.hash)
             _ = receipts.redeem(receipts.issue(other), isDisputed: true, for: .init(user: "web", source: nil))
         }
-        #expect(receipts.redeem(receipts.issue(content), isDisputed: true, for: caller))
+        #expect(receipts.redeem(receipts.issue(content), isDisputed: true, for: caller) != nil)
         let reports = receipts.take()
         #expect(reports.count == 17 && reports.count { $0.caller == caller } == 1)
-    }
-}
-
-extension ResultReceipts {
-    fileprivate func redeem(_ receipt: [UInt8], isDisputed: Bool, for caller: ApplicationCaller) -> Bool {
-        redeem(receipt, isDisputed: isDisputed, for: caller) { _ in }
     }
 }

@@ -16,7 +16,9 @@ import TokenOperations
         let expected = ExpectedProof(
             replica: .master(identity: key.identity, algorithm: algorithm), challenge: Bench.challenge,
             proof: try bench.proof(key), lifetimeMilliseconds: 0)
-        func verdicts() -> [Bool?] { [false, true].map { bench.endpoint.reproduces(expected, derives: $0) } }
+        func verdicts() -> [Bool?] {
+            [false, true].map { try? bench.endpoint.reproduces(expected, derives: $0) { _ in false } }
+        }
         #expect(verdicts() == [true, true])
         _ = try bench.destroy(key)
         #expect(verdicts() == [nil, nil])

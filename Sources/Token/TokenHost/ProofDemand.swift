@@ -1,0 +1,70 @@
+import ClusterModel
+import OperationWire
+import RingLink
+import Synchronization
+
+// Holds a reply back until `ReplicaProofs` has a verdict on the master key behind it.
+
+/// The check of a master key that must pass before the reply to a request is sent.
+struct ProofDemand: Sendable {
+    var key: [UInt8]
+    /// The key's `CKA.proofRule`.
+    var rule: [UInt8]
+    var use: ProofSchedule.Use
+    /// For whom the result is counted as unchecked once it is released.
+    var caller: ApplicationCaller?
+    /// The multi-part operation that ends if the result is withheld.
+    var stream: StreamNumber?
+}
+
+extension DataService {
+    /// The error that replaces the reply to request `number`; nil if the result is released.
+    func rejection(of number: UInt64, _ demand: ProofDemand, _ verdict: ProofSchedule.Verdict)
+        -> OperationReply?
+    {
+        guard verdict != .usable else {
+            if let caller = demand.caller { receipts.noteUnchecked(demand.key, by: caller) }
+            return nil
+        }
+        var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        reply.reason =
+            verdict == .damaged
+            ? "the master key has failed its check on the only available HSM; see 'hsmcluster status'"
+            : "the only available HSM could not check the master key in time; repeat the call"
+        return reply
+    }
+}
+
+/// A reply that waits for a `ProofDemand` after its worker has moved on.
+final class WithheldReply: Sendable {
+    private let number: UInt64
+    private let demand: ProofDemand
+    private let client: DataClient
+    private let bytes: Mutex<[UInt8]>
+
+    /// Takes the encoded reply out of `bytes`, so that only one copy has to be wiped.
+    init(_ bytes: inout [UInt8], number: UInt64, of client: DataClient, until demand: ProofDemand) {
+        self.bytes = Mutex(exchange(&bytes, with: []))
+        self.number = number
+        self.client = client
+        self.demand = demand
+    }
+
+    deinit { bytes.withLock { $0.zero() } }
+
+    func sendAfterProof(through answer: RingAnswer, _ service: DataService) {
+        service.proofs.awaitVerdict(on: demand.key, rule: demand.rule, for: demand.use) { [self] verdict in
+            guard let rejection = service.rejection(of: number, demand, verdict) else {
+                return bytes.withLock { answer.give($0) }
+            }
+            service.usageCounter(of: client).addRejections(1)
+            let encoded: [UInt8] = (try? rejection.encode()) ?? []
+            guard let stream = demand.stream else { return answer.give(encoded) }
+            // Closing the stream's session calls the module, which may block.
+            try? OwnedThread.start { [client] in
+                client.removeStream(stream)
+                answer.give(encoded)
+            }
+        }
+    }
+}

@@ -152,6 +152,8 @@ def test_a_key_without_an_intact_replica_is_kept_until_a_backup_restores_it(clus
     with cluster.application() as session:
         # A CMS that did not find its current key would issue cards with an older one.
         assert outcome(session.derive, session.key("CMS MK 4099")) == "DEVICE_ERROR"
+    status = cluster.cli("status", ok=None).stdout
+    assert "backups restore" in status and "add an" not in status
     assert "May be damaged: CMS MK 4099" in cluster.cli("backups", "save", "late.backup", ok=False).stdout
     cluster.cli("backups", "restore", "late.backup", "--share", "vault.share-1", "--share", "vault.share-2")
     for hsm in HSMS:
@@ -195,6 +197,7 @@ def test_renaming_a_faulty_hsm_is_no_way_around_its_test(cluster):
     cluster.cli("endpoints", "check", ok=False)
     wait_for("the fault", lambda: cluster.endpoint("hsm-a").get("fault"))
     cluster.cli("endpoints", "remove", "hsm-a", "--yes", "--force")
+    assert "No such endpoint" not in cluster.cli("doctor", ok=None).stdout
     cluster.cli("endpoints", "add", "renamed", *cluster.definition("hsm-a", "hsm-a"))
 
     def is_faulty():

@@ -154,6 +154,7 @@ extension StatusReport {
         let holders =
             lost.isEmpty
             ? node.catalog.presentEndpoints : Set(groups.keys.flatMap(\.holders)).subtracting(usable).sorted()
+        let addition = lost.contains(where: \.isDamaged) ? "" : "add an HSM, or "
         let isLocked = groups.keys.contains { $0.needed == 0 }
         let stopped = model.members.filter { !$0.value.servesApplications }.keys
         list.add(
@@ -162,7 +163,7 @@ extension StatusReport {
                 + scope(model),
             remedy: holders.isEmpty
                 ? (isLocked
-                    ? "unlock the software key store" : "add an HSM, or restore the keys from a backup")
+                    ? "unlock the software key store" : "\(addition)restore the keys from a backup")
                 : "bring back \(holders.listed(with: "or"))",
             affected: naming.items(lost),
             causedBy: holders.map(AffectedItem.endpoint) + stopped.map(AffectedItem.node) + [.softwareStore])

@@ -70,7 +70,8 @@ extension StatusReport {
             return Gap(
                 missing: missing,
                 shortage: "stored on only \(verified.count) of the required \(key.minimumReplicas) endpoints",
-                remedy: "bring back or add an endpoint")
+                remedy: key.isDamaged
+                    ? "restore it with 'hsmcluster backups restore'" : "bring back or add an endpoint")
         }
         guard !missing.isEmpty else { return nil }
         if key.sealed != nil || !key.sources.isEmpty

@@ -55,8 +55,8 @@ struct Doctor: AsyncParsableCommand {
                         ))
                 }
             }
-            let endpoints = Set(answers.compactMap(\.status).flatMap(\.endpoints).map(\.name)).sorted()
-            for endpoint in endpoints {
+            let endpoints = answers.compactMap(\.status).flatMap(\.endpoints).filter { $0.state != .removed }
+            for endpoint in Set(endpoints.map(\.name)).sorted() {
                 for node in answers where node.status != nil {
                     findings += Finding.list(endpoint, await CheckAnswer.ask(endpoint, of: node.node, access))
                 }

@@ -11,12 +11,15 @@ enum Command {
     static let sleep: UInt8 = 1
     /// Replies with as many bytes as the next four say.
     static let produce: UInt8 = 2
+    /// Leaves the reply to the test, and releases the client's share.
+    static let withhold: UInt8 = 3
 }
 
 final class EchoService: RingService {
     let served = Atomic<Int>(0)
     let clients = Mutex<[RingClientNotes]>([])
     let gone = Mutex<[UInt64]>([])
+    let withheld = Mutex<[RingAnswer]>([])
     let admits: @Sendable (RingPeer) -> Bool
 
     init(admits: @escaping @Sendable (RingPeer) -> Bool = { _ in true }) { self.admits = admits }
@@ -31,12 +34,19 @@ final class EchoService: RingService {
 
 private final class EchoWorker: RingWorker {
     private let service: EchoService
+    private var withholds = false
     init(_ service: EchoService) { self.service = service }
+
+    func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool {
+        if withholds { service.withheld.withLock { $0.append(makeAnswer(.released)) } }
+        return withholds
+    }
 
     func serve(
         _ request: UnsafeRawBufferPointer, from client: UInt64, deadline: Int64, into reply: inout [UInt8]
     ) {
         service.served.add(1, ordering: .relaxed)
+        withholds = request.elementsEqual([Command.withhold])
         switch request.first {
         case Command.sleep?:
             usleep(UInt32(request[1]) * 10_000)

@@ -35,6 +35,19 @@ import Testing
         #expect(!slow.isOver)
     }
 
+    @Test func withheldRepliesOccupyNoWorker() throws {
+        let host = try EchoHost(workers: 2)
+        let (client, other) = (try host.client(), try host.client())
+        let calls = try (0..<10).map { _ in try client.begin([Command.withhold], deadline: soon()) }
+        #expect(eventually { host.service.withheld.withLock { $0.count } == 10 })
+        for one in [client, other] {
+            #expect(try one.call([Command.echo], deadline: soon()) == [Command.echo])
+        }
+        #expect(calls.allSatisfy { !$0.isOver })
+        for answer in host.service.withheld.withLock({ $0 }) { answer.give([9]) }
+        for call in calls { #expect(try eventually { call.isOver } && call.take() == [9]) }
+    }
+
     @Test(.enabled(if: Processors.count > 1)) func spinningStopsWhileItFailsAndResumesWhenItPays() {
         var budget = SpinBudget()
         func spins(of opportunities: Int, paying: Bool) -> Int {

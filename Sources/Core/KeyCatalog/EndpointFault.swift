@@ -40,7 +40,8 @@ package struct EndpointFault: Hashable, Sendable, Codable {
     package var summary: String {
         func list(_ kind: String, _ names: [String]) -> String {
             guard !names.isEmpty else { return "" }
-            return "; \(kind) \(names.joined(separator: ", "))"
+            let items = names.map { names.count > 1 && $0.contains(",") ? "(\($0))" : $0 }
+            return "; \(kind) \(items.joined(separator: ", "))"
                 + (names.count < Self.names ? "" : " and possibly more")
         }
         let start = suspectSince.map { Timestamp.text(secondsSince1970: $0) } ?? "its enrolment"

@@ -72,6 +72,7 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
+        call.showsProgress = !check.beginsStream
         call.mechanism =
             sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.mechanism
         way = RoutedOperation(call, by: view.router, rule: check.rule)
@@ -451,7 +452,7 @@ struct Journey {
         lastError = refusal.from(view.table.routes[endpoint].name.endpoint)
         if origin.isUnsuitable(UInt64(refusal.code)) {
             if !isRefusedByPolicy { unsuitable = refusal }
-            return ended(endpoint, .unsuitable)
+            return way.declined(on: endpoint, at: library.network.now())
         }
         if refusal == .notLoggedIn {
             let isKnown = library.login.isLoggedIn

@@ -16,6 +16,7 @@ struct CallCheck {
     /// The call confirms another, whose result may be used alone only if no HSM for this one is present.
     var isConfirmation = false
     var mechanism: UInt64 = 0
+    var beginsStream = false
     var valueForBadInput: UInt64?
     var isOfDESKey = false
     var canProveFault = true

@@ -274,7 +274,7 @@ extension Library {
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
-                mechanism: mechanism.mechanism.type)
+                mechanism: mechanism.mechanism.type, beginsStream: true)
         }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,

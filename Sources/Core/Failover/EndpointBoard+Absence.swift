@@ -152,6 +152,12 @@ extension EndpointBoard {
             call.timedOut.insert(attempt.endpoint)
         } else if !hasExpired {
             call.broken.insert(attempt.endpoint)
+            // If every call waited for a slow error from every route, the failing HSM would use up their time.
+            if last.returnValue != nil, now - call.begunAt >= settings.hedgeAfter,
+                !hasResponded(device(at: attempt.endpoint), after: call.begunAt)
+            {
+                cells[attempt.endpoint].presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+            }
         }
     }
 }

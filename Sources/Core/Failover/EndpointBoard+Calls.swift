@@ -200,7 +200,7 @@ extension EndpointBoard {
         guard let attempt = call.remove(endpoint: endpoint) else { return .goOn }
         release(attempt.endpoint)
         let hasRetried = call.repeated.contains(attempt.endpoint)
-        note(attempt, outcome, hasRetried: hasRetried, at: now)
+        note(attempt, outcome, hasRetried: hasRetried, showsProgress: call.showsProgress, at: now)
         switch outcome {
         case .success:
             return .finished

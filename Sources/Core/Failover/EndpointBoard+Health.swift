@@ -7,7 +7,8 @@ internal import Synchronization
 
 extension EndpointBoard {
     func note(
-        _ attempt: Attempt, _ outcome: AttemptOutcome, hasRetried: Bool, at now: Instant
+        _ attempt: Attempt, _ outcome: AttemptOutcome, hasRetried: Bool, showsProgress: Bool = true,
+        at now: Instant
     ) {
         let position = attempt.endpoint
         switch outcome {
@@ -16,7 +17,7 @@ extension EndpointBoard {
             clearWaits(on: position, for: nil)
             change(position) { $0.wasBusy(position: attempt.position, at: now) }
         case .success:
-            cells[position].presence.noteProgress(at: now)
+            if showsProgress { cells[position].presence.noteProgress(at: now) }
             noteAnswer(attempt, isSuccess: true, at: now)
         case .unsuitable:
             noteAnswer(attempt, isSuccess: false, at: now)

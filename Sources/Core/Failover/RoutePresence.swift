@@ -19,7 +19,7 @@ final class RoutePresence: Sendable {
     let rejectedAt = Atomic<Int64>(.min)
     /// As its token host has last reported.
     let isSaturated = Atomic<Bool>(false)
-    /// When a call or a later probe last got no response in all its time.
+    /// When a call or a later probe last got no response in all its time, or a call only a late device error.
     let unresponsiveAt = Atomic<Int64>(.min)
     /// An entry ends with the next result for its mechanism, or when the token host reports an overload.
     private let backlogs = Mutex<[Backlog]>([])

@@ -95,6 +95,8 @@ package struct RoutedCall: Sendable {
     package var preferred = EndpointSet()
     /// The CKM_ number, or 0. An HSM may fail to confirm the results of one mechanism and serve the others.
     package var mechanism: UInt64 = 0
+    /// False if a module may complete it without its HSM, so that a success does not show that the HSM is present.
+    package var showsProgress = true
     /// How long an endpoint may be silent, where that is longer than usual, in nanoseconds.
     private(set) var patience: Int64 = 0
     /// How many requests were sent so far.

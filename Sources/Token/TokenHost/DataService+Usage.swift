@@ -28,6 +28,11 @@ extension DataService {
         let blamesHSM =
             code != CKR.OK && reply.reason == nil && client != nil && isFaultOfHSM(code, in: operation.kind)
         recentCalls.end(operation.kind, reply, blamesHSM: blamesHSM, at: now)
+        if blamesHSM, !custodian.meaning.isLackOfCapacity(ReturnValue(rawValue: UInt(code))) {
+            saturation.isFailing = true
+        } else if operation.needsHSM, !reply.isFailure {
+            saturation.isFailing = false
+        }
         // Providers provoke this reply on a new route, and then log in.
         guard let client, code != CKR.USER_NOT_LOGGED_IN else { return }
         if reply.reason != nil {

@@ -98,7 +98,9 @@ final class DataWorker: RingWorker {
         }
         defer { decoded.wipe() }
         if hasServed { service.saturation.noteTurn(of: decoded, deadline: deadline) }
-        if hasServed, let client, service.loadShedding.rejects(decoded, of: client, deadline: deadline) {
+        if hasServed, !service.saturation.isFailing, let client,
+            service.loadShedding.rejects(decoded, of: client, deadline: deadline)
+        {
             reply = (try? OperationReply.overloadNotice(number: decoded.number).encode()) ?? []
             lastDeed = nil
             return

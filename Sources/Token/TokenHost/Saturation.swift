@@ -1,5 +1,6 @@
 import OperationWire
 import RingLink
+import Synchronization
 
 // If every reply comes after its caller has given up, a saturated HSM looks like one that hangs, and the caller would
 // use another HSM's result unchecked. Only the token host sees the difference, so it publishes it on its health page.
@@ -13,6 +14,14 @@ final class Saturation: Sendable {
     private struct Target { weak var server: RingServer? }
 
     private let target = Monitor(Target())
+    private let failing = Atomic<Bool>(false)
+
+    /// No operation has succeeded since the last device error. Slow errors also build a queue, but callers must not
+    /// wait for such an HSM.
+    var isFailing: Bool {
+        get { failing.load(ordering: .relaxed) }
+        set { failing.store(newValue, ordering: .relaxed) }
+    }
 
     func publish(on server: RingServer) { target.change { $0.server = server } }
 
@@ -20,6 +29,7 @@ final class Saturation: Sendable {
     var isUnderLoad: Bool { target.look { $0.server?.areWorkersBusy == true } }
 
     func announce() {
+        guard !isFailing else { return }
         target.look { $0.server?.announce(saturatedUntil: RingClock.now() + Self.lifetimeNanoseconds) }
     }
 
@@ -28,5 +38,15 @@ final class Saturation: Sendable {
     func noteTurn(of request: OperationRequest, deadline: Int64) {
         let waited = request.grantedMilliseconds - (deadline - RingClock.now()) / 1_000_000
         if waited >= Self.queueMilliseconds { announce() }
+    }
+}
+
+extension OperationWire.Operation {
+    /// False if it can succeed while the HSM computes nothing.
+    var needsHSM: Bool {
+        switch self {
+        case .streamBegin, .streamAbandon, .streamRest, .destroyObject, .getAttributes: false
+        default: kind != nil
+        }
     }
 }

@@ -13,6 +13,8 @@ private struct World {
         case slow(until: Instant)
         /// Ends every attempt in this way.
         case ending(AttemptOutcome)
+        /// Returns a device error after 600 ms. It may pass its health check, or serve other threads meanwhile.
+        case failingSlowly(isHealthy: Bool = false, servesOthers: Bool = false)
         /// Completes the calls of other threads, but not this one.
         case servingOthers
         /// Wrong for this many calls.
@@ -54,10 +56,12 @@ private struct World {
         way.mayBeRandomized = mayBeRandomized
         defer { _ = way.finish(at: now) }
         (asked, askedAtOnce) = ([], 0)
+        var sentAt: [Int: Instant] = [:]
         while true {
             switch way.next(at: now) {
             case .send(let route, _):
                 asked.append(route / 2)
+                sentAt[route] = now
                 way.sent(route, to: route)
             case .wait(let until):
                 if askedAtOnce == 0 { askedAtOnce = asked.count }
@@ -65,17 +69,27 @@ private struct World {
                     switch hsms[$0.endpoint / 2] {
                     case .hung, .servingOthers: false
                     case .slow(let end): now >= end
+                    case .failingSlowly: now - sentAt[$0.endpoint, default: now] >= .milliseconds(600)
                     default: true
                     }
                 }
                 now = position == nil ? min(until, now + .milliseconds(10)) : now + .milliseconds(1)
-                for case (let hsm, .servingOthers) in hsms.enumerated() {
-                    router.observed(.success, on: 2 * hsm, sentAt: now, at: now)
+                for hsm in hsms.indices {
+                    switch hsms[hsm] {
+                    case .servingOthers, .failingSlowly(_, true):
+                        router.observed(.success, on: 2 * hsm, sentAt: now, at: now)
+                    default: break
+                    }
                 }
                 guard let position else { continue }
                 let route = way.land(position).endpoint
                 if let ballot = answer(of: route / 2) {
                     way.answered(on: route, ballot, at: now)
+                } else if case .failingSlowly(true, _) = hsms[route / 2] {
+                    way.declined(on: route, at: now)
+                } else if case .failingSlowly = hsms[route / 2] {
+                    let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)
+                    way.ended(on: route, .failure(error), at: now)
                 } else if case .ending(let outcome) = hsms[route / 2] {
                     way.ended(on: route, outcome, at: now)
                 } else {
@@ -100,7 +114,7 @@ private struct World {
         case .random: return .result(ResultDigest(of: ByteOrder.bigEndian(UInt64(now.nanoseconds))))
         case .inferring: return .inference
         case .rejecting: return .invalidInput
-        case .down, .hung, .ending, .servingOthers: return nil
+        case .down, .hung, .ending, .servingOthers, .failingSlowly: return nil
         }
     }
 }
@@ -323,6 +337,22 @@ private struct World {
     @Test(arguments: turns) func deviceErrorDoesNotConfirmThatInputIsInvalid(turn: UInt64) {
         var world = World([.rejecting, .inferring, .right], firstTurn: turn)
         #expect(world.call(.compared) == .failed(.disagreement))
+    }
+
+    @Test(arguments: [false, true]) func laterCallsSkipSlowErrorsUnlessTheHSMAlsoWorks(works: Bool) {
+        var world = World([.right, .failingSlowly(servesOthers: works)])
+        #expect(world.call(.compared) == .unconfirmed(right))
+        world.hsms[1] = .right
+        #expect(world.call(.compared) == (works ? .confirmed(right) : .unconfirmed(right)))
+        world.now = world.now + .seconds(3)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test func aSlowErrorOfAHealthyHSMEndsOnlyThatCallsWait() {
+        var world = World([.right, .failingSlowly(isHealthy: true, servesOthers: true)])
+        #expect(world.call(.compared, within: .milliseconds(650)) == .unconfirmed(right))
+        world.hsms[1] = .right
+        #expect(world.call(.compared) == .confirmed(right))
     }
 
     @Test(arguments: turns) func pairedCallAsksTwoHSMsWhateverTheyAnswer(turn: UInt64) {

@@ -78,7 +78,7 @@ extension OperationWire.Operation {
     var isUsedByNodes: Bool {
         switch self {
         case .data(let function, _, _, _, _): function == .sign || function == .verify
-        case .diversify, .randomBytes, .createObject, .destroyObject, .listObjects: true
+        case .diversify, .randomBytes, .createObject, .destroyObject, .listObjects, .reportResult: true
         default: false
         }
     }

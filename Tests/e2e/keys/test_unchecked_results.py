@@ -2,6 +2,7 @@
 
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,6 +13,10 @@ from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
 
 LABEL = "CMS MK 4099"
 VALUE = bytes(range(32))
+API_CALLS = {
+    "/v1/diversifications": {"master": LABEL, "method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128},
+    "/v1/keys/sign": {"key": LABEL, "mechanism": "AES_CMAC", "data": BLOCK.hex()},
+}
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
 
@@ -42,15 +47,53 @@ def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absen
         assert {outcome(use, session, key) for _ in range(5)} == {"DEVICE_ERROR"}
 
 
-def test_the_api_proves_the_key_for_each_result(cluster):
+@pytest.mark.parametrize(
+    ("path", "fault"),
+    [
+        ("/v1/diversifications", "C_DeriveKey corrupt"),
+        ("/v1/keys/sign", "results corrupt"),
+        ("/v1/keys/sign", "C_Sign 0x30"),
+    ],
+)
+def test_the_api_proves_each_result_and_does_not_blame_the_request(cluster, path, fault):
     with cluster.application() as session:
         create(session)
     cluster.cli("endpoints", "drain", "hsm-b")
-    body = {"master": LABEL, "method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
-    assert cluster.call("/v1/diversifications", body)[0] == 200
+    assert cluster.call(path, API_CALLS[path])[0] == 200
     cluster.order("hsm-b", "operations 0x30")
-    cluster.order("hsm-a", "C_DeriveKey corrupt")
-    assert cluster.call("/v1/diversifications", body)[0] == 503
+    cluster.order("hsm-a", fault)
+    assert cluster.call(path, API_CALLS[path])[0] == 503
+
+
+@pytest.mark.cluster(nodes=3, topology="attached", vendors=dict.fromkeys([*HSMS, "hsm-c"], ""))
+def test_the_api_proves_the_last_hsm_through_a_peer(cluster):
+    with cluster.application() as session:
+        create(session)
+    cluster.settle()
+    right = {path: cluster.call(path, body) for path, body in API_CALLS.items()}
+    assert {status for status, _ in right.values()} == {200}
+    for hsm in HSMS:
+        cluster.order(hsm, "operations 0x30")
+    assert {path: cluster.call(path, body) for path, body in API_CALLS.items()} == right
+    cluster.order("hsm-c", "results corrupt")
+    assert {cluster.call(path, body)[0] for path, body in API_CALLS.items()} == {503}
+
+
+@pytest.mark.cluster(nodes=3, vendors=dict.fromkeys(HSMS, ""))
+def test_an_hsm_with_slow_errors_does_not_count_as_busy(cluster):
+    def issue(session):
+        # The calls that discover the failure may time out.
+        for _ in range(2):
+            outcome(session.encrypt, key)
+        return {session.encrypt(key) for _ in range(5)}
+
+    with cluster.application() as first, ThreadPoolExecutor(16) as threads:
+        key = create(first)
+        cluster.settle()
+        sessions = [first.another() for _ in range(16)]
+        for rules in (["distance 10"], ["distance 10", "latency 700", "operations 0x30"]):
+            cluster.order("hsm-b", *rules)
+            assert set().union(*threads.map(issue, sessions)) == {software_encrypt(VALUE)}
 
 
 def test_a_result_is_withheld_if_its_token_host_is_lost_during_the_proof(cluster):
@@ -130,8 +173,8 @@ def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
         cluster.cli("endpoints", "drain", "hsm-b")
         before = cluster.calls("hsm-a").count("C_EncryptInit")
         session("C_SignInit", Mechanism("AES_CMAC"), key)
-        for _ in range(200):
-            session("C_SignUpdate", bytes(65_536))
-        assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 100
+        for _ in range(100):
+            session("C_SignUpdate", bytes(1 << 20))
+        assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 50
         cluster.order("hsm-a", "results corrupt")
         assert outcome(session, "C_SignFinal", Buffer(16)) == "DEVICE_ERROR"

@@ -14,6 +14,10 @@ import Synchronization
 /// Carries operations out on this node's token hosts, or through the gateway on those of other nodes.
 /// Safe to use from any thread.
 final class EndpointCalls: Sendable {
+    /// Unlike `unsuitable`, it does not blame the request, so that the client repeats it.
+    private static let deviceFailure = CallFailure.allFailed(
+        last: Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .ambiguous))
+
     private let rings: OwnRings
     private let gateway: ApplicationGateway
     private let activity: ActivityRecorder
@@ -67,6 +71,7 @@ final class EndpointCalls: Sendable {
         var answers: [Line.Answer] = []
         var lastAnswerAt = Instant(nanoseconds: 0)
         var reasons: [String] = []
+        var hasDeviceError = false
 
         init(_ line: Line, _ routed: RoutedCall, in view: KeyView, _ check: Check) {
             self.line = line
@@ -144,12 +149,14 @@ final class EndpointCalls: Sendable {
                     if let reason = await objection(
                         toUnchecked: call.check.key, usedBefore: call.lastAnswerAt, on: view.names[route])
                     {
-                        return .failed(.unsuitable, call.reasons + ["\(view.names[route]): \(reason)"])
+                        return .failed(Self.deviceFailure, call.reasons + ["\(view.names[route]): \(reason)"])
                     }
                     activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
                 }
                 log(view.names[route], call.reasons)
                 return .answer(call.answers[position], from: route)
+            case .fail(.unsuitable) where call.hasDeviceError:
+                return .failed(Self.deviceFailure, call.reasons)
             case .fail(let failure): return .failed(failure, call.reasons)
             }
         }
@@ -168,8 +175,9 @@ final class EndpointCalls: Sendable {
             await landing(of: [call], until: end) != nil,
             let reply = try? OperationReply(decoding: call.take())
         else { return "its token host was lost before it had checked the master key" }
-        // A token host of the previous release cannot check replicas, and takes the key for an invalid receipt.
-        guard reply.returnValue == CKR.OK || reply.returnValue == CKR.ARGUMENTS_BAD else {
+        // The previous release cannot check replicas. Its token host takes the key for an invalid receipt, and its node
+        // does not relay the request.
+        guard [CKR.OK, CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED].contains(reply.returnValue) else {
             return reply.reason ?? "its token host could not check the master key"
         }
         admitted.withLock { $0[route] = (key, now) }
@@ -196,6 +204,10 @@ final class EndpointCalls: Sendable {
             call.answers.append(answer)
             call.lastAnswerAt = Clock.moment.now
             call.way.answered(on: endpoint, call.line.ballot(of: answer), at: Clock.moment.now)
+        case .deviceError(let reason):
+            call.reasons.append("\(view.names[endpoint]): \(reason)")
+            call.hasDeviceError = true
+            call.way.declined(on: endpoint, at: Clock.moment.now)
         case .failure(let reason, var outcome):
             call.reasons.append("\(view.names[endpoint]): \(reason)")
             if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
@@ -426,6 +438,7 @@ private struct RingLine: EndpointLine {
         // What the token host refuses says nothing about the HSM.
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
         let isWell = isOwnWord || reply.isInferred || reply.origin.isUnsuitable(reply.returnValue)
+        if isWell, reply.returnValue == CKR.DEVICE_ERROR { return .deviceError(reply.reason ?? name) }
         return .failure(name, isWell ? .unsuitable : AttemptOutcome(ofOwnCall: failure))
     }
 }

@@ -26,6 +26,8 @@ enum Landing<Answer: Sendable> {
     case answer(Answer)
     /// Why it is none, and what that says of the endpoint.
     case failure(String, AttemptOutcome)
+    /// The HSM has failed this request, but passes a health check.
+    case deviceError(String)
 }
 
 extension AttemptOutcome {

@@ -111,6 +111,7 @@ final class DataWorker: RingWorker {
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
         var awaited = demand.take()
+        awaited?.isCompared = decoded.check != nil
         if let demand = awaited, let verdict = service.proofs.verdict(on: demand.key, for: demand.use) {
             awaited = nil
             if let rejection = service.rejection(of: decoded.number, demand, verdict) {

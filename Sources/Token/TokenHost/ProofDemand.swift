@@ -15,6 +15,8 @@ struct ProofDemand: Sendable {
     var caller: ApplicationCaller?
     /// The multi-part operation that ends if the result is withheld.
     var stream: StreamNumber?
+    /// The caller has asked a second HSM, and would use its result alone if this one failed.
+    var isCompared: Bool = false
 }
 
 extension DataService {
@@ -26,6 +28,7 @@ extension DataService {
             if let caller = demand.caller { receipts.noteUnchecked(demand.key, by: caller) }
             return nil
         }
+        if verdict == .unknown, demand.isCompared { return .overloadNotice(number: number) }
         var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
         reply.reason =
             verdict == .damaged

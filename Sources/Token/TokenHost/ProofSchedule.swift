@@ -62,8 +62,8 @@ struct ProofSchedule {
     private var wasUsedUnproved: Bool = false
     /// A check that derives would not fit into a call.
     private var isSlow: Bool = false
-    /// For how long checks have been ending with errors, not counting the time in which none was needed.
-    private var errorTime: Int64 = 0
+    /// For how long checks have been ending with each error, not counting the time in which none was needed.
+    private var errorTimes: [Outcome: Int64] = [:]
 
     /// The key's handle has changed.
     mutating func invalidate() { validUntil = .min }
@@ -113,13 +113,13 @@ struct ProofSchedule {
         (retryAt, pausedUntil) = (now + Self.retryPause, .min)
         switch outcome {
         case .passed:
-            (verdict, errorTime, duration, retryAt) = (.usable, 0, elapsed, now)
+            (verdict, errorTimes, duration, retryAt) = (.usable, [:], elapsed, now)
             if isUnderLoad { pausedUntil = now + Self.pauseUnderLoad * elapsed }
         case .failed: (verdict, lastFailureAt) = (.damaged, now)
         case .forbidden: break
         case .deviceError, .lackOfCapacity:
-            let isRepeated: Bool = errorTime > 0
-            errorTime += elapsed + Self.retryPause
+            let errorTime: Int64 = errorTimes[outcome, default: 0] + elapsed + Self.retryPause
+            let isRepeated: Bool = errorTimes.updateValue(errorTime, forKey: outcome) != nil
             let limit: Int64 = outcome == .deviceError ? Self.persistentError : Self.persistentLackOfCapacity
             guard isRepeated && errorTime > limit || lifetime > 0 else { return }
         case .interrupted: return

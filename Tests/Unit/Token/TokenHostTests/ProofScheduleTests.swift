@@ -78,6 +78,13 @@ import Testing
         }
     }
 
+    @Test func oneDeviceErrorOfABusyHSMReleasesNothing() throws {
+        let waiting = use(waiting: 60_000)
+        for _ in 0..<20 { try check(.lackOfCapacity) }
+        try check(.deviceError)
+        #expect(verdict(waiting) == nil)
+    }
+
     @Test func waitingResultsShareACheckAndLaterOnesNeedAnother() throws {
         let first = use(waiting: 1_500)
         let running = try #require(start(for: first))

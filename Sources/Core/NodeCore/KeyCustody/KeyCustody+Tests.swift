@@ -136,8 +136,9 @@ extension KeyCustody {
                 "the replica of \(catalog.qualifiedName(of: key)) on \(name) is damaged and is excluded",
                 ["endpoint": "\(name)"])
         }
-        for vote in test.lostVotes where vote.key.map(test.intact.contains) != false {
-            state.provenLostVotes += 1
+        for vote in test.lostVotes where vote.key.map((test.intact + test.unanswered).contains) != false {
+            // Without a proof, the replica may be the cause.
+            if vote.key.map(test.intact.contains) != false { state.provenLostVotes += 1 }
             let finding: String =
                 "was outvoted by \(vote.majority.map(\.rawValue).joined(separator: " and "))"
             if state.provenLostVotes >= Self.repetitionsForFault {

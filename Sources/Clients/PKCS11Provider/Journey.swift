@@ -452,7 +452,7 @@ struct Journey {
         lastError = refusal.from(view.table.routes[endpoint].name.endpoint)
         if origin.isUnsuitable(UInt64(refusal.code)) {
             if !isRefusedByPolicy { unsuitable = refusal }
-            return way.declined(on: endpoint, at: library.network.now())
+            return ended(endpoint, .unsuitable)
         }
         if refusal == .notLoggedIn {
             let isKnown = library.login.isLoggedIn

@@ -126,7 +126,7 @@ package struct RoutedOperation<Flight> {
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
         ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
-        if call.showsProgress { router.confirmed(call.mechanism, on: endpoint) }
+        router.confirmed(call.mechanism, on: endpoint)
         call.width = vote.missing
         guard call.width > 0 else {
             if distrustsOutvoted { router.board.distrust(vote.outvoted, at: now) }
@@ -166,15 +166,6 @@ package struct RoutedOperation<Flight> {
     /// Says how it went at an endpoint.
     package mutating func ended(on endpoint: Int, _ outcome: AttemptOutcome, at now: Instant) {
         _ = router.ended(&call, on: endpoint, outcome, at: now)
-    }
-
-    /// Records an error of an HSM that passes its health check. Another route to it may succeed, but a call that only
-    /// lacks a confirmation does not spend its time on slow errors.
-    package mutating func declined(on endpoint: Int, at now: Instant) {
-        guard call.unconfirmedSince != nil, now - call.begunAt >= router.settings.hedgeAfter else {
-            return ended(on: endpoint, .unsuitable, at: now)
-        }
-        refused(on: endpoint, at: now)
     }
 
     /// Records that the HSM does not allow the request, whichever route leads to it. Another HSM may.

@@ -207,7 +207,7 @@ final class EndpointCalls: Sendable {
         case .deviceError(let reason):
             call.reasons.append("\(view.names[endpoint]): \(reason)")
             call.hasDeviceError = true
-            call.way.declined(on: endpoint, at: Clock.moment.now)
+            call.way.ended(on: endpoint, .unsuitable, at: Clock.moment.now)
         case .failure(let reason, var outcome):
             call.reasons.append("\(view.names[endpoint]): \(reason)")
             if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
@@ -294,6 +294,8 @@ final class EndpointCalls: Sendable {
             // After a crash the call goes on here, because a new one would be sent to two further HSMs at once.
             let goesOn = !call.answers.isEmpty || crashes > 0
             if !goesOn { finish(&call, in: view) }
+            // Without probes, a hung HSM would stop counting as absent in the middle of a long batch.
+            if view.router.hasEjected { attend(view) }
             outcomes.append(goesOn ? await complete(&call, in: view) : nil)
         }
         return outcomes

@@ -86,7 +86,7 @@ private struct World {
                 if let ballot = answer(of: route / 2) {
                     way.answered(on: route, ballot, at: now)
                 } else if case .failingSlowly(true, _) = hsms[route / 2] {
-                    way.declined(on: route, at: now)
+                    way.ended(on: route, .unsuitable, at: now)
                 } else if case .failingSlowly = hsms[route / 2] {
                     let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)
                     way.ended(on: route, .failure(error), at: now)
@@ -348,9 +348,9 @@ private struct World {
         #expect(world.call(.compared) == .confirmed(right))
     }
 
-    @Test func aSlowErrorOfAHealthyHSMEndsOnlyThatCallsWait() {
+    @Test func oneSlowErrorDoesNotMakeAHealthyHSMAbsent() {
         var world = World([.right, .failingSlowly(isHealthy: true, servesOthers: true)])
-        #expect(world.call(.compared, within: .milliseconds(650)) == .unconfirmed(right))
+        #expect(world.call(.compared, within: .milliseconds(650)) == .failed(.confirmationOverdue))
         world.hsms[1] = .right
         #expect(world.call(.compared) == .confirmed(right))
     }

@@ -107,12 +107,14 @@ private func stop(_ supervisor: TokenHostSupervisor) async {
 
     @Test func programGetsACleanEnvironmentAndNoDescriptors() async throws {
         let scratch = try Scratch()
-        let leaked = open("/dev/null", O_RDONLY)
+        // It is recognized by its name, because the shell may use the same number for a descriptor of its own.
+        let leaked = open(scratch.path + "/leaked", O_RDONLY | O_CREAT, 0o600)
+        try #require(leaked >= 0)
         defer { close(leaked) }
         setenv("HSMCLUSTER_TEST_LEAK", "secret", 1)
         let output = scratch.path + "/environment"
         let program = try scratch.script(
-            "ls /proc/$$/fd > \(scratch.path)/fds; env > \(output).new; mv \(output).new \(output); sleep 1000"
+            "ls -l /proc/$$/fd > \(scratch.path)/fds; env > \(output).new; mv \(output).new \(output); sleep 1000"
         )
         let supervisor = supervisor(scratch, executable: program, States())
         supervisor.start()
@@ -122,7 +124,7 @@ private func stop(_ supervisor: TokenHostSupervisor) async {
         #expect(environment.contains("PATH="))
         #expect(!environment.contains("HSMCLUSTER_TEST_LEAK"))
         let descriptors = try String(contentsOfFile: scratch.path + "/fds", encoding: .utf8)
-        #expect(!descriptors.split(separator: "\n").contains("\(leaked)"))
+        #expect(descriptors.contains(" -> ") && !descriptors.contains("/leaked"))
     }
 
     @Test func callWithoutATokenHostIsLostAtOnce() async throws {

@@ -291,11 +291,13 @@ final class EndpointCalls: Sendable {
         }
         var outcomes: [Outcome<OperationReply>?] = []
         for var call in calls {
+            // An earlier part may have used up the time in which this one would have asked a further HSM.
+            let isLate =
+                Clock.moment.now >= call.way.deadline && call.way.vote.missing > 0
+                && !call.way.vote.isDisputed
             // After a crash the call goes on here, because a new one would be sent to two further HSMs at once.
-            let goesOn = !call.answers.isEmpty || crashes > 0
+            let goesOn = !call.answers.isEmpty && !isLate || crashes > 0
             if !goesOn { finish(&call, in: view) }
-            // Without probes, a hung HSM would stop counting as absent in the middle of a long batch.
-            if view.router.hasEjected { attend(view) }
             outcomes.append(goesOn ? await complete(&call, in: view) : nil)
         }
         return outcomes

@@ -269,3 +269,19 @@ def test_routine_checks_find_a_replica_that_nobody_uses(cluster):
     # A new replica is first checked in its second interval.
     assert any("is damaged" in cluster.read("node-1/log") for _ in rounds(200))
     await_repair(cluster, "hsm-a", "unused", values["unused"])
+
+
+@pytest.mark.short
+@pytest.mark.cluster(vendors=dict.fromkeys([*HSMS, "hsm-c"], ""))
+def test_votes_convict_an_hsm_that_has_no_room_for_test_keys(cluster):
+    value = create(cluster, ["CMS MK 4099"])["CMS MK 4099"]
+    cluster.settle()
+    cluster.order("hsm-a", "vendor no-session-objects", "C_Sign corrupt")
+
+    def is_faulty():
+        with cluster.application() as session:
+            key = session.key("CMS MK 4099")
+            assert {session.use("Sign", "AES_CMAC", key) for _ in range(30)} == {software_mac(value, BLOCK)}
+        return cluster.endpoint("hsm-a").get("fault")
+
+    wait_for("the fault", is_faulty)

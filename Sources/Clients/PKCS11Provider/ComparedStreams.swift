@@ -38,7 +38,7 @@ extension Library {
             do throws(Refusal) {
                 one.unreleased += try advanceStream(&one, by: step, &state, session)
                 if let last = one.lastStep {
-                    last.view.router.confirmed(one.mechanism.mechanism.type, on: last.route)
+                    last.view.router.confirmed(one.callType, on: last.route)
                 }
                 return nil
             } catch {
@@ -162,13 +162,17 @@ extension Library {
 }
 
 extension ActiveOperation {
+    var callType: CallType {
+        CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true)
+    }
+
     /// Remembers a failed step unless its error was definite, because its HSM may be only busy or slow.
     mutating func noteFailure(on stream: Stream, isBusy: Bool, timingOutAt deadline: Instant, at now: Instant)
     {
         let (route, limit) = (EndpointSet(stream.endpoint), stream.view.router.settings.deadline)
         guard isConfirmation, isBusy || deadline - now < limit / 4 else { return }
         let wait = ConfirmationWait(
-            routes: route, timedOut: isBusy ? EndpointSet() : route, mechanism: mechanism.mechanism.type,
+            routes: route, timedOut: isBusy ? EndpointSet() : route, type: callType,
             start: deadline - limit)
         delays.append((stream.view, wait))
     }

@@ -72,9 +72,8 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
-        call.showsProgress = !check.beginsStream
-        call.mechanism =
-            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.mechanism
+        call.type =
+            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.type
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
         way.mayBeRandomized = check.mayBeRandomized
@@ -452,7 +451,7 @@ struct Journey {
         lastError = refusal.from(view.table.routes[endpoint].name.endpoint)
         if origin.isUnsuitable(UInt64(refusal.code)) {
             if !isRefusedByPolicy { unsuitable = refusal }
-            return ended(endpoint, .unsuitable)
+            return ended(endpoint, AttemptOutcome(unsuitable: UInt64(refusal.code)))
         }
         if refusal == .notLoggedIn {
             let isKnown = library.login.isLoggedIn
@@ -491,7 +490,7 @@ struct Journey {
             verdict(despite: last) ?? refusal(last)
         case .deadlineExceeded(let last): verdict(despite: last) ?? .device
         case .busy: .busy
-        case .unsuitable: unsuitable ?? .keyHandle
+        case .unsuitable, .deviceError: unsuitable ?? .keyHandle
         case .noEndpoint: .device
         case .disagreement: Refusal(CKR_DEVICE_ERROR, "the HSMs returned different results")
         case .unconfirmed: .unconfirmed

@@ -15,8 +15,7 @@ struct CallCheck {
     var isOptional = false
     /// The call confirms another, whose result may be used alone only if no HSM for this one is present.
     var isConfirmation = false
-    var mechanism: UInt64 = 0
-    var beginsStream = false
+    var type = CallType()
     var valueForBadInput: UInt64?
     var isOfDESKey = false
     var canProveFault = true
@@ -44,11 +43,11 @@ extension DirectoryView {
         }
     }
 
-    /// The mechanism with which an HSM keeps failing to create this session key, as when it is full. Uses of the key
-    /// count under that mechanism, so that each of them is not refused for as long again.
-    func failingCreation(of source: KeySource, among eligible: EndpointSet) -> UInt64? {
+    /// The type of call with which an HSM keeps failing to create this session key, as when it is full. Uses of the key
+    /// count under that type, so that each of them is not refused for as long again.
+    func failingCreation(of source: KeySource, among eligible: EndpointSet) -> CallType? {
         guard case .session(let object) = source,
-            let type = object.recipe.withLock({ $0.mechanism?.mechanism.type }),
+            let type = object.recipe.withLock({ $0.mechanism.map { CallType(mechanism: $0.mechanism.type) } }),
             router.hasGivenUp(type, on: eligible)
         else { return nil }
         let lacking = placed([source]).reduce(eligible) { $0.subtracting(router.device(at: $1)) }
@@ -79,8 +78,7 @@ extension Library {
         for operation: Operation, _ sources: [KeySource], among eligible: inout EndpointSet, session: UInt64,
         in view: DirectoryView
     ) throws(Refusal) -> CallCheck {
-        var check = CallCheck(
-            mechanism: operation.mechanism?.type ?? 0, valueForBadInput: operation.valueForBadInput)
+        var check = CallCheck(type: CallType(operation), valueForBadInput: operation.valueForBadInput)
         check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
         check.mayBeRandomized = operation.mayBeRandomized
         guard view.directory.resultChecks != nil, let key = sources.first else { return check }

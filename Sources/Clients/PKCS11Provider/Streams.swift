@@ -73,6 +73,7 @@ extension Library {
     ) throws(Refusal) -> [UInt8] {
         var lost = EndpointSet()
         var mayReconnect = true
+        var errors = ErrorStreak()
         // The rejection of the step by an HSM, while another is tried.
         var rejection: Refusal?
         while true {
@@ -90,7 +91,8 @@ extension Library {
                 && (operation.kept?.count ?? 0) + next.byteCount <= ProviderLimits.quickReplayBytes
             operation.stream?.movesWhenLate = movesWhenLate
             guard let stream = operation.stream else { throw .device }
-            var timesOutAt = stream.deadline(from: network.now())
+            let sentAt = network.now()
+            var timesOutAt = stream.deadline(from: sentAt)
             let refusal: Refusal
             do throws(Refusal) {
                 if isNew { try replay(&operation, session) }
@@ -107,8 +109,8 @@ extension Library {
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
             operation.wasRestarted = true
-            let failureClass = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))?
-                .failureClass
+            let classification = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))
+            let failureClass = classification?.failureClass
             operation.noteFailure(
                 on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: network.now())
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
@@ -141,7 +143,12 @@ extension Library {
             }
             // Wrong input is wrong everywhere.
             guard failureClass != .badRequest else { throw refusal }
-            if isLoss, mayReconnect, network.now() < timesOutAt {
+            if operation.isConfirmation, refusal.origin != nil, classification?.isDeviceError == true,
+                timesOutAt - network.now() >= RouterSettings.expiryMargin
+            {
+                let error = RouteError(route: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
+                if stream.view.router.shouldRepeat(after: error, of: operation.callType, in: &errors) { continue }
+            } else if isLoss, mayReconnect, network.now() < timesOutAt {
                 // Perhaps only the connection was lost, and this route may be the only one.
                 mayReconnect = false
                 continue
@@ -274,7 +281,7 @@ extension Library {
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
-                mechanism: mechanism.mechanism.type, beginsStream: true)
+                type: operation.callType)
         }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,

@@ -10,13 +10,13 @@ package struct ConfirmationWait: Sendable {
     package var routes: EndpointSet
     /// The routes that had the request and let it time out.
     package var timedOut: EndpointSet
-    package var mechanism: UInt64
+    package var type: CallType
     package var start: Instant
 
-    package init(routes: EndpointSet, timedOut: EndpointSet, mechanism: UInt64, start: Instant) {
+    package init(routes: EndpointSet, timedOut: EndpointSet, type: CallType, start: Instant) {
         self.routes = routes
         self.timedOut = timedOut
-        self.mechanism = mechanism
+        self.type = type
         self.start = start
     }
 }
@@ -29,10 +29,11 @@ extension EndpointBoard {
         call.end(by: now + max(settings.deadline, RouterSettings.longestConfirmation))
     }
 
-    /// Stops awaiting routes with a definite error, and those that any call has found absent.
+    /// Stops awaiting routes that are unreachable or keep failing, and those that any call has found absent.
     func excludeAbsent(_ call: inout RoutedCall, at now: Instant) {
+        reviewErrors(of: &call)
         call.excluded = call.excluded.union(call.broken.subtracting(call.inFlight))
-            .union(absent(among: able(call), for: call.mechanism, at: now))
+            .union(absent(among: able(call), for: call.type, at: now))
     }
 
     /// Whether an HSM that could confirm the call's result is merely busy or slow, given how the wait has ended.
@@ -46,7 +47,7 @@ extension EndpointBoard {
         // If the first HSM has needed most of the time, the others may be only a little slower.
         let isConclusive = since - call.begunAt <= now - since
         let wait = ConfirmationWait(
-            routes: routes, timedOut: isConclusive ? call.timedOut : EndpointSet(), mechanism: call.mechanism,
+            routes: routes, timedOut: isConclusive ? call.timedOut : EndpointSet(), type: call.type,
             start: call.begunAt)
         return !recordAbsence(after: wait, at: now)
     }
@@ -58,23 +59,24 @@ extension EndpointBoard {
         for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
             let (presence, routes) = (cells[position].presence, device(at: position))
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
-                presence.clearWaits(for: wait.mechanism)
+                presence.clearWaits(for: wait.type)
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince)
             {
                 presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
             } else {
-                presence.addWait(for: wait.mechanism, from: wait.start, to: now)
+                presence.update(wait.type) { $0.addWait(from: wait.start, to: now) }
             }
         }
-        return absent(among: wait.routes, for: wait.mechanism, at: now) == wait.routes
+        skipFailingRoutes(after: wait, at: now)
+        return absent(among: wait.routes, for: wait.type, at: now) == wait.routes
     }
 
-    func absent(among routes: EndpointSet, for mechanism: UInt64, at now: Instant) -> EndpointSet {
+    func absent(among routes: EndpointSet, for type: CallType, at now: Instant) -> EndpointSet {
         routes.reduce(EndpointSet()) { absent, position in
             let isAbsent =
                 isUnresponsive(position, at: now)
-                || hasGivenUp(mechanism, on: position, after: now.nanoseconds - settings.absenceNanoseconds)
+                || hasGivenUp(type, on: position, after: now.nanoseconds - settings.absenceNanoseconds)
             return isAbsent ? absent.union(EndpointSet(position)) : absent
         }
     }
@@ -102,14 +104,11 @@ extension EndpointBoard {
         }
     }
 
-    /// - Parameter mechanism: Nil for all.
-    func clearWaits(on position: Int, for mechanism: UInt64?) {
-        for route in device(at: position) { cells[route].presence.clearWaits(for: mechanism) }
-    }
-
-    func hasGivenUp(_ mechanism: UInt64, on position: Int, after time: Int64) -> Bool {
-        cells[position].presence.hasWaited(
-            settings.deadlineNanoseconds * RouterSettings.refusedDeadlines, for: mechanism, after: time)
+    func hasGivenUp(_ type: CallType, on position: Int, after time: Int64) -> Bool {
+        guard let record = cells[position].presence.record(of: type) else { return false }
+        return record.skippedAt?.nanoseconds ?? .min > time
+            || record.waitedUntil > time
+                && record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
     }
 
     private func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {
@@ -144,6 +143,8 @@ extension EndpointBoard {
     func noteFailure(
         of attempt: Attempt, _ outcome: AttemptOutcome, in call: inout RoutedCall, at now: Instant
     ) {
+        let error = RouteError(route: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
+        if case .isolatedError = outcome { return call.newErrors.append(error) }
         guard call.failed.contains(attempt.endpoint), let last = call.last, last.failureClass != .staleSession
         else { return }
         // Token hosts and relays report an expired request as a device error or a lost link.
@@ -152,12 +153,7 @@ extension EndpointBoard {
             call.timedOut.insert(attempt.endpoint)
         } else if !hasExpired {
             call.broken.insert(attempt.endpoint)
-            // If every call waited for a slow error from every route, the failing HSM would use up their time.
-            if last.returnValue != nil, now - call.begunAt >= settings.hedgeAfter,
-                !hasResponded(device(at: attempt.endpoint), after: call.begunAt)
-            {
-                cells[attempt.endpoint].presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
-            }
+            if last.isDeviceError { call.newErrors.append(error) }
         }
     }
 }

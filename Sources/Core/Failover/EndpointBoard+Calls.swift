@@ -39,7 +39,10 @@ extension EndpointBoard {
     private func afterNothing(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.roundStartsAt else { return wait(call, until: call.roundStartsAt) }
         let able = able(call)
-        let candidates = avoiding(call.crashedDevices, among: able.subtracting(call.failed))
+        var candidates = avoiding(call.crashedDevices, among: able.subtracting(call.failed))
+        if call.insistsOnConfirmation {
+            candidates = avoiding(absent(among: candidates, for: call.type, at: now), among: candidates)
+        }
         let age = now.nanoseconds - call.begunAt.nanoseconds
         for _ in 0..<Self.claimTries {
             switch preference(call, candidates, age, at: now) {
@@ -76,8 +79,12 @@ extension EndpointBoard {
     private func anotherRound(
         _ call: inout RoutedCall, _ able: EndpointSet, at now: Instant
     ) -> CallStep {
+        guard call.repeatable.intersection(able).isEmpty else {
+            call.beginRound()
+            return afterNothing(&call, at: now)
+        }
         guard let last = call.last else {
-            let failure: CallFailure = able.isEmpty && !call.unsuitable.isEmpty ? .unsuitable : .noEndpoint
+            let failure: CallFailure = able.isEmpty && !call.unsuitable.isEmpty ? call.unsuitableFailure : .noEndpoint
             call.pending = .fail(failure)
             return .fail(failure)
         }
@@ -121,7 +128,7 @@ extension EndpointBoard {
         let candidates = avoiding(call.crashedDevices, among: able(call).subtracting(call.failed))
             .subtracting(call.inFlight)
         guard !candidates.isEmpty else {
-            guard call.hasPassingFailure, call.hasRoundsLeft else {
+            guard call.hasPassingFailure || !call.repeatable.isEmpty, call.hasRoundsLeft else {
                 return wait(call, until: call.deadline.nanoseconds)
             }
             // What is in flight may never be answered, and a route that failed a moment ago may work by now.
@@ -200,12 +207,16 @@ extension EndpointBoard {
         guard let attempt = call.remove(endpoint: endpoint) else { return .goOn }
         release(attempt.endpoint)
         let hasRetried = call.repeated.contains(attempt.endpoint)
-        note(attempt, outcome, hasRetried: hasRetried, showsProgress: call.showsProgress, at: now)
+        // A module may begin a multi-part operation without its HSM.
+        note(attempt, outcome, hasRetried: hasRetried, showsProgress: !call.type.isMultiPart, at: now)
         switch outcome {
         case .success:
             return .finished
         case .unsuitable:
             call.unsuitable.insert(attempt.endpoint)
+        case .isolatedError(let value):
+            call.unsuitable.insert(attempt.endpoint)
+            if value == CKR.DEVICE_ERROR { call.unsuitableFailure = .deviceError }
         case .notDelivered, .crashed:
             call.failed.insert(attempt.endpoint)
             call.last = Classification(returnValue: nil, failureClass: .gone)

@@ -14,12 +14,12 @@ extension EndpointBoard {
         switch outcome {
         case .overloaded:
             cells[position].presence.noteProgress(at: now)
-            clearWaits(on: position, for: nil)
+            for route in device(at: position) { cells[route].presence.clearWaits(for: nil) }
             change(position) { $0.wasBusy(position: attempt.position, at: now) }
         case .success:
             if showsProgress { cells[position].presence.noteProgress(at: now) }
             noteAnswer(attempt, isSuccess: true, at: now)
-        case .unsuitable:
+        case .unsuitable, .isolatedError:
             noteAnswer(attempt, isSuccess: false, at: now)
         case .notDelivered, .crashed:
             noteFailure(position, isGone: true, answers: false, at: now)

@@ -21,7 +21,7 @@ extension EndpointBoard {
         let age = now.nanoseconds - call.begunAt.nanoseconds
         let skipped =
             call.insistsOnConfirmation
-            ? absent(among: candidates, for: call.mechanism, at: now) : silent(among: candidates, at: now)
+            ? absent(among: candidates, for: call.type, at: now) : silent(among: candidates, at: now)
         guard
             case .endpoint(let position, _) = preference(call, candidates.subtracting(skipped), age, at: now),
             let outstanding = claim(position, within: score(of: position).limit)

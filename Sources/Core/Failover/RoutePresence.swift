@@ -6,11 +6,22 @@ internal import Synchronization
 
 /// What one route has shown about whether its HSM is busy or absent. Times are in nanoseconds; `.min` means never.
 final class RoutePresence: Sendable {
-    /// The time that calls with one mechanism have waited in vain for the HSM to confirm a result.
-    private struct Backlog {
-        var mechanism: UInt64
-        var waited: Int64
-        var updatedAt: Int64
+    /// What has happened to calls of one type since the HSM last returned a result for one.
+    struct Record {
+        /// The time that they have waited in vain, and when the last wait ended.
+        var waited: Int64 = 0
+        var waitedUntil: Int64 = .min
+        var errors: ErrorStreak = ErrorStreak()
+        /// The errors whose requests were sent after the preceding one of them had arrived.
+        var successiveErrors: ErrorStreak = ErrorStreak()
+        /// When the errors were last found too slow for every call to wait for them.
+        var skippedAt: Instant?
+
+        /// Time in which several calls have waited counts once.
+        mutating func addWait(from start: Instant, to now: Instant) {
+            waited += max(0, now.nanoseconds - max(start.nanoseconds, waitedUntil))
+            waitedUntil = max(waitedUntil, now.nanoseconds)
+        }
     }
 
     /// When the HSM was last known to complete calls, for this process or for others.
@@ -19,44 +30,47 @@ final class RoutePresence: Sendable {
     let rejectedAt = Atomic<Int64>(.min)
     /// As its token host has last reported.
     let isSaturated = Atomic<Bool>(false)
-    /// When a call or a later probe last got no response in all its time, or a call only a late device error.
+    /// When a call or a later probe last got no response in all its time.
     let unresponsiveAt = Atomic<Int64>(.min)
-    /// An entry ends with the next result for its mechanism, or when the token host reports an overload.
-    private let backlogs = Mutex<[Backlog]>([])
+    private let records = Mutex<[(type: CallType, record: Record)]>([])
     /// Spares successful calls the lock.
-    private let hasBacklog = Atomic<Bool>(false)
+    private let hasRecords = Atomic<Bool>(false)
 
     func noteProgress(at now: Instant) {
         progressedAt.store(now.nanoseconds, ordering: .relaxed)
     }
 
-    /// Adds a wait without a result. Time in which several calls have waited counts once.
-    func addWait(for mechanism: UInt64, from start: Instant, to now: Instant) {
-        backlogs.withLock { backlogs in
-            var backlog =
-                backlogs.first { $0.mechanism == mechanism }
-                ?? Backlog(mechanism: mechanism, waited: 0, updatedAt: .min)
-            backlog.waited += max(0, now.nanoseconds - max(start.nanoseconds, backlog.updatedAt))
-            backlog.updatedAt = max(backlog.updatedAt, now.nanoseconds)
-            backlogs = backlogs.filter { $0.mechanism != mechanism } + [backlog]
-            hasBacklog.store(true, ordering: .relaxed)
+    func record(of type: CallType) -> Record? {
+        guard hasRecords.load(ordering: .relaxed) else { return nil }
+        return records.withLock { $0.first { $0.type == type }?.record }
+    }
+
+    func update<Value: Sendable>(_ type: CallType, _ change: (inout Record) -> Value) -> Value {
+        records.withLock { records in
+            let index: Int = records.firstIndex { $0.type == type } ?? records.count
+            if index == records.count { records.append((type, Record())) }
+            hasRecords.store(true, ordering: .relaxed)
+            return change(&records[index].record)
         }
     }
 
-    /// - Parameter mechanism: Nil for all.
-    func clearWaits(for mechanism: UInt64?) {
-        guard hasBacklog.load(ordering: .relaxed) else { return }
-        backlogs.withLock { backlogs in
-            backlogs.removeAll { mechanism == nil || $0.mechanism == mechanism }
-            hasBacklog.store(!backlogs.isEmpty, ordering: .relaxed)
+    /// The HSM has returned a result for this type.
+    func clear(_ type: CallType) {
+        guard hasRecords.load(ordering: .relaxed) else { return }
+        records.withLock { records in
+            records.removeAll { $0.type == type }
+            hasRecords.store(!records.isEmpty, ordering: .relaxed)
         }
     }
 
-    /// Whether calls have waited for `limit` in all, and the last of them has ended after `time`.
-    func hasWaited(_ limit: Int64, for mechanism: UInt64, after time: Int64) -> Bool {
-        guard hasBacklog.load(ordering: .relaxed) else { return false }
-        return backlogs.withLock { backlogs in
-            backlogs.contains { $0.mechanism == mechanism && $0.waited >= limit && $0.updatedAt > time }
+    /// An overload explains the waits, but not the errors.
+    /// - Parameter type: Nil for all.
+    func clearWaits(for type: CallType?) {
+        guard hasRecords.load(ordering: .relaxed) else { return }
+        records.withLock { records in
+            for index in records.indices where type == nil || records[index].type == type {
+                records[index].record.waited = 0
+            }
         }
     }
 }

@@ -27,10 +27,17 @@ package enum AttemptOutcome: Hashable, Sendable {
     case notDelivered
     /// This endpoint lacks the key or the mechanism: another may have it. Nothing against the endpoint.
     case unsuitable
+    /// The HSM has failed the request with this value, but passes a health check. Counts as `unsuitable`.
+    case isolatedError(UInt64)
     /// The token host crashed while serving the request. Counts as `gone`, and against the request.
     case crashed
     /// The HSM completes calls, but this one has waited too long for its turn. Counts as `capacity`.
     case overloaded
+
+    /// For a return value that `OperationReply.Origin.isUnsuitable` accepts.
+    package init(unsuitable value: UInt64) {
+        self = value == CKR.MECHANISM_INVALID ? .unsuitable : .isolatedError(value)
+    }
 }
 
 /// What the caller is to do next.
@@ -61,6 +68,8 @@ package enum CallFailure: Hashable, Sendable {
     case allFailed(last: Classification)
     /// No endpoint has what the request needs.
     case unsuitable
+    /// The same, except that an HSM has returned CKR_DEVICE_ERROR, so that the request is not to blame.
+    case deviceError
     /// The request has crashed `RoutedCall.crashLimit` token hosts.
     case crashedHosts
     /// HSMs have returned different results, and no two agree.
@@ -93,10 +102,7 @@ package struct RoutedCall: Sendable {
     /// Who can do it with less effort, such as those where a session object stands already. They are asked
     /// first, while one of them is available and not busy.
     package var preferred = EndpointSet()
-    /// The CKM_ number, or 0. An HSM may fail to confirm the results of one mechanism and serve the others.
-    package var mechanism: UInt64 = 0
-    /// False if a module may complete it without its HSM, so that a success does not show that the HSM is present.
-    package var showsProgress = true
+    package var type = CallType()
     /// How long an endpoint may be silent, where that is longer than usual, in nanoseconds.
     private(set) var patience: Int64 = 0
     /// How many requests were sent so far.
@@ -138,6 +144,13 @@ package struct RoutedCall: Sendable {
     var unconfirmedSince: Instant?
     /// The routes that have failed with a definite error in this round.
     var broken = EndpointSet()
+    /// The device errors that `reviewErrors` has not seen yet, and those that it has counted.
+    var newErrors: [RouteError] = []
+    var errors = ErrorStreak()
+    /// The routes that have returned a device error in this round, and are asked again in the next.
+    var repeatable = EndpointSet()
+    /// How the call fails if every route is unsuitable.
+    var unsuitableFailure = CallFailure.unsuitable
     /// The routes on which a request has timed out, in any round.
     var timedOut = EndpointSet()
     /// Whether routes that outlast this patience count as silent.
@@ -205,6 +218,7 @@ package struct RoutedCall: Sendable {
         if !hasPassingFailure { staleRounds += 1 }
         failed = EndpointSet()
         broken = EndpointSet()
+        repeatable = EndpointSet()
         repeated = EndpointSet()
         hasPassingFailure = false
     }

@@ -126,7 +126,7 @@ package struct RoutedOperation<Flight> {
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
         ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
-        router.confirmed(call.mechanism, on: endpoint)
+        router.confirmed(call.type, on: endpoint)
         call.width = vote.missing
         guard call.width > 0 else {
             if distrustsOutvoted { router.board.distrust(vote.outvoted, at: now) }

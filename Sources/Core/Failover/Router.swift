@@ -85,9 +85,9 @@ package final class Router: Sendable {
         if isSaturated { board.endUnresponsiveness(of: position) }
     }
 
-    /// Whether calls with this mechanism have used up their wait for one of these routes, at any time.
-    package func hasGivenUp(_ mechanism: UInt64, on routes: EndpointSet) -> Bool {
-        routes.contains { board.hasGivenUp(mechanism, on: $0, after: .min) }
+    /// Whether calls of this type have used up their wait for one of these routes, at any time.
+    package func hasGivenUp(_ type: CallType, on routes: EndpointSet) -> Bool {
+        routes.contains { board.hasGivenUp(type, on: $0, after: .min) }
     }
 
     /// The positions by condition and distance, best first, for requests that are not routed as calls.
@@ -163,8 +163,13 @@ package final class Router: Sendable {
     }
 
     /// Records that the HSM at this position has taken part in a comparison.
-    package func confirmed(_ mechanism: UInt64, on position: Int) {
-        board.clearWaits(on: position, for: mechanism)
+    package func confirmed(_ type: CallType, on position: Int) {
+        for route in device(at: position) { board.cells[route].presence.clear(type) }
+    }
+
+    /// Records an error outside of a call, as in a step of a stream, and returns whether to ask its route again.
+    package func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
+        board.shouldRepeat(after: error, of: type, in: &errors)
     }
 
     /// Whether one of these routes has completed a call since `time`, or is saturated.

@@ -103,12 +103,12 @@ package struct RouterSettings: Hashable, Sendable {
     static let silenceNanoseconds: Int64 = 3_000_000_000
     /// How long an HSM that was found absent is not awaited. A probe that times out comes soon enough to prolong it.
     var absenceNanoseconds: Int64 { deadlineNanoseconds + 1_000_000_000 }
-    /// An HSM that responds, but confirms no result of a mechanism in this many deadlines, is failing and not busy.
+    /// An HSM that responds, but confirms no result of a call type in this many deadlines, is failing and not busy.
     static let refusedDeadlines: Int64 = 5
     /// Bounds the wait for a second HSM in a call that has more time than usual.
     static let longestConfirmation = Duration.seconds(5)
     /// Deadlines are rounded down on each hop, so a request can expire this much before its call.
-    static let expiryMargin = Duration.milliseconds(10)
+    package static let expiryMargin = Duration.milliseconds(10)
     /// How long an outvoted HSM is avoided if the cluster does not take it out of service, as without a quorum.
     static let distrustNanoseconds: Int64 = 60_000_000_000
     /// A well-behaved endpoint is forgiven one ejection after so long.

@@ -14,10 +14,6 @@ import Synchronization
 /// Carries operations out on this node's token hosts, or through the gateway on those of other nodes.
 /// Safe to use from any thread.
 final class EndpointCalls: Sendable {
-    /// Unlike `unsuitable`, it does not blame the request, so that the client repeats it.
-    private static let deviceFailure = CallFailure.allFailed(
-        last: Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .ambiguous))
-
     private let rings: OwnRings
     private let gateway: ApplicationGateway
     private let activity: ActivityRecorder
@@ -71,11 +67,12 @@ final class EndpointCalls: Sendable {
         var answers: [Line.Answer] = []
         var lastAnswerAt = Instant(nanoseconds: 0)
         var reasons: [String] = []
-        var hasDeviceError = false
 
         init(_ line: Line, _ routed: RoutedCall, in view: KeyView, _ check: Check) {
             self.line = line
             self.check = check
+            var routed = routed
+            routed.type = line.callType
             way = RoutedOperation(routed, by: view.router, rule: check.rule)
         }
     }
@@ -149,14 +146,12 @@ final class EndpointCalls: Sendable {
                     if let reason = await objection(
                         toUnchecked: call.check.key, usedBefore: call.lastAnswerAt, on: view.names[route])
                     {
-                        return .failed(Self.deviceFailure, call.reasons + ["\(view.names[route]): \(reason)"])
+                        return .failed(.deviceError, call.reasons + ["\(view.names[route]): \(reason)"])
                     }
                     activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
                 }
                 log(view.names[route], call.reasons)
                 return .answer(call.answers[position], from: route)
-            case .fail(.unsuitable) where call.hasDeviceError:
-                return .failed(Self.deviceFailure, call.reasons)
             case .fail(let failure): return .failed(failure, call.reasons)
             }
         }
@@ -204,10 +199,6 @@ final class EndpointCalls: Sendable {
             call.answers.append(answer)
             call.lastAnswerAt = Clock.moment.now
             call.way.answered(on: endpoint, call.line.ballot(of: answer), at: Clock.moment.now)
-        case .deviceError(let reason):
-            call.reasons.append("\(view.names[endpoint]): \(reason)")
-            call.hasDeviceError = true
-            call.way.ended(on: endpoint, .unsuitable, at: Clock.moment.now)
         case .failure(let reason, var outcome):
             call.reasons.append("\(view.names[endpoint]): \(reason)")
             if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
@@ -409,6 +400,11 @@ private struct RingLine: EndpointLine {
     let answers: Set<UInt64>
     let operation: (Int) -> OperationWire.Operation?
 
+    var callType: CallType {
+        for route in view.usable { if let operation = operation(route) { return CallType(operation) } }
+        return CallType()
+    }
+
     func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
         throws(RingError) -> any PolledCall
     {
@@ -441,9 +437,11 @@ private struct RingLine: EndpointLine {
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
         // What the token host refuses says nothing about the HSM.
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
-        let isWell = isOwnWord || reply.isInferred || reply.origin.isUnsuitable(reply.returnValue)
-        if isWell, reply.returnValue == CKR.DEVICE_ERROR { return .deviceError(reply.reason ?? name) }
-        return .failure(name, isWell ? .unsuitable : AttemptOutcome(ofOwnCall: failure))
+        if isOwnWord || reply.isInferred { return .failure(name, .unsuitable) }
+        guard reply.origin.isUnsuitable(reply.returnValue) else {
+            return .failure(name, AttemptOutcome(ofOwnCall: failure))
+        }
+        return .failure(reply.reason ?? name, AttemptOutcome(unsuitable: reply.returnValue))
     }
 }
 

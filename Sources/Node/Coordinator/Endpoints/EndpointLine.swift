@@ -10,6 +10,7 @@ import TokenHostLink
 protocol EndpointLine {
     associatedtype Flight
     associatedtype Answer: Sendable
+    var callType: CallType { get }
     /// Sends the request to the endpoint at this position.
     mutating func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
         throws(RingError) -> Flight
@@ -26,8 +27,6 @@ enum Landing<Answer: Sendable> {
     case answer(Answer)
     /// Why it is none, and what that says of the endpoint.
     case failure(String, AttemptOutcome)
-    /// The HSM has failed this request, but passes a health check.
-    case deviceError(String)
 }
 
 extension AttemptOutcome {
@@ -54,6 +53,7 @@ struct SocketLine: EndpointLine {
         case time
     }
 
+    let callType = CallType()
     private let view: KeyView
     private let request: EndpointRequest
     private let accepts: (EndpointReply) -> Bool

@@ -51,7 +51,7 @@ private struct World {
         -> Outcome
     {
         var call = router.begin(eligible: eligible, deadline: limit.map { now + $0 }, at: now)
-        call.mechanism = mechanism
+        call.type = CallType(mechanism: mechanism)
         var way = RoutedOperation<Int>(call, by: router, rule: rule)
         way.mayBeRandomized = mayBeRandomized
         defer { _ = way.finish(at: now) }
@@ -86,7 +86,7 @@ private struct World {
                 if let ballot = answer(of: route / 2) {
                     way.answered(on: route, ballot, at: now)
                 } else if case .failingSlowly(true, _) = hsms[route / 2] {
-                    way.ended(on: route, .unsuitable, at: now)
+                    way.ended(on: route, .isolatedError(CKR.DEVICE_ERROR), at: now)
                 } else if case .failingSlowly = hsms[route / 2] {
                     let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)
                     way.ended(on: route, .failure(error), at: now)

@@ -1,0 +1,24 @@
+import OperationWire
+
+/// An HSM may fail all calls of one type and serve the others.
+package struct CallType: Hashable, Sendable {
+    /// The CKM_ number, or 0.
+    private var mechanism: UInt64
+    private var function: DataFunction?
+    private(set) var isMultiPart: Bool
+
+    package init(mechanism: UInt64 = 0, function: DataFunction? = nil, isMultiPart: Bool = false) {
+        self.mechanism = mechanism
+        self.function = function
+        self.isMultiPart = isMultiPart
+    }
+
+    package init(_ operation: Operation) {
+        self.init(mechanism: operation.mechanism?.type ?? 0)
+        switch operation {
+        case .data(let function, _, _, _, _): self.function = function
+        case .streamBegin(_, let function, _, _): (self.function, isMultiPart) = (function, true)
+        default: break
+        }
+    }
+}

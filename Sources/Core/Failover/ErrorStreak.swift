@@ -1,0 +1,25 @@
+import ClusterModel
+
+/// Device errors with no result between them. A healthy HSM returns an error now and then, so only a persistent streak
+/// exempts a result from its comparison.
+package struct ErrorStreak: Sendable {
+    private static let persistentCount: Int = 6
+    /// Fewer errors are enough if more would not fit into a call.
+    private static let persistentSlowCount: Int = 3
+
+    private(set) var count: Int = 0
+    private(set) var firstAt: Instant = .origin
+    private(set) var lastAt: Instant = .origin
+
+    package init() {}
+
+    package mutating func add(at now: Instant) {
+        if count == 0 { firstAt = now }
+        (count, lastAt) = (count + 1, now)
+    }
+
+    package func isPersistent(_ settings: RouterSettings) -> Bool {
+        count >= Self.persistentCount
+            || count >= Self.persistentSlowCount && lastAt - firstAt >= settings.deadline / 3
+    }
+}

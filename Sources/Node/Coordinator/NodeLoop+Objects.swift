@@ -47,13 +47,17 @@ extension NodeLoop {
                 let asked = ClientRequest.objects(request, requestID: id)
                 return self.ask(asked, Identifier128.fresh(), origin, finish)
             }
-            self.package(id, key, object, in: caller.partition, from: endpoint) { packaged in
-                switch packaged {
-                // One identifier for request and operation: whoever wraps the key again computes the same proof.
-                case .success(let imported): self.ask(imported, id, origin, finish)
-                case .failure(let failure):
-                    if failure.isCrash { self.recordCrash("endpoint \(endpoint), key import", by: origin) }
-                    finish(ObjectOutcome(failure))
+            self.awaitEnrolment {
+                self.package(id, key, object, in: caller.partition, from: endpoint) { packaged in
+                    switch packaged {
+                    // One identifier for request and operation: whoever wraps the key again computes the same proof.
+                    case .success(let imported): self.ask(imported, id, origin, finish)
+                    case .failure(let failure):
+                        if failure.isCrash {
+                            self.recordCrash("endpoint \(endpoint), key import", by: origin)
+                        }
+                        finish(ObjectOutcome(failure))
+                    }
                 }
             }
         }
@@ -88,7 +92,7 @@ extension NodeLoop {
         let id = catalog.storageKeyRequest
         _ = ask(.objects(.generate(.storageKey), requestID: id), fresh: Identifier128.fresh()) { reply in
             if case .refused(.hsmPolicy) = reply {
-                return self.queue.async { self.importStorageKey(id, done) }
+                return self.queue.async { self.awaitEnrolment { self.importStorageKey(id, done) } }
             }
             let outcome = ObjectOutcome(reply)
             if case .refused(_, let reason) = outcome {

@@ -40,6 +40,8 @@ final class NodeLoop: @unchecked Sendable {
     /// Looks at the node after a tick, on `queue`, when entries have been applied, and now and then, which it is told:
     /// an idle node is to cost next to nothing. Set before `start`.
     var onLook: (@Sendable (Node, _ isTimeForDuties: Bool) -> Void)?
+    /// New HSMs for which an import has waited in vain. An entry ends when no import would wait for its HSM.
+    var overdueEnrolments: Set<EndpointName> = []
     private var linkLog = LinkLog()
     private var wakeUps: UInt64 = 0
     private var pacer: TickPacer

@@ -1,6 +1,7 @@
 """Every way to create the first key of a cluster that has no key store. No call is retried."""
 
 import os
+import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -138,3 +139,16 @@ def test_up_suggests_a_key_store_only_while_there_is_none(cluster):
     assert "key-stores add" in cluster.script("up", "--no-key")
     cluster.json("key-stores", "add", "HSM")
     assert "key-stores add" not in cluster.script("up", "--no-key")
+
+
+@pytest.mark.short
+@pytest.mark.cluster(start=False, prepare=None, vendors=dict.fromkeys(["hsm-a", "hsm-b"], "primus-import-only"))
+def test_the_first_import_waits_for_an_hsm_that_is_being_enrolled(cluster):
+    cluster.order("hsm-b", "C_GenerateKeyPair freeze")
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(cluster.script, "up", "--yes", "--no-key")
+        wait_for("hsm-a", lambda: any(one["inService"] for one in cluster.try_json("endpoints", "list") or []))
+        with cluster.application() as session:
+            threading.Timer(1, cluster.order, ["hsm-b"]).start()
+            assert session.encrypt(created(session)[0]) == software_encrypt(VALUE)
+        started.result()

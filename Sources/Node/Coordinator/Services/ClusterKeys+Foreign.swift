@@ -29,6 +29,7 @@ extension ClusterKeys {
                 whatToDo: "Create an HSM key store first ('hsmcluster key-stores add NAME').",
                 requestID: requestID)
         }
+        await awaitEnrolment()
         let node = try await currentNode()
         let targets = try importTargets(node, requestID)
         let checkValue = Hex.encode(request.checkValue.prefix(3)).uppercased()

@@ -29,6 +29,7 @@ extension ClusterKeys {
                 .combine(store, operation: $0, ceremony)
             }
         }
+        await awaitEnrolment()
         let node = await onLoop { $0.snapshot }
         let targets = try importTargets(node, requestID)
         let ceremony = KeyComponents(
@@ -39,6 +40,12 @@ extension ClusterKeys {
         return try await bringIn(
             combined, targets, request.algorithm, request.parameters, requestID,
             supplier: request.supplier)
+    }
+
+    func awaitEnrolment() async {
+        await withCheckedContinuation { continuation in
+            loop.queue.async { loop.awaitEnrolment { continuation.resume() } }
+        }
     }
 
     /// The endpoints that may receive a key from outside.

@@ -101,7 +101,7 @@ package final class Module: Sendable {
         _ body: (Entry) -> CK_RV
     ) throws(PKCS11Error) {
         guard let entry else { throw PKCS11Error(function, .functionNotSupported) }
-        func tracked() -> CK_RV { ModuleCalls.track(allowance: allowance) { body(entry) } }
+        func tracked() -> CK_RV { ModuleCalls.track(function, allowance: allowance) { body(entry) } }
         let result = isListing ? objectStore.take(tracked) : tracked()
         guard result == CKR_OK else { throw PKCS11Error(function, ReturnValue(result)) }
     }

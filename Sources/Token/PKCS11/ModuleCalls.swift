@@ -46,7 +46,7 @@ package enum ModuleCalls {
 
     /// - Parameter call: Returns a CK_RV.
     @inline(__always)
-    static func track(allowance: Int64 = 0, _ call: () -> UInt) -> UInt {
+    static func track(_ function: Function, allowance: Int64 = 0, _ call: () -> UInt) -> UInt {
         let (slot, start) = (ownSlot(), now())
         slot.start.store(start + allowance, ordering: .relaxed)
         defer {
@@ -54,7 +54,11 @@ package enum ModuleCalls {
             slot.start.store(.max, ordering: .releasing)
         }
         let result = call()
-        if result == 0, now() - start >= slowMilliseconds { slowCallObserver.withLock { $0?() } }
+        let elapsed = now() - start
+        // An HSM whose computations hang may still open sessions and read attributes.
+        if result == 0, elapsed >= slowMilliseconds, function.computes || longestMilliseconds <= 2 * elapsed {
+            slowCallObserver.withLock { $0?() }
+        }
         return result
     }
 
@@ -72,5 +76,19 @@ package enum ModuleCalls {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
         return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
+    }
+}
+
+extension Function {
+    fileprivate var computes: Bool {
+        switch self {
+        case .encrypt, .encryptUpdate, .decrypt, .decryptUpdate, .digest, .digestUpdate, .sign, .signUpdate,
+            .signFinal,
+            .signRecover, .verify, .verifyUpdate, .verifyFinal, .verifyRecover, .generateKey,
+            .generateKeyPair,
+            .wrapKey, .unwrapKey, .deriveKey, .generateRandom, .encryptFinal, .decryptFinal, .digestFinal:
+            true
+        default: false
+        }
     }
 }

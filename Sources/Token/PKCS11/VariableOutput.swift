@@ -15,7 +15,7 @@ extension Module {
         for isLastTry in [false, true] {
             var length = CK_ULONG(bytes.count)
             let result = ReturnValue(
-                ModuleCalls.track {
+                ModuleCalls.track(function) {
                     bytes.withUnsafeMutableBufferPointer { body(entry, $0.baseAddress, &length) }
                 })
             switch result {

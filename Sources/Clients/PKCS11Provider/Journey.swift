@@ -162,6 +162,17 @@ struct Journey {
     /// Ends the call with one of the replies that were weighed against each other.
     private mutating func accept(_ position: Int) throws(Refusal) -> Performed? {
         let (answers, reply) = (way.vote.answers, replies[position])
+        if way.vote.needsProof {
+            do throws(Refusal) {
+                try library.admit(unchecked: reply.receipt, on: answers[position].route, of: view)
+            } catch {
+                // After a repair, the next call derives its session keys again.
+                forgetPlacements(on: answers[position].route)
+                // If only the token host was lost, another route may lead to the same HSM.
+                guard mayRestart, error.origin == nil, library.network.now() < deadline else { throw error }
+                return nil
+            }
+        }
         guard reply.isAnswer else {
             discardObjects()
             // A token host runs such an operation only once, because it counts on a second HSM.
@@ -177,17 +188,6 @@ struct Journey {
         }
         if check.rule == .sampled, done.confirmedBy.isEmpty {
             try library.admitUnconfirmed(sources, reply.receipt, from: done.endpoint, of: view)
-        }
-        if check.rule == .compared, done.confirmedBy.isEmpty {
-            do throws(Refusal) {
-                try library.admit(unchecked: reply.receipt, on: done.endpoint, of: view)
-            } catch {
-                // After a repair, the next call derives its session keys again.
-                forgetPlacements(on: done.endpoint)
-                // If only the token host was lost, another route may lead to the same HSM.
-                guard mayRestart, error.origin == nil, library.network.now() < deadline else { throw error }
-                return nil
-            }
         }
         // A session key may have been derived wrongly there.
         for route in way.vote.outvoted { forgetPlacements(on: route) }

@@ -31,6 +31,12 @@ extension DirectoryView {
     /// The rule for sampled results of other keys.
     var sampleRule: ResultVote.Rule { ResultVote.Rule(forSample: directory.resultChecks ?? .standard) }
 
+    /// Whether a call to the last of several HSMs asks for its proof in a second request, as if another HSM had just
+    /// failed. Behind a long queue, result and proof would not both fit into one deadline.
+    fileprivate func provesSeparately(on routes: EndpointSet) -> Bool {
+        masterKeyRule == .compared && directory.endpoints.count > 1 && router.isSaturated(routes)
+    }
+
     /// Whether a key is a master key, or a secret key that comes from one.
     func comesFromMasterKey(_ source: KeySource) -> Bool {
         switch source {
@@ -47,7 +53,8 @@ extension DirectoryView {
     /// count under that type, so that each of them is not refused for as long again.
     func failingCreation(of source: KeySource, among eligible: EndpointSet) -> CallType? {
         guard case .session(let object) = source,
-            let type = object.recipe.withLock({ $0.mechanism.map { CallType(mechanism: $0.mechanism.type) } }),
+            let type = object.recipe.withLock({ $0.mechanism.map { CallType(mechanism: $0.mechanism.type) } }
+            ),
             router.hasGivenUp(type, on: eligible)
         else { return nil }
         let lacking = placed([source]).reduce(eligible) { $0.subtracting(router.device(at: $1)) }
@@ -102,7 +109,7 @@ extension Library {
             }
             return check
         }
-        if isComparable, hasSecond {
+        if isComparable, hasSecond || view.provesSeparately(on: eligible) {
             check.rule = view.masterKeyRule
         } else if view.comesFromMasterKey(key), isComparable || !key.isSessionKey {
             // The token host counts the result as unchecked.
@@ -180,7 +187,7 @@ extension Library {
         let reply = try? exchange(
             .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
             until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
-        if let reply, reply.withholdsResult { throw Refusal(reply) }
+        if let reply, reply.returnValue == CKR.DEVICE_ERROR, reply.reason != nil { throw Refusal(reply) }
         guard reply?.returnValue == CKR.OK else {
             throw Refusal(
                 CKR_DEVICE_ERROR, "the only available HSM was lost before it had checked the master key")

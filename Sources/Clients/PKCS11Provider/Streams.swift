@@ -147,7 +147,9 @@ extension Library {
                 timesOutAt - network.now() >= RouterSettings.expiryMargin
             {
                 let error = RouteError(route: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
-                if stream.view.router.shouldRepeat(after: error, of: operation.callType, in: &errors) { continue }
+                if stream.view.router.shouldRepeat(after: error, of: operation.callType, in: &errors) {
+                    continue
+                }
             } else if isLoss, mayReconnect, network.now() < timesOutAt {
                 // Perhaps only the connection was lost, and this route may be the only one.
                 mayReconnect = false

@@ -59,7 +59,7 @@ extension EndpointBoard {
         for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
             let (presence, routes) = (cells[position].presence, device(at: position))
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
-                presence.clearWaits(for: wait.type)
+                presence.update(wait.type) { $0.waited = 0 }
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince)
             {
@@ -106,7 +106,7 @@ extension EndpointBoard {
 
     func hasGivenUp(_ type: CallType, on position: Int, after time: Int64) -> Bool {
         guard let record = cells[position].presence.record(of: type) else { return false }
-        return record.skippedAt?.nanoseconds ?? .min > time
+        return record.skippedAt > time
             || record.waitedUntil > time
                 && record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
     }
@@ -124,7 +124,7 @@ extension EndpointBoard {
             || routes.contains { cells[$0].presence.progressedAt.load(ordering: .relaxed) > time.nanoseconds }
     }
 
-    private func isSaturated(_ routes: EndpointSet) -> Bool {
+    func isSaturated(_ routes: EndpointSet) -> Bool {
         routes.contains { cells[$0].presence.isSaturated.load(ordering: .relaxed) }
     }
 
@@ -143,8 +143,11 @@ extension EndpointBoard {
     func noteFailure(
         of attempt: Attempt, _ outcome: AttemptOutcome, in call: inout RoutedCall, at now: Instant
     ) {
-        let error = RouteError(route: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
-        if case .isolatedError = outcome { return call.newErrors.append(error) }
+        var error = RouteError(route: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
+        if case .isolatedError = outcome {
+            error.isIsolated = true
+            return call.newErrors.append(error)
+        }
         guard call.failed.contains(attempt.endpoint), let last = call.last, last.failureClass != .staleSession
         else { return }
         // Token hosts and relays report an expired request as a device error or a lost link.

@@ -84,7 +84,8 @@ extension EndpointBoard {
             return afterNothing(&call, at: now)
         }
         guard let last = call.last else {
-            let failure: CallFailure = able.isEmpty && !call.unsuitable.isEmpty ? call.unsuitableFailure : .noEndpoint
+            let failure: CallFailure =
+                able.isEmpty && !call.unsuitable.isEmpty ? call.unsuitableFailure : .noEndpoint
             call.pending = .fail(failure)
             return .fail(failure)
         }

@@ -19,31 +19,43 @@ extension EndpointBoard {
     /// Records the error, and returns whether the route is worth another attempt.
     /// - Parameter errors: Those of this call. They limit it if only its key or input makes the HSM fail.
     func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
-        let isPersistent: Bool = cells[error.route].presence.update(type) { record in
-            record.errors.add(at: error.receivedAt)
-            // Many threads can get their errors before the first of them gets a result.
-            if error.sentAt >= record.successiveErrors.lastAt { record.successiveErrors.add(at: error.receivedAt) }
-            guard record.successiveErrors.isPersistent(settings) || record.skippedAt != nil else { return false }
-            if error.receivedAt - error.sentAt >= settings.hedgeAfter / 2 { record.skippedAt = error.receivedAt }
-            return true
+        let isFailing: Bool = cells[error.route].presence.update(type) { $0.add(error, settings) }
+        guard isFailing else {
+            errors.add(at: error.receivedAt)
+            return !errors.isPersistent(settings)
         }
-        guard !isPersistent else { return false }
-        errors.add(at: error.receivedAt)
-        return !errors.isPersistent(settings)
+        // If every call waited for a slow error from every route, the failing HSM would use up their time.
+        let routes: EndpointSet = device(at: error.route)
+        if (error.receivedAt - error.sentAt) * routes.count >= settings.hedgeAfter / 2 {
+            skip(routes.filter { record(of: type, on: $0).isFailing }, for: type, at: error.receivedAt)
+        }
+        return false
     }
 
     /// After a wait in vain, makes calls skip the routes whose errors are too slow to become persistent within a call.
     func skipFailingRoutes(after wait: ConfirmationWait, at now: Instant) {
-        func errors(_ route: Int) -> ErrorStreak {
-            cells[route].presence.record(of: wait.type)?.errors ?? ErrorStreak()
-        }
-        for route in wait.routes where errors(route).count > 0 && errors(route).lastAt > wait.start {
-            let streaks: [ErrorStreak] = device(at: route).map(errors).filter { $0.count > 0 }
-            guard streaks.reduce(0, { $0 + $1.count }) > 1,
-                streaks.contains(where: { now - $0.firstAt >= settings.deadline / 4 })
+        for route in wait.routes {
+            let records: [RoutePresence.Record] = device(at: route).map { record(of: wait.type, on: $0) }
+                .filter { $0.errors.count > 0 && $0.errors.lastAt > wait.start }
+            // If two routes have reached the HSM and failed there, a third would not do better.
+            guard
+                record(of: wait.type, on: route).errors.count > 0
+                    || records.count(where: { $0.isReachable }) > 1,
+                records.reduce(0, { $0 + $1.errors.count }) > 1,
+                records.contains(where: { now - $0.errors.firstAt >= settings.deadline / 4 })
             else { continue }
-            cells[route].presence.update(wait.type) { $0.skippedAt = now }
+            skip([route], for: wait.type, at: now)
         }
+    }
+
+    private func skip(_ routes: [Int], for type: CallType, at now: Instant) {
+        for route in routes {
+            cells[route].presence.update(type) { ($0.isFailing, $0.skippedAt) = (true, now.nanoseconds) }
+        }
+    }
+
+    private func record(of type: CallType, on route: Int) -> RoutePresence.Record {
+        cells[route].presence.record(of: type) ?? RoutePresence.Record()
     }
 }
 
@@ -52,6 +64,8 @@ package struct RouteError: Sendable {
     var route: Int
     var sentAt: Instant
     var receivedAt: Instant
+    /// The HSM has passed a health check on this route.
+    var isIsolated: Bool = false
 
     package init(route: Int, sentAt: Instant, receivedAt: Instant) {
         self.route = route

@@ -14,7 +14,8 @@ extension EndpointBoard {
         switch outcome {
         case .overloaded:
             cells[position].presence.noteProgress(at: now)
-            for route in device(at: position) { cells[route].presence.clearWaits(for: nil) }
+            // An overload explains the waits, but not the errors.
+            for route in device(at: position) { cells[route].presence.updateAll { $0.waited = 0 } }
             change(position) { $0.wasBusy(position: attempt.position, at: now) }
         case .success:
             if showsProgress { cells[position].presence.noteProgress(at: now) }
@@ -149,6 +150,7 @@ extension EndpointBoard {
         if let response {
             // This does not count as a response of the HSM, because a module may answer a probe by itself.
             endUnresponsiveness(of: position)
+            cells[position].presence.updateAll { if !$0.isReachable { $0.skippedAt = .min } }
             return cure(position, response: response, at: now)
         }
         if isTimeout { noteProbeTimeout(position, at: now) }

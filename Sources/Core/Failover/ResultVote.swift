@@ -70,6 +70,10 @@ package struct ResultVote: Sendable {
         }
     }
 
+    /// Whether an accepted answer may be used only after its replica has been checked. Even if confirmation is
+    /// required, a single HSM may reject the input.
+    package var needsProof: Bool { (rule == .compared || rule == .required) && confirmed == nil }
+
     /// Whether two answers differ.
     package var isDisputed: Bool {
         guard rule.compares, let best else { return false }

@@ -14,8 +14,23 @@ final class RoutePresence: Sendable {
         var errors: ErrorStreak = ErrorStreak()
         /// The errors whose requests were sent after the preceding one of them had arrived.
         var successiveErrors: ErrorStreak = ErrorStreak()
-        /// When the errors were last found too slow for every call to wait for them.
-        var skippedAt: Instant?
+        /// The HSM has passed a health check after the last error.
+        var isReachable: Bool = false
+        /// The errors have persisted, so that a call asks the route at most once.
+        var isFailing: Bool = false
+        /// When they were last found too slow for every call to wait for them.
+        var skippedAt: Int64 = .min
+
+        /// Returns `isFailing`.
+        mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {
+            errors.add(at: error.receivedAt)
+            // Many threads can get their errors before the first of them gets a result.
+            if error.sentAt >= successiveErrors.lastAt { successiveErrors.add(at: error.receivedAt) }
+            (isReachable, isFailing) = (
+                error.isIsolated, isFailing || successiveErrors.isPersistent(settings)
+            )
+            return isFailing
+        }
 
         /// Time in which several calls have waited counts once.
         mutating func addWait(from start: Instant, to now: Instant) {
@@ -63,14 +78,10 @@ final class RoutePresence: Sendable {
         }
     }
 
-    /// An overload explains the waits, but not the errors.
-    /// - Parameter type: Nil for all.
-    func clearWaits(for type: CallType?) {
+    func updateAll(_ change: (inout Record) -> Void) {
         guard hasRecords.load(ordering: .relaxed) else { return }
         records.withLock { records in
-            for index in records.indices where type == nil || records[index].type == type {
-                records[index].record.waited = 0
-            }
+            for index in records.indices { change(&records[index].record) }
         }
     }
 }

@@ -55,7 +55,7 @@ package enum CallStep: Hashable, Sendable {
 }
 
 /// Why a call was given up.
-package enum CallFailure: Hashable, Sendable {
+package enum CallFailure: Error, Hashable, Sendable {
     /// No answer in time; what failed last before that, if anything did.
     case deadlineExceeded(last: Classification?)
     /// All that could do it were busy until the deadline.

@@ -85,6 +85,9 @@ package final class Router: Sendable {
         if isSaturated { board.endUnresponsiveness(of: position) }
     }
 
+    /// Whether that holds for one of these routes.
+    package func isSaturated(_ routes: EndpointSet) -> Bool { board.isSaturated(routes) }
+
     /// Whether calls of this type have used up their wait for one of these routes, at any time.
     package func hasGivenUp(_ type: CallType, on routes: EndpointSet) -> Bool {
         routes.contains { board.hasGivenUp(type, on: $0, after: .min) }
@@ -168,7 +171,9 @@ package final class Router: Sendable {
     }
 
     /// Records an error outside of a call, as in a step of a stream, and returns whether to ask its route again.
-    package func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
+    package func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak)
+        -> Bool
+    {
         board.shouldRepeat(after: error, of: type, in: &errors)
     }
 

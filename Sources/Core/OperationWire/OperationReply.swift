@@ -101,9 +101,6 @@ package struct OperationReply: Hashable, Sendable {
 
     package var isOverloadNotice: Bool { returnValue == CKR.TOKEN_RESOURCE_EXCEEDED && origin == .tokenHost }
 
-    /// In the reply to `reportResult`: the unchecked result must not be used.
-    package var withholdsResult: Bool { returnValue == CKR.DEVICE_ERROR && reason != nil }
-
     /// The return value blames the input, but the module reported a device error, which is in the body. Older
     /// providers ignore the body of an error.
     package var isInferred: Bool {

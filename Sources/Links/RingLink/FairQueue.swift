@@ -54,7 +54,9 @@ struct FairQueue {
     /// Workers whose request has run for too long. They do not count against a group's share.
     var stuckWorkers = 0
 
-    init(workers: Int) { share = max(1, workers - 1) }
+    init(workers: Int) { share = Self.share(of: workers) }
+
+    static func share(of workers: Int) -> Int { max(1, workers - 1) }
 
     /// `claim` is likely to return a request.
     var hasWork: Bool { nextGroup != nil }

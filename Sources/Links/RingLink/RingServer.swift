@@ -151,7 +151,7 @@ package final class RingServer: Sendable {
 
     /// Whether as many requests are being served as one client may have. One worker is reserved for the others.
     package var areWorkersBusy: Bool {
-        Int(scheduler.page.memory.load32(HealthLayout.outstanding)) >= max(1, settings.workers - 1)
+        Int(scheduler.page.memory.load32(HealthLayout.outstanding)) >= FairQueue.share(of: settings.workers)
     }
 
     /// How many clients there are.

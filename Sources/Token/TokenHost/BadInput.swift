@@ -50,7 +50,7 @@ extension DataWorker {
     )
         throws -> OperationReply.Body
     {
-        guard request.operation.valueForBadInput != nil else { return try run() }
+        guard let input = request.operation.untrustedInput else { return try run() }
         let isPadded = request.operation.removesPadding
         let runs = !isPadded ? Self.failuresOfBadInput : request.check == nil ? Self.runsWithPadding : 1
         var (answer, deviceError): (Result<OperationReply.Body, any Error>?, PKCS11Error?)
@@ -63,6 +63,10 @@ extension DataWorker {
             {
                 deviceError = error
                 if RingClock.now() >= deadline { break }
+                guard request.check != nil, !isPadded, inputTest == nil else { continue }
+                // Another HSM's result waits for this one, so no time is spent on an HSM that fails valid input too.
+                inputTest = testInput(like: input)
+                if inputTest != .accepted { break }
             } catch {
                 answer = answer ?? .failure(error)
             }
@@ -89,7 +93,8 @@ extension DataWorker {
     {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
-        let test = input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
+        let test =
+            input.map { inputTest ?? testInput(like: $0) } ?? (stillWorks() ? .inconclusive : .tokenFails)
         switch test {
         case .tokenFails: return nil
         case .rejected:

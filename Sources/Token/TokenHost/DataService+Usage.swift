@@ -6,6 +6,13 @@ import TokenHostLink
 
 // Attributes requests to application users.
 
+/// What one request has cost.
+struct CallUsage: Sendable {
+    /// False if it does not reach the module.
+    var isCall: Bool
+    var nanoseconds: Int64
+}
+
 extension DataService {
     func usageCounter(of client: DataClient) -> UsageCounter {
         client.isNode(among: nodes)
@@ -14,39 +21,37 @@ extension DataService {
                 in: usage, defaultSlot: login.isRequired ? UsageSample.noPartition : Partition.defaultSlot)
     }
 
-    /// Returns the time for `didServe`.
+    /// Returns the time at which the request begins.
     func willServe(_ operation: OperationWire.Operation) -> Int64 {
         recentCalls.begin(operation.kind)
         return RingClock.now()
     }
 
-    func didServe(
-        _ operation: OperationWire.Operation, _ reply: OperationReply, since start: Int64,
-        for client: DataClient?
-    ) {
-        let (now, code) = (RingClock.now(), reply.returnValue)
-        let blamesHSM =
-            code != CKR.OK && reply.reason == nil && client != nil && isFaultOfHSM(code, in: operation.kind)
-        recentCalls.end(operation.kind, reply, blamesHSM: blamesHSM, at: now)
-        if blamesHSM, !custodian.meaning.isLackOfCapacity(ReturnValue(rawValue: UInt(code))) {
+    func didServe(_ operation: OperationWire.Operation, _ reply: OperationReply, for client: DataClient?) {
+        let value = ReturnValue(rawValue: UInt(reply.returnValue))
+        let isError = value != .ok && reply.reason == nil && client != nil
+        let isTrouble = isError && (value == .tokenNotPresent || custodian.meaning.isDeviceTrouble(value))
+        // An HSM without room for another object can still use its keys.
+        let isExhausted =
+            isError && operation.kind != .generate && operation.kind != .other
+            && custodian.meaning.isLackOfCapacity(value)
+        recentCalls.end(operation.kind, reply, blamesHSM: isTrouble || isExhausted, at: RingClock.now())
+        // If the HSM has passed its health check, the error comes from the token host, and input may have caused it.
+        if isTrouble, reply.origin == .module || value == .tokenNotPresent {
             saturation.isFailing = true
         } else if operation.needsHSM, !reply.isFailure {
             saturation.isFailing = false
         }
-        // Providers provoke this reply on a new route, and then log in.
-        guard let client, code != CKR.USER_NOT_LOGGED_IN else { return }
-        if reply.reason != nil {
-            usageCounter(of: client).addRejections(1)
-        } else if operation.kind != nil {
-            usageCounter(of: client).addCall(nanoseconds: now - start, hasFailed: reply.isFailure)
-        }
     }
 
-    private func isFaultOfHSM(_ code: UInt64, in kind: CallKind?) -> Bool {
-        let value = ReturnValue(rawValue: UInt(code))
-        if code == CKR.TOKEN_NOT_PRESENT || custodian.meaning.isDeviceTrouble(value) { return true }
-        // An HSM without room for another object can still use its keys.
-        return kind != .generate && kind != .other && custodian.meaning.isLackOfCapacity(value)
+    func count(_ usage: CallUsage, endingWith reply: OperationReply, for client: DataClient) {
+        // Providers provoke this reply on a new route, and then log in.
+        guard reply.returnValue != CKR.USER_NOT_LOGGED_IN else { return }
+        if reply.reason != nil {
+            usageCounter(of: client).addRejections(1)
+        } else if usage.isCall {
+            usageCounter(of: client).addCall(nanoseconds: usage.nanoseconds, hasFailed: reply.isFailure)
+        }
     }
 
     func didServeNode(_ kind: CallKind, nanoseconds: Int64, failure: EndpointFailure?) {

@@ -97,7 +97,6 @@ struct StreamFailure: Error {
     var value: ReturnValue
     var input: UntrustedInput
     var lineage: Lineage?
-    var isCompared: Bool
 }
 
 extension DataWorker {
@@ -227,8 +226,7 @@ extension DataWorker {
                         && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
             throw StreamFailure(
-                value: failure.returnValue, input: input, lineage: stream.look(\.lineage),
-                isCompared: stream.look { $0.transcript != nil })
+                value: failure.returnValue, input: input, lineage: stream.look(\.lineage))
         }
     }
 }

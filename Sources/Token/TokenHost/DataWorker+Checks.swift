@@ -149,19 +149,23 @@ extension DataWorker {
                 receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes))
         else { throw DataRefusal(.argumentsBad) }
         guard !isDisputed else { return }
-        demandProof(of: content.key, usedAt: content.since, countedFor: client)
+        demandProof(
+            of: content.key, usedAt: content.since,
+            countedFor: content.result == ResultReceipts.rejection ? nil : client)
         service.proofs.noteUnchecked(content.key)
     }
 
     /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. The token host
     /// proves a master key, and the leader has the proofs of the other keys.
-    /// - Parameter isCompared: The caller asks a second HSM, so a recent proof is enough unless that is absent.
-    func excludeDamage(to lineage: Lineage?, before reply: OperationReply, isCompared: Bool) {
+    /// - Parameter isCompared: The caller asks a second HSM, and returns the receipt if that is absent. Older providers
+    ///   do not, so the rejection still needs a recent proof.
+    func excludeDamage(to lineage: Lineage?, before reply: inout OperationReply, isCompared: Bool) {
         guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return }
-        if !lineage.isMasterKey { service.receipts.noteRejectedInput(for: lineage.key) }
-        let isAlone =
-            !isCompared || service.proofs.wasUnchecked(lineage.key, since: startedAt - ProofSchedule.recent)
-        demandProof(of: lineage.key, usedAt: lineage.since, provedAfter: isAlone ? nil : .min)
+        guard lineage.isMasterKey else { return service.receipts.noteRejectedInput(for: lineage.key) }
+        demandProof(of: lineage.key, usedAt: lineage.since, provedAfter: isCompared ? .min : nil)
+        if isCompared {
+            reply.receipt = service.receipts.issue(lineage.content(of: ResultReceipts.rejection, call: nil))
+        }
     }
 
     /// Makes the reply to the current request wait for a recent check of the replica.

@@ -47,6 +47,9 @@ final class DataWorker: RingWorker {
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
 
+    /// Set if the current attempt has already given the HSM valid input.
+    var inputTest: InputTest?
+
     /// What the reply to the current request must wait for.
     var demand: ProofDemand?
     private var withheld: WithheldReply?
@@ -98,8 +101,9 @@ final class DataWorker: RingWorker {
         }
         defer { decoded.wipe() }
         if hasServed { service.saturation.noteTurn(of: decoded, deadline: deadline) }
-        if hasServed, !service.saturation.isFailing, let client,
-            service.loadShedding.rejects(decoded, of: client, deadline: deadline)
+        let isCompared = client?.compares(decoded) == true
+        if hasServed, isCompared, !service.saturation.isFailing,
+            service.loadShedding.rejects(decoded, deadline: deadline)
         {
             reply = (try? OperationReply.overloadNotice(number: decoded.number).encode()) ?? []
             lastDeed = nil
@@ -111,7 +115,7 @@ final class DataWorker: RingWorker {
             mechanism: decoded.operation.mechanism?.type
         ) { self.answer(decoded, client, deadline) }
         var awaited = demand.take()
-        awaited?.isCompared = decoded.check != nil
+        awaited?.isCompared = isCompared
         if let demand = awaited, let verdict = service.proofs.verdict(on: demand.key, for: demand.use) {
             awaited = nil
             if let rejection = service.rejection(of: decoded.number, demand, verdict) {
@@ -120,14 +124,16 @@ final class DataWorker: RingWorker {
             }
         }
         if decoded.operation.kind != nil, !answer.isFailure { hasServed = true }
-        service.didServe(decoded.operation, answer, since: start, for: client)
+        let usage = CallUsage(isCall: decoded.operation.kind != nil, nanoseconds: RingClock.now() - start)
+        service.didServe(decoded.operation, answer, for: client)
+        if awaited == nil, let client { service.count(usage, endingWith: answer, for: client) }
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)
         }
         do throws(WireError) {
             reply = try answer.encode()
             if let awaited, let client {
-                withheld = WithheldReply(&reply, number: decoded.number, of: client, until: awaited)
+                withheld = WithheldReply(&reply, encoding: answer, usage, of: client, until: awaited)
             }
         } catch {
             let tooLarge = OperationReply(
@@ -150,6 +156,7 @@ final class DataWorker: RingWorker {
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
                 (usedKey, streamReceipt, self.deadline, startedAt) = (nil, [], deadline, RingClock.now())
+                inputTest = nil
                 let body = try releasingIfUnwanted(request, client) {
                     try perform(request, client, until: deadline)
                 }
@@ -168,10 +175,10 @@ final class DataWorker: RingWorker {
                 return answer
             } catch let failure as StreamFailure {
                 guard
-                    let answer = self.reply(
+                    var answer = self.reply(
                         to: request.number, failedWith: failure.value, blaming: failure.input)
                 else { return reply(failure.value, .module) }
-                excludeDamage(to: failure.lineage, before: answer, isCompared: failure.isCompared)
+                excludeDamage(to: failure.lineage, before: &answer, isCompared: false)
                 return answer
             } catch let refusal as DataRefusal {
                 var last = reply(refusal.returnValue, .tokenHost)
@@ -192,12 +199,12 @@ final class DataWorker: RingWorker {
                 // A handle that could not be verified says nothing about the input.
                 let blamed = request.operation.untrustedInput
                 if error.function != .getAttributeValue || blamed == nil,
-                    let answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
+                    var answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {
                     // A check of the replica would reveal that the padding was invalid.
                     guard !request.operation.removesPadding else { return answer }
                     excludeDamage(
-                        to: lineage(of: request.operation, client, needsDigest: false), before: answer,
+                        to: lineage(of: request.operation, client, needsDigest: false), before: &answer,
                         isCompared: request.check != nil)
                     return answer
                 }

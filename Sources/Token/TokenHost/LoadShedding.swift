@@ -17,15 +17,15 @@ final class LoadShedding: Sendable {
     /// The part of a request's time that must be left when its turn comes.
     static func reserve(ofMilliseconds total: Int64) -> Int64 { total / 4 }
 
+    /// For compared requests only.
     /// - Parameter deadline: In nanoseconds of `RingClock`.
-    func rejects(_ request: OperationRequest, of client: DataClient, deadline: Int64) -> Bool {
+    func rejects(_ request: OperationRequest, deadline: Int64) -> Bool {
         let (now, total) = (RingClock.now(), request.grantedMilliseconds)
         let left = (deadline - now) / 1_000_000
         guard left < Self.reserve(ofMilliseconds: total) else {
-            return left < Self.newWorkMilliseconds && request.check != nil && request.operation.allocates
+            return left < Self.newWorkMilliseconds && request.operation.allocates
                 && overload.withLock { now < $0.until && left < $0.reserve }
         }
-        guard isCompared(request, of: client) else { return false }
         overload.withLock { overload in
             // A repeated request has only the rest of its call's time, which must not lower the reserve.
             let reserve = max(total * 5 / 8, now < overload.until ? overload.reserve : 0)
@@ -33,11 +33,14 @@ final class LoadShedding: Sendable {
         }
         return true
     }
+}
 
-    private func isCompared(_ request: OperationRequest, of client: DataClient) -> Bool {
+extension DataClient {
+    /// Whether it also sends this request to another HSM.
+    func compares(_ request: OperationRequest) -> Bool {
         switch request.operation {
         case .streamUpdate(let number, _), .streamEnd(let number, _):
-            client.stream(number)?.look { $0.transcript != nil } == true
+            stream(number)?.look { $0.transcript != nil } == true
         default: request.check != nil
         }
     }

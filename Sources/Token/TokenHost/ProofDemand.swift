@@ -40,15 +40,22 @@ extension DataService {
 
 /// A reply that waits for a `ProofDemand` after its worker has moved on.
 final class WithheldReply: Sendable {
-    private let number: UInt64
+    /// Without its body.
+    private let reply: OperationReply
+    private let usage: CallUsage
     private let demand: ProofDemand
     private let client: DataClient
     private let bytes: Mutex<[UInt8]>
 
     /// Takes the encoded reply out of `bytes`, so that only one copy has to be wiped.
-    init(_ bytes: inout [UInt8], number: UInt64, of client: DataClient, until demand: ProofDemand) {
+    init(
+        _ bytes: inout [UInt8], encoding reply: OperationReply, _ usage: CallUsage, of client: DataClient,
+        until demand: ProofDemand
+    ) {
         self.bytes = Mutex(exchange(&bytes, with: []))
-        self.number = number
+        self.reply = OperationReply(
+            number: reply.number, returnValue: reply.returnValue, origin: reply.origin)
+        self.usage = usage
         self.client = client
         self.demand = demand
     }
@@ -57,10 +64,9 @@ final class WithheldReply: Sendable {
 
     func sendAfterProof(through answer: RingAnswer, _ service: DataService) {
         service.proofs.awaitVerdict(on: demand.key, rule: demand.rule, for: demand.use) { [self] verdict in
-            guard let rejection = service.rejection(of: number, demand, verdict) else {
-                return bytes.withLock { answer.give($0) }
-            }
-            service.usageCounter(of: client).addRejections(1)
+            let rejection: OperationReply? = service.rejection(of: reply.number, demand, verdict)
+            service.count(usage, endingWith: rejection ?? reply, for: client)
+            guard let rejection else { return bytes.withLock { answer.give($0) } }
             let encoded: [UInt8] = (try? rejection.encode()) ?? []
             guard let stream = demand.stream else { return answer.give(encoded) }
             // Closing the stream's session calls the module, which may block.

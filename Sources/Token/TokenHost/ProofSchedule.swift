@@ -74,7 +74,7 @@ struct ProofSchedule {
     /// - Parameter isCompared: The caller asks a second HSM. If that has just been absent, it probably still is.
     mutating func willUse(derives: Bool, isCompared: Bool, at now: Int64) {
         if derives { lastDerivationAt = now }
-        guard now >= validUntil, startedAt == nil else { return }
+        guard now >= validUntil, !isRunning(at: now) else { return }
         if !isCompared || lastUncheckedAt > now - Self.recent { isWanted = true }
     }
 
@@ -88,6 +88,9 @@ struct ProofSchedule {
         return exchange(&wasUsedUnproved, with: true) ? .unknown : .usable
     }
 
+    /// A check that hangs must not prevent the next one.
+    private func isRunning(at now: Int64) -> Bool { startedAt.map { now - $0 < Self.timeLimit } == true }
+
     /// A check in progress.
     struct Check {
         var startedAt: Int64
@@ -99,7 +102,7 @@ struct ProofSchedule {
     mutating func start(earliestEnd: Int64?, at now: Int64) -> Check? {
         guard isWanted || earliestEnd != nil, now >= retryAt,
             now >= min(pausedUntil, (earliestEnd ?? .max) - 2 * duration),
-            startedAt.map({ now - $0 >= Self.timeLimit }) != false
+            !isRunning(at: now)
         else { return nil }
         (startedAt, isWanted) = (now, false)
         return Check(startedAt: now, derives: !isSlow && lastDerivationAt > now - Self.recentDerivation)

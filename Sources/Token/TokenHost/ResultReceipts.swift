@@ -31,6 +31,9 @@ final class ResultReceipts: Sendable {
         var unchecked: [Unchecked: Int] = [:]
     }
 
+    /// Takes the place of the result if the HSM has rejected the input.
+    static let rejection = ResultDigest(length: 0, hash: [])
+
     private static let lifetimeNanoseconds: Int64 = 30_000_000_000
     private static let reportsPerCaller = 16
     private static let entries = 256

@@ -16,11 +16,14 @@ final class Saturation: Sendable {
     private let target = Monitor(Target())
     private let failing = Atomic<Bool>(false)
 
-    /// No operation has succeeded since the last device error. Slow errors also build a queue, but callers must not
-    /// wait for such an HSM.
+    /// No operation has succeeded since the HSM failed a health check. Slow errors also build a queue, but callers
+    /// must not wait for such an HSM.
     var isFailing: Bool {
         get { failing.load(ordering: .relaxed) }
-        set { failing.store(newValue, ordering: .relaxed) }
+        set {
+            failing.store(newValue, ordering: .relaxed)
+            if newValue { target.look { $0.server?.announce(saturatedUntil: RingClock.now()) } }
+        }
     }
 
     func publish(on server: RingServer) { target.change { $0.server = server } }

@@ -179,3 +179,77 @@ def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
         assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 50
         cluster.order("hsm-a", "results corrupt")
         assert outcome(session, "C_SignFinal", Buffer(16)) == "DEVICE_ERROR"
+
+
+def in_parts(session, key):
+    session("C_EncryptInit", Mechanism("AES_ECB"), key)
+    return session("C_EncryptUpdate", BLOCK, Buffer(16)) + session("C_EncryptFinal", Buffer(16))
+
+
+@pytest.mark.parametrize("interface", ["single-part", "multi-part", "api"])
+def test_an_occasional_error_exempts_no_result_from_its_comparison(cluster, interface):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", "C_Sign 0x30 every=2", "C_EncryptUpdate 0x5 every=2")
+        # Neither the proof nor a known-answer test can find this fault.
+        cluster.order("hsm-a", "vendor no-session-objects", "C_Sign corrupt", "C_EncryptUpdate corrupt")
+        call, error = {
+            "single-part": (lambda: outcome(session.use, "Sign", "AES_CMAC", key), "DEVICE_ERROR"),
+            "multi-part": (lambda: outcome(in_parts, session, key), "DEVICE_ERROR"),
+            "api": (lambda: cluster.call("/v1/keys/sign", API_CALLS["/v1/keys/sign"])[0], 503),
+        }[interface]
+        assert {call() for _ in range(30)} == {error}
+
+
+def test_a_rejection_needs_a_new_proof_once_the_second_hsm_is_absent(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "SIGNATURE_INVALID"
+        cluster.order("hsm-b", "operations 0x30")
+        cluster.order("hsm-a", "C_Encrypt corrupt")
+        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "DEVICE_ERROR"
+
+
+def test_a_late_proof_does_not_make_its_hsm_absent(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        # Only the proof encrypts. The first rejection is released without it.
+        cluster.order("hsm-b", "C_Encrypt freeze")
+        outcome(session.verify, "AES_CMAC", key, BLOCK)
+        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "DEVICE_ERROR"
+        cluster.order("hsm-b")
+
+
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys([*HSMS, "hsm-c", "hsm-d"], ""))
+def test_every_item_of_a_batch_reaches_the_last_working_hsm(cluster):
+    with cluster.application() as session:
+        create(session)
+    cluster.settle()
+    batch = [{"master": LABEL, "method": "sp800-108-cmac", "input": f"{number:04x}"} for number in range(40)]
+    right = cluster.call("/v1/diversifications", batch)
+    assert all("result" in item for item in right[1])
+    for hsm, fault in {"hsm-b": "0x30", "hsm-c": "freeze", "hsm-d": "0x30"}.items():
+        cluster.order(hsm, f"operations {fault}")
+    for _ in range(3):
+        assert cluster.call("/v1/diversifications", batch) == right
+    cluster.order("hsm-c")
+
+
+def test_a_saturated_last_hsm_is_still_proved(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.order("hsm-a", "latency 200")
+        assert {use(key) for use in [session.encrypt, session.derive] * 3} == {software_encrypt(VALUE)}
+        cluster.order("hsm-a", "latency 200", "results corrupt")
+        assert {outcome(session.encrypt, key) for _ in range(3)} == {"DEVICE_ERROR"}
+
+
+def test_a_distant_hsm_that_only_begins_operations_is_absent(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", "C_EncryptInit delay=700", "C_Encrypt freeze")
+        # During the first call, nothing shows that the HSM is more than slow.
+        outcome(session.encrypt, key)
+        assert {session.encrypt(key) for _ in range(3)} == {software_encrypt(VALUE)}
+        cluster.order("hsm-b")

@@ -14,6 +14,11 @@ import Synchronization
 /// Carries operations out on this node's token hosts, or through the gateway on those of other nodes.
 /// Safe to use from any thread.
 final class EndpointCalls: Sendable {
+    private static let proofDeadline = Duration.seconds(2)
+    /// How long a reply in a batch may stay unread because others are missing.
+    private static let batchInterval = Duration.milliseconds(20)
+
+    private let loop: NodeLoop
     private let rings: OwnRings
     private let gateway: ApplicationGateway
     private let activity: ActivityRecorder
@@ -25,7 +30,11 @@ final class EndpointCalls: Sendable {
     /// The latest check of a replica on each token host. It covers only results that had arrived before it was sent.
     private let admitted = Mutex<[RouteName: (key: KeyIdentity, sentAt: Instant)]>([:])
 
-    init(rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder, logger: Logger) {
+    init(
+        loop: NodeLoop, rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder,
+        logger: Logger
+    ) {
+        self.loop = loop
         self.activity = activity
         self.gateway = gateway
         self.rings = rings
@@ -67,6 +76,8 @@ final class EndpointCalls: Sendable {
         var answers: [Line.Answer] = []
         var lastAnswerAt = Instant(nanoseconds: 0)
         var reasons: [String] = []
+        /// The position of the accepted answer, or the failure. Nil while the call goes on.
+        var end: Result<Int, CallFailure>?
 
         init(_ line: Line, _ routed: RoutedCall, in view: KeyView, _ check: Check) {
             self.line = line
@@ -125,36 +136,55 @@ final class EndpointCalls: Sendable {
             eligible: eligible, within: patience, check: check)
     }
 
-    private func complete<Line>(_ call: inout Call<Line>, in view: KeyView) async -> Outcome<Line.Answer> {
-        defer { finish(&call, in: view) }
-        while true {
+    /// Sends what is due, and returns until when the call waits. Nil once it has its `end`.
+    private func advance<Line>(_ call: inout Call<Line>, in view: KeyView) -> Instant? {
+        while call.end == nil {
             switch call.way.next(at: Clock.moment.now) {
-            case .send(let endpoint, _):
-                guard crashes < RoutedCall.crashLimit else { return .failed(.crashedHosts, call.reasons) }
-                send(&call, to: endpoint, in: view)
-            case .wait(let until):
+            case .send where crashes >= RoutedCall.crashLimit: call.end = .failure(.crashedHosts)
+            case .send(let endpoint, _): send(&call, to: endpoint, in: view)
+            case .wait(let until): return until
+            case .letGo: break
+            case .accept(let position): call.end = .success(position)
+            case .fail(let failure): call.end = .failure(failure)
+            }
+            if call.end != nil { finish(&call, in: view) }
+        }
+        return nil
+    }
+
+    private func complete<Line>(_ call: inout Call<Line>, in view: KeyView) async -> Outcome<Line.Answer> {
+        while true {
+            switch call.end {
+            case .success(let position)?: return await accept(position, of: call, in: view)
+            case .failure(let failure)?: return .failed(failure, call.reasons)
+            case nil:
+                guard let until = advance(&call, in: view) else { continue }
                 let flights = call.way.flights.map(\.flight)
                 if let position = await call.line.landing(of: flights, until: until) {
                     read(position, of: &call, in: view)
                 }
                 // Whether a late HSM is saturated or absent depends on what its token host says now.
                 if Clock.moment.now >= until { attend(view) }
-            case .letGo: break
-            case .accept(let position):
-                let route = call.way.vote.answers[position].route
-                if call.check.rule == .compared, call.way.vote.confirmed == nil {
-                    if let reason = await objection(
-                        toUnchecked: call.check.key, usedBefore: call.lastAnswerAt, on: view.names[route])
-                    {
-                        return .failed(.deviceError, call.reasons + ["\(view.names[route]): \(reason)"])
-                    }
-                    activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
-                }
-                log(view.names[route], call.reasons)
-                return .answer(call.answers[position], from: route)
-            case .fail(let failure): return .failed(failure, call.reasons)
             }
         }
+    }
+
+    private func accept<Line>(_ position: Int, of call: Call<Line>, in view: KeyView) async -> Outcome<
+        Line.Answer
+    > {
+        let route = call.way.vote.answers[position].route
+        if call.way.vote.needsProof {
+            if let reason = await objection(
+                toUnchecked: call.check.key, usedBefore: call.lastAnswerAt, on: view.names[route])
+            {
+                return .failed(.deviceError, call.reasons + ["\(view.names[route]): \(reason)"])
+            }
+            if case .result = call.way.vote.answers[position].ballot {
+                activity.results.record([report(.unchecked(count: 1), on: view.names[route], call.check)])
+            }
+        }
+        log(view.names[route], call.reasons)
+        return .answer(call.answers[position], from: route)
     }
 
     /// Has the token host check its replica, and returns why an unchecked result must not be used.
@@ -162,7 +192,7 @@ final class EndpointCalls: Sendable {
         -> String?
     {
         let now = Clock.moment.now
-        let end = now + .seconds(2)
+        let end = now + Self.proofDeadline
         guard let key, admitted.withLock({ $0[route].map { $0.key == key && time < $0.sentAt } }) != true
         else { return nil }
         guard
@@ -170,10 +200,14 @@ final class EndpointCalls: Sendable {
             await landing(of: [call], until: end) != nil,
             let reply = try? OperationReply(decoding: call.take())
         else { return "its token host was lost before it had checked the master key" }
-        // The previous release cannot check replicas. Its token host takes the key for an invalid receipt, and its node
-        // does not relay the request.
-        guard [CKR.OK, CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED].contains(reply.returnValue) else {
-            return reply.reason ?? "its token host could not check the master key"
+        switch reply.returnValue {
+        case CKR.OK: break
+        // An older token host takes the key for an invalid receipt, and an older node does not relay the request.
+        case CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED:
+            let isUsable = await loop.isUsable(key, on: route, within: Self.proofDeadline)
+            if isUsable == false { activity.results.record([report(.suspect, on: route, Check(key: key))]) }
+            guard isUsable == true else { return "its replica has not passed its check" }
+        default: return reply.reason ?? "its token host could not check the master key"
         }
         admitted.withLock { $0[route] = (key, now) }
         return nil
@@ -237,61 +271,60 @@ final class EndpointCalls: Sendable {
     struct Part {
         var eligible: EndpointSet
         var check: Check
+        /// It fails if it has no answer after half of the time, so that its items can be tried separately.
+        var isDivisible: Bool
         /// The operation for the endpoint at a position.
         var operation: (Int) -> OperationWire.Operation?
     }
 
     /// Sends all operations and waits for their answers together, which costs far less than waiting for each.
-    /// - Returns: Nil in place of what no endpoint has answered: `perform` finds another for it, or says why not.
-    func performTogether(
-        _ parts: [Part], in view: KeyView, within patience: Duration
-    ) async -> [Outcome<OperationReply>?] {
+    func performTogether(_ parts: [Part], in view: KeyView, within patience: Duration) async -> [Outcome<
+        OperationReply
+    >] {
         attend(view)
         let begin = Clock.moment.now
-        var calls: [Call<RingLine>] = []
-        var patienceEnds = begin
-        for part in parts {
-            let now = Clock.moment.now
-            var call = Call(
+        var calls: [Call<RingLine>] = parts.map { part in
+            Call(
                 RingLine(calls: self, view: view, answers: [], operation: part.operation),
-                view.router.begin(eligible: part.eligible, deadline: begin + patience, at: now), in: view,
+                view.router.begin(eligible: part.eligible, deadline: begin + patience, at: begin), in: view,
                 part.check)
-            sending: while crashes < RoutedCall.crashLimit {
-                switch call.way.next(at: now) {
-                case .send(let endpoint, _): send(&call, to: endpoint, in: view)
-                case .wait(let until):
-                    if !call.way.flights.isEmpty { patienceEnds = max(patienceEnds, until) }
-                    break sending
-                case .letGo, .accept, .fail: break sending
+        }
+        // After a crash they go on one at a time, so that the second crash is known before a third can happen.
+        while crashes == 0,
+            let until = calls.indices.compactMap({ advance(&calls[$0], in: view) }).min()
+        {
+            await readAnswers(to: &calls, in: view, until: until)
+            guard Clock.moment.now >= begin + patience / 2 else { continue }
+            for index in calls.indices
+            where parts[index].isDivisible && calls[index].end == nil && calls[index].answers.isEmpty {
+                calls[index].end = .failure(.deadlineExceeded(last: nil))
+                finish(&calls[index], in: view)
+            }
+        }
+        // All results have arrived by now, so the unchecked ones can share one check of their replica.
+        var outcomes: [Outcome<OperationReply>] = []
+        for var call in calls { outcomes.append(await complete(&call, in: view)) }
+        return outcomes
+    }
+
+    private func readAnswers(to calls: inout [Call<RingLine>], in view: KeyView, until: Instant) async {
+        let flights = calls.flatMap { $0.way.flights.map(\.flight) }
+        let pause = max(.zero, min(until - Clock.moment.now, Self.batchInterval))
+        if flights.isEmpty {
+            _ = await landing(of: [], until: until)
+        } else {
+            await withCheckedContinuation { continuation in
+                pump.wait(forAllOf: flights, until: RingClock.now() + pause.wholeNanoseconds) {
+                    continuation.resume()
                 }
             }
-            calls.append(call)
         }
-        let flights = calls.flatMap { $0.way.flights.map(\.flight) }
-        let end = RingClock.now() + max(0, (patienceEnds - Clock.moment.now).wholeNanoseconds)
-        if !flights.isEmpty {
-            await withCheckedContinuation { continuation in
-                pump.wait(forAllOf: flights, until: end) { continuation.resume() }
-            }
-        }
-        // All are read first, so that unchecked results can share one check of their replica.
         for index in calls.indices {
             while let position = calls[index].way.flights.firstIndex(where: { $0.flight.isOver }) {
                 read(position, of: &calls[index], in: view)
             }
         }
-        var outcomes: [Outcome<OperationReply>?] = []
-        for var call in calls {
-            // An earlier part may have used up the time in which this one would have asked a further HSM.
-            let isLate =
-                Clock.moment.now >= call.way.deadline && call.way.vote.missing > 0
-                && !call.way.vote.isDisputed
-            // After a crash the call goes on here, because a new one would be sent to two further HSMs at once.
-            let goesOn = !call.answers.isEmpty && !isLate || crashes > 0
-            if !goesOn { finish(&call, in: view) }
-            outcomes.append(goesOn ? await complete(&call, in: view) : nil)
-        }
-        return outcomes
+        if Clock.moment.now >= until { attend(view) }
     }
 
     /// Who has carried a request out stands in the log when others could not; otherwise it is a detail.

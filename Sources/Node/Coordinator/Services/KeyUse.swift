@@ -184,19 +184,11 @@ struct KeyUse: ServicePart {
                 }
             }
             let outcomes = await handle.calls.performTogether(groups.map(\.part), in: view, within: patience)
-            for (group, var outcome) in zip(groups, outcomes) {
-                // A failed group is first repeated as one operation. Its items, repeated in parallel below, would
-                // reach many token hosts before a second crash is known. Half of the time is kept for them.
-                let half = (end - Clock.moment.now) / 2
-                if outcome == nil, group.places.count > 1, half >= Self.leastTime {
-                    outcome = await handle.calls.perform(
-                        in: view, eligible: group.part.eligible, within: half, check: group.part.check,
-                        group.part.operation)
-                }
-                if let error = outcome.flatMap(Self.failedCheck) {
+            for (group, outcome) in zip(groups, outcomes) {
+                if let error = Self.failedCheck(in: outcome) {
                     for place in group.places { results[place] = .failure(error) }
                 }
-                guard case .answer(let reply, _)? = outcome, case .derived(let keys) = reply.body else {
+                guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else {
                     continue
                 }
                 for (place, key) in zip(group.places, keys) {
@@ -284,6 +276,10 @@ struct KeyUse: ServicePart {
                     whatToDo:
                         "Check that the mechanism matches the key type and that the data length is valid.")
             case .crashedHosts: throw .crashedHosts
+            case .noEndpoint:
+                throw ManagementError(
+                    .operationFailed, detail: "No HSM that can \(what.quotable) is in service.\(why)",
+                    whatToDo: "'hsmcluster status' shows which HSMs are faulty, drained or unreachable.")
             case .busy: throw ManagementError(.busy, detail: "All endpoints are busy.\(why)")
             case .deadlineExceeded:
                 throw ManagementError(.timeout, detail: "No endpoint could \(what.quotable) in time.\(why)")
@@ -348,7 +344,9 @@ extension KeyView {
         }
         let holders = holders(of: master.key)
         guard !holders.isEmpty else { return nil }
-        return EndpointCalls.Part(eligible: holders, check: calls.check(of: master.key, in: self)) {
+        return EndpointCalls.Part(
+            eligible: holders, check: calls.check(of: master.key, in: self), isDivisible: requests.count > 1
+        ) {
             endpoint in
             self.table.identifier(of: master.key, on: endpoint).map {
                 .diversify(

@@ -19,6 +19,8 @@ private struct World {
         case servingOthers
         /// Wrong for this many calls.
         case wrongAtFirst(Int)
+        /// Ends this many attempts in this way.
+        case failingAtFirst(Int, AttemptOutcome)
     }
 
     static let right = ResultDigest(of: [0])
@@ -90,6 +92,9 @@ private struct World {
                 } else if case .failingSlowly = hsms[route / 2] {
                     let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)
                     way.ended(on: route, .failure(error), at: now)
+                } else if case .failingAtFirst(let count, let outcome) = hsms[route / 2] {
+                    hsms[route / 2] = .failingAtFirst(count - 1, outcome)
+                    way.ended(on: route, outcome, at: now)
                 } else if case .ending(let outcome) = hsms[route / 2] {
                     way.ended(on: route, outcome, at: now)
                 } else {
@@ -106,7 +111,7 @@ private struct World {
 
     private mutating func answer(of hsm: Int) -> ResultVote.Ballot? {
         switch hsms[hsm] {
-        case .right, .slow, .wrongAtFirst(0): return .result(Self.right)
+        case .right, .slow, .wrongAtFirst(0), .failingAtFirst(0, _): return .result(Self.right)
         case .wrong(let byte): return .result(ResultDigest(of: [byte]))
         case .wrongAtFirst(let count):
             hsms[hsm] = .wrongAtFirst(count - 1)
@@ -114,7 +119,7 @@ private struct World {
         case .random: return .result(ResultDigest(of: ByteOrder.bigEndian(UInt64(now.nanoseconds))))
         case .inferring: return .inference
         case .rejecting: return .invalidInput
-        case .down, .hung, .ending, .servingOthers, .failingSlowly: return nil
+        case .down, .hung, .ending, .servingOthers, .failingSlowly, .failingAtFirst: return nil
         }
     }
 }
@@ -339,13 +344,71 @@ private struct World {
         #expect(world.call(.compared) == .failed(.disagreement))
     }
 
-    @Test(arguments: [false, true]) func laterCallsSkipSlowErrorsUnlessTheHSMAlsoWorks(works: Bool) {
-        var world = World([.right, .failingSlowly(servesOthers: works)])
-        #expect(world.call(.compared) == .unconfirmed(right))
+    private static let errors: [AttemptOutcome] = [
+        .isolatedError(CKR.DEVICE_ERROR),
+        .failure(Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)),
+    ]
+
+    @Test(arguments: turns, errors) func passingErrorsExemptNoResult(turn: UInt64, error: AttemptOutcome) {
+        for routes in [3, 4] {
+            var world = World([.right, .right], firstTurn: turn)
+            world.eligible = EndpointSet(first: routes)
+            for count in 1...5 {
+                world.hsms[1] = .failingAtFirst(count, error)
+                #expect(world.call(.compared) == .confirmed(right))
+            }
+        }
+        var world = World([.right, .hung, .failingAtFirst(2, error)], firstTurn: turn)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: errors) func persistentErrorsCostLaterCallsOneRequest(error: AttemptOutcome) {
+        var world = World([.right, .ending(error)])
+        world.eligible = EndpointSet(first: 3)
+        for requests in [6, 1, 1] {
+            #expect(world.call(.compared) == .unconfirmed(right))
+            #expect(world.asked.count { $0 == 1 } == requests)
+        }
+        world.hsms[1] = .failingAtFirst(1, error)
+        #expect(world.call(.compared, mechanism: 1) == .confirmed(right))
+        #expect(world.call(.compared) == .confirmed(right))
+        world.hsms[1] = .failingAtFirst(1, error)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test func inputThatFailsEverywhereCountsAgainstNoHSM() {
+        var world = World([.ending(Self.errors[0]), .ending(Self.errors[0])])
+        for _ in 0..<10 { #expect(world.call(.compared) == .failed(.deviceError) && world.asked.count == 4) }
+        world.hsms = [.right, .failingAtFirst(2, Self.errors[0])]
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: [false, true]) func laterCallsSkipSlowErrorsOfTheirOwnTypeOnly(isHealthy: Bool) {
+        var world = World([.right, .failingSlowly(isHealthy: isHealthy, servesOthers: true)])
+        for _ in 0..<3 { #expect(world.call(.compared) == .unconfirmed(right)) }
+        #expect(world.asked == [0])
         world.hsms[1] = .right
-        #expect(world.call(.compared) == (works ? .confirmed(right) : .unconfirmed(right)))
+        #expect(world.call(.compared, mechanism: 1) == .confirmed(right))
         world.now = world.now + .seconds(3)
         #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test func brokenRouteDoesNotMakeASaturatedHSMAbsent() {
+        var world = World([.wrong(1), .ending(Self.errors[1])])
+        world.eligible = EndpointSet(first: 3)
+        _ = world.call(.compared)
+        (world.eligible, world.hsms[1]) = (.all, .hung)
+        world.router.setSaturated(true, at: 3)
+        #expect(world.call(.compared) == .failed(.confirmationOverdue))
+    }
+
+    @Test(arguments: [false, true]) func beginningAStreamIsNoProgress(isMultiPart: Bool) {
+        let world = World([.right])
+        var call = world.router.begin(eligible: EndpointSet(0), at: world.now)
+        call.type = CallType(isMultiPart: isMultiPart)
+        _ = world.router.next(&call, at: world.now)
+        _ = world.router.ended(&call, on: 0, .success, at: world.now)
+        #expect(world.router.hasProgressed(EndpointSet(0), after: .origin) != isMultiPart)
     }
 
     @Test func oneSlowErrorDoesNotMakeAHealthyHSMAbsent() {

@@ -106,6 +106,15 @@ import Testing
         #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c])
     }
 
+    @Test func lostVotesWithoutAProofAreOnlyLogged() {
+        cluster.tokens[a]?.hanging = ["verify"]
+        report([(a, [1]), (b, [2]), (c, [2])], times: 4)
+        cluster.run(milliseconds: 60_000)
+        let notices = cluster.nodes.values.flatMap(\.notices).map(\.text)
+        #expect(notices.contains("endpoint hsm-a was outvoted by hsm-b and hsm-c"))
+        #expect(catalog.endpoints[a]?.fault == nil)
+    }
+
     @Test func hsmThatKeepsDamagingAReplicaIsFaulty() throws {
         for _ in 0..<3 {
             #expect(catalog.endpointsInService == [a, b, c])

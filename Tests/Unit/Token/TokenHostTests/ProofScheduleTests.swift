@@ -118,6 +118,14 @@ import Testing
         #expect(start()?.derives == true)
     }
 
+    @Test func aHungCheckIsReplacedAtTheNextUse() {
+        for (pause, starts) in [(0, true), (millisecond, false), (ProofSchedule.timeLimit, true)] {
+            now += pause
+            schedule.willUse(derives: false, isCompared: false, at: now)
+            #expect((start() != nil) == starts)
+        }
+    }
+
     @Test func sessionKeysFromBeforeARepairStayUnusable() throws {
         let derived = use()
         try check(.failed)

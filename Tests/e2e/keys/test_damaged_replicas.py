@@ -133,7 +133,7 @@ def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluste
     assert answer["kcv"] == check_value(software_encrypt(values["CMS MK 4099"]))
     wait_for("the warning", lambda: warns(cluster, "hsm-a has a damaged replica"))
     cluster.order("hsm-b")
-    cluster.cli("endpoints", "enable", "hsm-b")
+    assert cluster.json("endpoints", "enable", "hsm-b")["inService"]
     cluster.await_service()
     for label in damaged:
         await_repair(cluster, "hsm-a", label, values[label])

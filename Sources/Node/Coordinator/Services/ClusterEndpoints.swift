@@ -37,10 +37,7 @@ final class ClusterEndpoints: ServicePart {
         service.handle(API.drainEndpoint) { [self] in
             try await done(.drainEndpoint($0.parameters.name), to: $0.parameters.name, $0.id)
         }
-        service.handle(API.enableEndpoint) { [self] in
-            try await testIfFaulty($0.parameters, $0.id)
-            return try await done(.enableEndpoint($0.parameters), to: $0.parameters, $0.id)
-        }
+        service.handle(API.enableEndpoint) { [self] in try await enable($0.parameters, $0.id) }
         service.handle(API.removeEndpoint) { [self] in
             try await done(.removeEndpoint($0.parameters, isForced: $0.body.force), to: $0.parameters, $0.id)
         }
@@ -65,6 +62,20 @@ final class ClusterEndpoints: ServicePart {
         try await checkNodes(of: request.definition, requestID)
         return try await done(
             .addEndpoint(request.name, request.definition, requestID: requestID), to: request.name, requestID)
+    }
+
+    private func enable(_ name: EndpointName, _ requestID: RequestID) async throws(ManagementError)
+        -> EndpointStatus
+    {
+        try await testIfFaulty(name, requestID)
+        _ = try await ask(.enableEndpoint(name), requestID: requestID)
+        // The leader returns the endpoint to service in a step of its own.
+        let end: ContinuousClock.Instant = .now + .seconds(2)
+        while true {
+            let status: EndpointStatus = await status(of: name)
+            if status.state != .outOfService || .now >= end || Task.isCancelled { return status }
+            try? await Task.sleep(for: EndpointCheckLimits.pause)
+        }
     }
 
     /// Rejects a list of nodes that names one that would never open the endpoint, or that contradicts its site.
@@ -103,7 +114,11 @@ final class ClusterEndpoints: ServicePart {
         _ request: ClientRequest, to name: EndpointName, _ requestID: RequestID?
     ) async throws(ManagementError) -> EndpointStatus {
         _ = try await ask(request, requestID: requestID)
-        // It is done; how the endpoint is now, this node may have to tell by itself.
+        return await status(of: name)
+    }
+
+    /// For the response to a change that is done, so it falls back on what this node knows.
+    private func status(of name: EndpointName) async -> EndpointStatus {
         let view = try? await catalogView()
         let report = await report()
         let record =

@@ -38,7 +38,7 @@ extension Library {
             do throws(Refusal) {
                 one.unreleased += try advanceStream(&one, by: step, &state, session)
                 if let last = one.lastStep {
-                    last.view.router.confirmed(one.callType, on: last.route)
+                    last.view.router.confirmed(one.callType(in: last.view), on: last.route)
                 }
                 return nil
             } catch {
@@ -162,8 +162,9 @@ extension Library {
 }
 
 extension ActiveOperation {
-    var callType: CallType {
-        CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true)
+    func callType(in view: DirectoryView) -> CallType {
+        CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true).with(
+            key: view.masterKey(behind: sources))
     }
 
     /// Remembers a failed step unless its error was definite, because its HSM may be only busy or slow.
@@ -172,7 +173,7 @@ extension ActiveOperation {
         let (route, limit) = (EndpointSet(stream.endpoint), stream.view.router.settings.deadline)
         guard isConfirmation, isBusy || deadline - now < limit / 4 else { return }
         let wait = ConfirmationWait(
-            routes: route, timedOut: isBusy ? EndpointSet() : route, type: callType,
+            routes: route, timedOut: isBusy ? EndpointSet() : route, type: callType(in: stream.view),
             start: deadline - limit)
         delays.append((stream.view, wait))
     }

@@ -73,7 +73,8 @@ struct Journey {
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
         call.type =
-            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first ?? check.type
+            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first
+            ?? check.type.with(key: view.masterKey(behind: sources))
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
         way.mayBeRandomized = check.mayBeRandomized

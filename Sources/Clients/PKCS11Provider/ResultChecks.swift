@@ -38,14 +38,22 @@ extension DirectoryView {
     }
 
     /// Whether a key is a master key, or a secret key that comes from one.
-    func comesFromMasterKey(_ source: KeySource) -> Bool {
+    func comesFromMasterKey(_ source: KeySource) -> Bool { masterKey(behind: source) != nil }
+
+    /// The number of the first master key that one of these keys is or comes from.
+    func masterKey(behind sources: [KeySource]) -> UInt64? {
+        for source in sources { if let number = masterKey(behind: source) { return number } }
+        return nil
+    }
+
+    private func masterKey(behind source: KeySource) -> UInt64? {
         switch source {
-        case .token(let number): return masterKeys.contains(number)
+        case .token(let number): return masterKeys.contains(number) ? number : nil
         case .session(let object):
             let recipe = object.recipe.withLock { $0 }
-            if case .copy(.token, _) = recipe { return false }
-            if case .unwrap = recipe, !isSecretKey(source) { return false }
-            return recipe.sources.contains(where: comesFromMasterKey)
+            if case .copy(.token, _) = recipe { return nil }
+            if case .unwrap = recipe, !isSecretKey(source) { return nil }
+            return masterKey(behind: recipe.sources)
         }
     }
 
@@ -53,10 +61,10 @@ extension DirectoryView {
     /// count under that type, so that each of them is not refused for as long again.
     func failingCreation(of source: KeySource, among eligible: EndpointSet) -> CallType? {
         guard case .session(let object) = source,
-            let type = object.recipe.withLock({ $0.mechanism.map { CallType(mechanism: $0.mechanism.type) } }
-            ),
-            router.hasGivenUp(type, on: eligible)
+            let mechanism = object.recipe.withLock({ $0.mechanism?.mechanism.type })
         else { return nil }
+        let type = CallType(mechanism: mechanism).with(key: masterKey(behind: source))
+        guard router.hasGivenUp(type, on: eligible) else { return nil }
         let lacking = placed([source]).reduce(eligible) { $0.subtracting(router.device(at: $1)) }
         return router.hasGivenUp(type, on: lacking) ? type : nil
     }

@@ -147,7 +147,9 @@ extension Library {
                 timesOutAt - network.now() >= RouterSettings.expiryMargin
             {
                 let error = RouteError(route: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
-                if stream.view.router.shouldRepeat(after: error, of: operation.callType, in: &errors) {
+                if stream.view.router.shouldRepeat(
+                    after: error, of: operation.callType(in: stream.view), in: &errors)
+                {
                     continue
                 }
             } else if isLoss, mayReconnect, network.now() < timesOutAt {
@@ -283,7 +285,7 @@ extension Library {
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
-                type: operation.callType)
+                type: operation.callType(in: view))
         }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,

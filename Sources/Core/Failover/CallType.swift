@@ -6,6 +6,8 @@ package struct CallType: Hashable, Sendable {
     private var mechanism: UInt64
     private var function: DataFunction?
     private(set) var isMultiPart: Bool
+    /// Identifies the master key in this process. Errors with one key must not exempt the results of another.
+    private var key: UInt64?
 
     package init(mechanism: UInt64 = 0, function: DataFunction? = nil, isMultiPart: Bool = false) {
         self.mechanism = mechanism
@@ -21,4 +23,13 @@ package struct CallType: Hashable, Sendable {
         default: break
         }
     }
+
+    package func with(key: UInt64?) -> CallType {
+        var type: CallType = self
+        type.key = key
+        return type
+    }
+
+    /// Waits count for all keys together, because calls fail during them.
+    var forAllKeys: CallType { with(key: nil) }
 }

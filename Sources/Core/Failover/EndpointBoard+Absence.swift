@@ -59,13 +59,13 @@ extension EndpointBoard {
         for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
             let (presence, routes) = (cells[position].presence, device(at: position))
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
-                presence.update(wait.type) { $0.waited = 0 }
+                presence.update(wait.type.forAllKeys) { $0.waited = 0 }
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince)
             {
                 presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
             } else {
-                presence.update(wait.type) { $0.addWait(from: wait.start, to: now) }
+                presence.update(wait.type.forAllKeys) { $0.addWait(from: wait.start, to: now) }
             }
         }
         skipFailingRoutes(after: wait, at: now)
@@ -105,10 +105,11 @@ extension EndpointBoard {
     }
 
     func hasGivenUp(_ type: CallType, on position: Int, after time: Int64) -> Bool {
-        guard let record = cells[position].presence.record(of: type) else { return false }
-        return record.skippedAt > time
-            || record.waitedUntil > time
-                && record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
+        let presence = cells[position].presence
+        if presence.record(of: type)?.skippedAt ?? .min > time { return true }
+        guard let record = presence.record(of: type.forAllKeys) else { return false }
+        return record.waitedUntil > time
+            && record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
     }
 
     private func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {

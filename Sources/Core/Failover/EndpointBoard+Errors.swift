@@ -17,7 +17,7 @@ extension EndpointBoard {
     }
 
     /// Records the error, and returns whether the route is worth another attempt.
-    /// - Parameter errors: Those of this call. They limit it if only its key or input makes the HSM fail.
+    /// - Parameter errors: Those of this call. They limit it if only its input makes the HSM fail.
     func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
         let isFailing: Bool = cells[error.route].presence.update(type) { $0.add(error, settings) }
         guard isFailing else {

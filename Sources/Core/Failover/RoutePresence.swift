@@ -39,6 +39,9 @@ final class RoutePresence: Sendable {
         }
     }
 
+    /// Beyond this, the oldest record is dropped, so that its calls ask the HSM again.
+    private static let recordLimit: Int = 256
+
     /// When the HSM was last known to complete calls, for this process or for others.
     let progressedAt = Atomic<Int64>(.min)
     /// When its module last rejected a call for lack of capacity.
@@ -62,6 +65,7 @@ final class RoutePresence: Sendable {
 
     func update<Value: Sendable>(_ type: CallType, _ change: (inout Record) -> Value) -> Value {
         records.withLock { records in
+            if records.count > Self.recordLimit { records.removeFirst() }
             let index: Int = records.firstIndex { $0.type == type } ?? records.count
             if index == records.count { records.append((type, Record())) }
             hasRecords.store(true, ordering: .relaxed)
@@ -73,7 +77,7 @@ final class RoutePresence: Sendable {
     func clear(_ type: CallType) {
         guard hasRecords.load(ordering: .relaxed) else { return }
         records.withLock { records in
-            records.removeAll { $0.type == type }
+            records.removeAll { $0.type == type || $0.type == type.forAllKeys }
             hasRecords.store(!records.isEmpty, ordering: .relaxed)
         }
     }

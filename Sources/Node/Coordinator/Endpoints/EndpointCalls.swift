@@ -83,7 +83,10 @@ final class EndpointCalls: Sendable {
             self.line = line
             self.check = check
             var routed = routed
-            routed.type = line.callType
+            if check.rule.compares {
+                routed.type = line.callType.with(
+                    key: check.key.map { UInt64(truncatingIfNeeded: $0.hashValue) })
+            }
             way = RoutedOperation(routed, by: view.router, rule: check.rule)
         }
     }
@@ -204,7 +207,9 @@ final class EndpointCalls: Sendable {
         case CKR.OK: break
         // An older token host takes the key for an invalid receipt, and an older node does not relay the request.
         case CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED:
-            let isUsable = await loop.isUsable(key, on: route, within: Self.proofDeadline)
+            let isUsable = await loop.isIntact(
+                key.operation, on: EndpointName(route.endpoint), via: route.node.map { NodeID($0) },
+                within: Self.proofDeadline, ifForbidden: true)
             if isUsable == false { activity.results.record([report(.suspect, on: route, Check(key: key))]) }
             guard isUsable == true else { return "its replica has not passed its check" }
         default: return reply.reason ?? "its token host could not check the master key"

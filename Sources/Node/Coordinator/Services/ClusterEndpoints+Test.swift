@@ -25,7 +25,7 @@ extension ClusterEndpoints {
         where .now < end && key.state == .usable && key.replicas[name]?.isVerified == true
             && (key.countsAsMasterKey || fault.keys.contains(catalog.auditName(of: key)))
         {
-            guard await isIntact(key, on: name) == false else { continue }
+            guard await loop.isIntact(key.operation, on: name) == false else { continue }
             let exclusion: CatalogCommand = .dropReplica(
                 key.operation, endpoint: name, problem: ManagedKey.Replica.damaged)
             _ = try await ask(.change(exclusion), requestID: requestID)
@@ -53,14 +53,5 @@ extension ClusterEndpoints {
         case .failure(let failure):
             return .init(title, .skipped, detail: "it could not be tested (\(failure.detail))")
         }
-    }
-}
-
-extension ServicePart {
-    /// Whether a replica reproduces its key's proof; nil if that is unknown.
-    func isIntact(_ key: ManagedKey, on name: EndpointName) async -> Bool? {
-        guard let generated = key.generated else { return nil }
-        return generated.proof.isReproduced(
-            by: await call(name, key.proving(generated.identity), within: EndpointCheckLimits.callDeadline))
     }
 }

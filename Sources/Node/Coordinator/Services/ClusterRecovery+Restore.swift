@@ -92,7 +92,8 @@ extension ClusterRecovery {
         var isNew = false
         do throws(EndpointFailure) {
             // The catalog does not know of every damaged object, for example on an HSM that was added again.
-            let wasIntact = key.replicas[name]?.isDamaged == true ? false : await isIntact(key, on: name)
+            let wasIntact =
+                key.replicas[name]?.isDamaged == true ? false : await loop.isIntact(key.operation, on: name)
             let request =
                 wasIntact == false
                 ? key.repairing(generated, with: copy, isExtractable: replica.isExtractable)

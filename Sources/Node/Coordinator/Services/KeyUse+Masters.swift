@@ -110,7 +110,7 @@ extension KeyUse {
                 switch await call(name, request, within: patience).map(payload) {
                 case .success(let value?):
                     if check.rule == .compared {
-                        if let key, await isIntact(key.record, on: name) != true {
+                        if let key, await loop.isIntact(key.operation, on: name) != true {
                             handle.activity.results.record([
                                 ResultReport(.suspect, on: name, key: key.operation)
                             ])

@@ -32,6 +32,7 @@ private struct World {
     var askedAtOnce = 0
     var mayBeRandomized = false
     var eligible = EndpointSet.all
+    var key: UInt64 = 1
 
     init(_ hsms: [Behaviour], firstTurn: UInt64 = 0) {
         self.hsms = hsms
@@ -53,7 +54,7 @@ private struct World {
         -> Outcome
     {
         var call = router.begin(eligible: eligible, deadline: limit.map { now + $0 }, at: now)
-        call.type = CallType(mechanism: mechanism)
+        call.type = CallType(mechanism: mechanism).with(key: key)
         var way = RoutedOperation<Int>(call, by: router, rule: rule)
         way.mayBeRandomized = mayBeRandomized
         defer { _ = way.finish(at: now) }
@@ -389,7 +390,9 @@ private struct World {
         #expect(world.asked == [0])
         world.hsms[1] = .right
         #expect(world.call(.compared, mechanism: 1) == .confirmed(right))
-        world.now = world.now + .seconds(3)
+        world.key = 2
+        #expect(world.call(.compared) == .confirmed(right))
+        (world.key, world.now) = (1, world.now + .seconds(3))
         #expect(world.call(.compared) == .confirmed(right))
     }
 

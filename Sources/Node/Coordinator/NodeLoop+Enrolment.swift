@@ -8,6 +8,8 @@ import NodeCore
 
 extension NodeLoop {
     private static let enrolmentPatience: Duration = .seconds(10)
+    /// Shorter, because a provider repeats a failed import on the other nodes.
+    private static let unreachablePatience: Duration = .seconds(5)
     private static let enrolmentPoll: DispatchTimeInterval = .milliseconds(50)
 
     /// Calls `done` when no HSM is about to be enrolled. Runs on the queue, and calls back on it.
@@ -21,13 +23,13 @@ extension NodeLoop {
                 && (record.profile?.restrictions == nil || catalog.endpointsInService.count < minimum)
         }
         // An unreachable HSM is worth the wait only if the import would fail without it.
-        let pending: [EndpointName] = new.filter {
-            catalog.endpointsInService.count < minimum || node.isReachable($0)
-        }
+        let awaitsAll: Bool =
+            catalog.endpointsInService.count < minimum && Clock.moment.now - start < Self.unreachablePatience
+        let pending: [EndpointName] = new.filter { awaitsAll || node.isReachable($0) }
         overdueEnrolments.formIntersection(pending)
         guard !overdueEnrolments.isSuperset(of: pending) else { return done() }
         guard Clock.moment.now - start < Self.enrolmentPatience else {
-            overdueEnrolments.formUnion(pending.filter(node.isReachable))
+            overdueEnrolments.formUnion(pending)
             return done()
         }
         queue.asyncAfter(deadline: .now() + Self.enrolmentPoll) { self.awaitEnrolment(since: start, done) }

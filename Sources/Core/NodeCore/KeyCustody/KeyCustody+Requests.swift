@@ -89,8 +89,12 @@ extension KeyCustody {
         }
         let usable = inService.filter { known.isUsable($0) }
         guard usable.count >= keyStore.minimumReplicas else {
+            // An imported key has not been wrapped for an endpoint that is enrolled while the request waits.
+            let lacksPackages =
+                item.importedCheckValue != nil
+                && catalog.endpoints.values.count { $0.isEnrolled } < keyStore.minimumReplicas
             // A leader that has just begun may not know its own token hosts yet.
-            if isEarly { return false }
+            if isEarly, !lacksPackages { return false }
             answer(ticket, .refused(.notEnoughEndpoints(inService: usable, needed: keyStore.minimumReplicas)))
             return true
         }

@@ -48,14 +48,15 @@ extension Library {
             }
         }
         let firstError = run(&operation, avoiding: second)
-        // The first stream has not begun anywhere, or its input is invalid.
+        // Until the second stream has begun, the first can use every HSM, so its failure shows none of them absent.
         if let firstError,
-            operation.lastStep == nil || firstError != .device && !firstError.isAboutLength && !step.isEnd
+            operation.lastStep == nil || second.lastStep == nil && !firstError.blamesInput
+                || firstError != .device && !firstError.mayConcernOneHSM && !step.isEnd
         {
             abandon(second, session)
             throw firstError
         }
-        if firstError == .device || firstError?.isAboutLength == true { operation.lastStep = nil }
+        if firstError == .device || firstError?.mayConcernOneHSM == true { operation.lastStep = nil }
         let secondError = run(&second, avoiding: operation)
         switch (firstError, secondError) {
         case (nil, nil):
@@ -77,7 +78,11 @@ extension Library {
             return Array(operation.unreleased.prefix(count))
         case (let error?, let other?):
             abandon(second, session)
-            throw error == .device ? other : error
+            let (stated, lost) = error == .device ? (other, error) : (error, other)
+            guard stated.blamesInput, lost == .device else { throw stated }
+            // Only one HSM has rejected the input.
+            if lost.isConfirmationOverdue { throw lost }
+            throw try operation.requiresComparison(in: view(&state)) ? .unconfirmed : stated
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
@@ -192,4 +197,7 @@ extension ActiveOperation {
 
 extension Refusal {
     var blamesInput: Bool { CKR.blamesInput(UInt64(code)) }
+
+    /// Whether another HSM may accept the step of a stream that has failed with this error.
+    var mayConcernOneHSM: Bool { isAboutLength || origin == .module && !blamesInput }
 }

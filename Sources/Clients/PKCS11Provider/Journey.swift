@@ -478,6 +478,12 @@ struct Journey {
                 reply.returnValue == check.valueForBadInput ? .invalidInput : .abstention
             return vote(reply.isInferred ? .inference : stated, with: reply, on: endpoint)
         }
+        if check.isConfirmation, origin == .module, classification.failureClass == .badRequest,
+            !refusal.blamesInput
+        {
+            unsuitable = refusal
+            return way.refused(on: endpoint, at: library.network.now())
+        }
         if classification.failureClass == .gone { forgetPlacements(on: endpoint) }
         ended(endpoint, .failure(classification))
     }

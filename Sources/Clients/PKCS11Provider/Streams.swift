@@ -129,8 +129,20 @@ extension Library {
                 guard !operation.routes(in: stream.view).subtracting(lost).isEmpty else { throw refusal }
                 continue
             }
-            if refusal.isAboutLength, operation.kept != nil {
-                // Some tokens accept only whole blocks in each piece.
+            let isRefused = failureClass == .badRequest && refusal.mayConcernOneHSM
+            let isCounted =
+                operation.isConfirmation
+                && (isRefused || refusal.origin != nil && classification?.isDeviceError == true)
+                && timesOutAt - network.now() >= RouterSettings.expiryMargin
+            if isCounted {
+                let isIsolated = refusal.origin?.isUnsuitable(UInt64(refusal.code)) == true
+                let kind: RouteError.Kind = isRefused ? .refusal : isIsolated ? .isolated : .device
+                let error = RouteError(kind, on: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
+                let type = operation.callType(in: stream.view)
+                if stream.view.router.shouldRepeat(after: error, of: type, in: &errors) { continue }
+            }
+            if refusal.isAboutLength || isRefused && operation.role != nil, operation.kept != nil {
+                // Tokens differ in their policies, and some accept only whole blocks in each piece.
                 rejection = refusal
                 lost = lost.union(stream.view.router.device(at: stream.endpoint))
                 continue
@@ -143,16 +155,7 @@ extension Library {
             }
             // Wrong input is wrong everywhere.
             guard failureClass != .badRequest else { throw refusal }
-            if operation.isConfirmation, refusal.origin != nil, classification?.isDeviceError == true,
-                timesOutAt - network.now() >= RouterSettings.expiryMargin
-            {
-                let error = RouteError(route: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
-                if stream.view.router.shouldRepeat(
-                    after: error, of: operation.callType(in: stream.view), in: &errors)
-                {
-                    continue
-                }
-            } else if isLoss, mayReconnect, network.now() < timesOutAt {
+            if isLoss, !isCounted, mayReconnect, network.now() < timesOutAt {
                 // Perhaps only the connection was lost, and this route may be the only one.
                 mayReconnect = false
                 continue

@@ -1,6 +1,7 @@
 import OperationWire
 
-/// An HSM may fail all calls of one type and serve the others.
+// An HSM may fail all calls of one type and serve the others, so its absence is recorded for each type.
+
 package struct CallType: Hashable, Sendable {
     /// The CKM_ number, or 0.
     private var mechanism: UInt64
@@ -8,6 +9,8 @@ package struct CallType: Hashable, Sendable {
     private(set) var isMultiPart: Bool
     /// Identifies the master key in this process. Errors with one key must not exempt the results of another.
     private var key: UInt64?
+    /// Another HSM has rejected the input. Errors with such input must not exempt the results of valid input.
+    var hasInvalidInput: Bool = false
 
     package init(mechanism: UInt64 = 0, function: DataFunction? = nil, isMultiPart: Bool = false) {
         self.mechanism = mechanism

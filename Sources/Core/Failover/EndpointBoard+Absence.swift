@@ -144,11 +144,11 @@ extension EndpointBoard {
     func noteFailure(
         of attempt: Attempt, _ outcome: AttemptOutcome, in call: inout RoutedCall, at now: Instant
     ) {
-        var error = RouteError(route: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
-        if case .isolatedError = outcome {
-            error.isIsolated = true
-            return call.newErrors.append(error)
+        func error(_ kind: RouteError.Kind) -> RouteError {
+            RouteError(kind, on: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
         }
+        if case .isolatedError = outcome { return call.newErrors.append(error(.isolated)) }
+        if case .refused = outcome { return call.newErrors.append(error(.refusal)) }
         guard call.failed.contains(attempt.endpoint), let last = call.last, last.failureClass != .staleSession
         else { return }
         // Token hosts and relays report an expired request as a device error or a lost link.
@@ -157,7 +157,7 @@ extension EndpointBoard {
             call.timedOut.insert(attempt.endpoint)
         } else if !hasExpired {
             call.broken.insert(attempt.endpoint)
-            if last.isDeviceError { call.newErrors.append(error) }
+            if last.isDeviceError { call.newErrors.append(error(.device)) }
         }
     }
 }

@@ -213,7 +213,7 @@ extension EndpointBoard {
         switch outcome {
         case .success:
             return .finished
-        case .unsuitable:
+        case .unsuitable, .refused:
             call.unsuitable.insert(attempt.endpoint)
         case .isolatedError(let value):
             call.unsuitable.insert(attempt.endpoint)

@@ -1,9 +1,11 @@
 import ClusterModel
 
-// A call that has a result asks an HSM again after a device error, until the errors are persistent. They are recorded
+// A call that has a result asks an HSM again after an error, until the errors are persistent. They are recorded
 // only once the call has that result, because until then the input may be their cause.
 
 extension EndpointBoard {
+    private static var refusalLimit: Int { 3 }
+
     /// Makes the routes with new errors eligible for another round, unless their errors are persistent.
     func reviewErrors(of call: inout RoutedCall) {
         for error in exchange(&call.newErrors, with: []) where !call.excluded.contains(error.route) {
@@ -19,6 +21,7 @@ extension EndpointBoard {
     /// Records the error, and returns whether the route is worth another attempt.
     /// - Parameter errors: Those of this call. They limit it if only its input makes the HSM fail.
     func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
+        guard error.kind != .refusal else { return shouldRepeat(refusal: error, of: type, in: &errors) }
         let isFailing: Bool = cells[error.route].presence.update(type) { $0.add(error, settings) }
         guard isFailing else {
             errors.add(at: error.receivedAt)
@@ -26,9 +29,26 @@ extension EndpointBoard {
         }
         // If every call waited for a slow error from every route, the failing HSM would use up their time.
         let routes: EndpointSet = device(at: error.route)
-        if (error.receivedAt - error.sentAt) * routes.count >= settings.hedgeAfter / 2 {
+        let limit: Duration = (error.kind == .isolated ? settings.deadline : settings.hedgeAfter) / 2
+        if (error.receivedAt - error.sentAt) * routes.count >= limit {
             skip(routes.filter { record(of: type, on: $0).isFailing }, for: type, at: error.receivedAt)
         }
+        return false
+    }
+
+    /// Refusals usually depend on the input, so they never make other calls skip the HSM.
+    private func shouldRepeat(refusal error: RouteError, of type: CallType, in errors: inout ErrorStreak)
+        -> Bool
+    {
+        // HSMs reject invalid input with different errors.
+        guard !type.hasInvalidInput, !record(of: type, on: error.route).isRefusing else { return false }
+        errors.add(at: error.receivedAt)
+        if errors.count < Self.refusalLimit,
+            error.receivedAt - error.sentAt < settings.deadline / (Self.refusalLimit + 1)
+        {
+            return true
+        }
+        for route in device(at: error.route) { cells[route].presence.update(type) { $0.isRefusing = true } }
         return false
     }
 
@@ -56,20 +76,5 @@ extension EndpointBoard {
 
     private func record(of type: CallType, on route: Int) -> RoutePresence.Record {
         cells[route].presence.record(of: type) ?? RoutePresence.Record()
-    }
-}
-
-/// A device error in response to one request.
-package struct RouteError: Sendable {
-    var route: Int
-    var sentAt: Instant
-    var receivedAt: Instant
-    /// The HSM has passed a health check on this route.
-    var isIsolated: Bool = false
-
-    package init(route: Int, sentAt: Instant, receivedAt: Instant) {
-        self.route = route
-        self.sentAt = sentAt
-        self.receivedAt = receivedAt
     }
 }

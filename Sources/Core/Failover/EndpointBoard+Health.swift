@@ -20,7 +20,7 @@ extension EndpointBoard {
         case .success:
             if showsProgress { cells[position].presence.noteProgress(at: now) }
             noteAnswer(attempt, isSuccess: true, at: now)
-        case .unsuitable, .isolatedError:
+        case .unsuitable, .refused, .isolatedError:
             noteAnswer(attempt, isSuccess: false, at: now)
         case .notDelivered, .crashed:
             noteFailure(position, isGone: true, answers: false, at: now)

@@ -1,7 +1,8 @@
 import ClusterModel
 
-/// Device errors with no result between them. A healthy HSM returns an error now and then, so only a persistent streak
-/// exempts a result from its comparison.
+// A healthy HSM returns an error now and then, so only persistent errors exempt a result from its comparison.
+
+/// Errors with no result between them.
 package struct ErrorStreak: Sendable {
     private static let persistentCount: Int = 6
     /// Fewer errors are enough if more would not fit into a call.

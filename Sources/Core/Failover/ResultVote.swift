@@ -70,8 +70,7 @@ package struct ResultVote: Sendable {
         }
     }
 
-    /// Whether an accepted answer may be used only after its replica has been checked. Even if confirmation is
-    /// required, a single HSM may reject the input.
+    /// Whether an accepted answer may be used only after its replica has been checked.
     package var needsProof: Bool { (rule == .compared || rule == .required) && confirmed == nil }
 
     /// Whether two answers differ.

@@ -14,12 +14,14 @@ final class RoutePresence: Sendable {
         var errors: ErrorStreak = ErrorStreak()
         /// The errors whose requests were sent after the preceding one of them had arrived.
         var successiveErrors: ErrorStreak = ErrorStreak()
-        /// The HSM has passed a health check after the last error.
+        /// The HSM has not failed a health check after the last error.
         var isReachable: Bool = false
         /// The errors have persisted, so that a call asks the route at most once.
         var isFailing: Bool = false
         /// When they were last found too slow for every call to wait for them.
         var skippedAt: Int64 = .min
+        /// Repeating a refused request has not helped.
+        var isRefusing: Bool = false
 
         /// Returns `isFailing`.
         mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {
@@ -27,7 +29,7 @@ final class RoutePresence: Sendable {
             // Many threads can get their errors before the first of them gets a result.
             if error.sentAt >= successiveErrors.lastAt { successiveErrors.add(at: error.receivedAt) }
             (isReachable, isFailing) = (
-                error.isIsolated, isFailing || successiveErrors.isPersistent(settings)
+                error.kind == .isolated, isFailing || successiveErrors.isPersistent(settings)
             )
             return isFailing
         }

@@ -29,6 +29,8 @@ package enum AttemptOutcome: Hashable, Sendable {
     case unsuitable
     /// The HSM has failed the request with this value, but passes a health check. Counts as `unsuitable`.
     case isolatedError(UInt64)
+    /// The HSM does not allow or support the request. Counts as `unsuitable`.
+    case refused
     /// The token host crashed while serving the request. Counts as `gone`, and against the request.
     case crashed
     /// The HSM completes calls, but this one has waited too long for its turn. Counts as `capacity`.
@@ -36,7 +38,7 @@ package enum AttemptOutcome: Hashable, Sendable {
 
     /// For a return value that `OperationReply.Origin.isUnsuitable` accepts.
     package init(unsuitable value: UInt64) {
-        self = value == CKR.MECHANISM_INVALID ? .unsuitable : .isolatedError(value)
+        self = value == CKR.MECHANISM_INVALID ? .refused : .isolatedError(value)
     }
 }
 
@@ -144,10 +146,10 @@ package struct RoutedCall: Sendable {
     var unconfirmedSince: Instant?
     /// The routes that have failed with a definite error in this round.
     var broken = EndpointSet()
-    /// The device errors that `reviewErrors` has not seen yet, and those that it has counted.
+    /// The errors that `reviewErrors` has not seen yet, and those that it has counted.
     var newErrors: [RouteError] = []
     var errors = ErrorStreak()
-    /// The routes that have returned a device error in this round, and are asked again in the next.
+    /// The routes that have returned an error in this round, and are asked again in the next.
     var repeatable = EndpointSet()
     /// How the call fails if every route is unsuitable.
     var unsuitableFailure = CallFailure.unsuitable

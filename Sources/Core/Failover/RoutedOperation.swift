@@ -104,9 +104,11 @@ package struct RoutedOperation<Flight> {
         }
         guard vote.hasOnlyAbstentions else {
             guard !call.distrusted.contains(vote.answers[best].route) else { return .fail(.disagreement) }
-            // An error needs no confirmation.
-            return vote.rule == .required && vote.answers[best].ballot != .invalidInput
-                ? .fail(.unconfirmed) : .accept(best)
+            // HSMs reject invalid input with different errors, so any of them confirms a rejection.
+            let isRejected =
+                vote.answers[best].ballot == .invalidInput
+                && vote.answers.contains { $0.device != vote.answers[best].device }
+            return vote.rule == .required && !isRejected ? .fail(.unconfirmed) : .accept(best)
         }
         // The HSM that has not answered in time may have a result.
         if case .deadlineExceeded = failure, vote.answers.count < 2 { return .fail(failure) }
@@ -124,9 +126,14 @@ package struct RoutedOperation<Flight> {
 
     /// Records an HSM's answer, which `next` then weighs against the others.
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
-        ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
-        router.confirmed(call.type, on: endpoint)
+        call.type.hasInvalidInput = vote.best.map { vote.answers[$0].ballot } == .invalidInput
+        if ballot == .abstention {
+            refused(on: endpoint, at: now)
+        } else {
+            ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
+            router.confirmed(call.type, on: endpoint)
+        }
         call.width = vote.missing
         guard call.width > 0 else {
             if distrustsOutvoted { router.board.distrust(vote.outvoted, at: now) }
@@ -140,7 +147,9 @@ package struct RoutedOperation<Flight> {
         }
         // An earlier abstention has made further answers optional.
         call.patienceEnds = nil
-        call.excluded = vote.answers.reduce(EndpointSet()) { $0.union($1.device) }
+        call.excluded = vote.answers.reduce(EndpointSet()) {
+            $1.ballot == .abstention ? $0 : $0.union($1.device)
+        }
         if vote.rule == .compared || ballot == .invalidInput { makeConfirmation(at: now) }
     }
 
@@ -170,7 +179,13 @@ package struct RoutedOperation<Flight> {
 
     /// Records that the HSM does not allow the request, whichever route leads to it. Another HSM may.
     package mutating func refused(on endpoint: Int, at now: Instant) {
-        ended(on: endpoint, .unsuitable, at: now)
+        ended(on: endpoint, .refused, at: now)
+        call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
+    }
+
+    /// The driver does not send the request to this HSM after all, which says nothing about its health.
+    package mutating func withhold(from endpoint: Int) {
+        if call.remove(endpoint: endpoint) != nil { router.board.release(endpoint) }
         call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
     }
 

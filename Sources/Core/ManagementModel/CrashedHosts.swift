@@ -7,11 +7,14 @@ package final class CrashedHosts: Sendable {
     /// Set around a request that consists of several operations.
     @TaskLocal package static var current: CrashedHosts?
 
-    private let routes = Mutex<Set<String>>([])
+    /// The HSM of each route.
+    private let routes = Mutex<[String: String]>([:])
 
     package init() {}
 
     package var count: Int { routes.withLock { $0.count } }
 
-    package func insert(route: String) { _ = routes.withLock { $0.insert(route) } }
+    package var hsms: Set<String> { routes.withLock { Set($0.values) } }
+
+    package func insert(route: String, to hsm: String) { routes.withLock { $0[route] = hsm } }
 }

@@ -1,9 +1,10 @@
 import ClusterModel
 import KeyCatalog
 
+// Checks of replicas over the control link, which the nodes and token hosts of every release serve.
+
 extension NodeLoop {
-    /// Whether a replica reproduces its key's proof; nil if that is unknown. It uses the control link, which every
-    /// release serves, and may be called from any thread.
+    /// Whether a replica reproduces its key's proof; nil if that is unknown. May be called from any thread.
     /// - Parameter ifForbidden: The result if the HSM's policy forbids the check.
     func isIntact(
         _ operation: OperationID, on name: EndpointName, via node: NodeID? = nil,

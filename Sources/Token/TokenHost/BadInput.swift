@@ -65,7 +65,7 @@ extension DataWorker {
                 if RingClock.now() >= deadline { break }
                 guard request.check != nil, !isPadded, inputTest == nil else { continue }
                 // Another HSM's result waits for this one, so no time is spent on an HSM that fails valid input too.
-                inputTest = testInput(like: input)
+                inputTest = hasTimeForTest ? testInput(like: input) : .inconclusive
                 if inputTest != .accepted { break }
             } catch {
                 answer = answer ?? .failure(error)
@@ -77,6 +77,9 @@ extension DataWorker {
         guard let answer else { throw deviceError ?? DataRefusal(.deviceError) }
         return try answer.get()
     }
+
+    /// False if a test of the HSM would make its error arrive too late, so that the caller would take it for busy.
+    var hasTimeForTest: Bool { deadline - RingClock.now() > 2 * (RingClock.now() - startedAt) }
 
     private func discard(_ objects: [ObjectReference], _ client: DataClient) {
         for case .hostObject(let number, _) in objects {
@@ -93,8 +96,7 @@ extension DataWorker {
     {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
-        let test =
-            input.map { inputTest ?? testInput(like: $0) } ?? (stillWorks() ? .inconclusive : .tokenFails)
+        let test = inputTest ?? input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
         switch test {
         case .tokenFails: return nil
         case .rejected:

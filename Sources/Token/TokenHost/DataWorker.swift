@@ -47,7 +47,7 @@ final class DataWorker: RingWorker {
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
 
-    /// Set if the current attempt has already given the HSM valid input.
+    /// Set if the current attempt has already tested the HSM, or has no time for that.
     var inputTest: InputTest?
 
     /// What the reply to the current request must wait for.
@@ -198,6 +198,7 @@ final class DataWorker: RingWorker {
                 state.wasLoggedIn = false
                 // A handle that could not be verified says nothing about the input.
                 let blamed = request.operation.untrustedInput
+                if blamed == nil, request.check != nil, !hasTimeForTest { inputTest = .inconclusive }
                 if error.function != .getAttributeValue || blamed == nil,
                     var answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
                 {

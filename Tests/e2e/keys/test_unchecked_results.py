@@ -8,7 +8,7 @@ import pytest
 
 from e2e.keys.test_damaged_replicas import HSMS
 from e2e.support.commands import wait_for
-from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.cryptoki import Buffer, Mechanism, TokenError, Words
 from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
 
 LABEL = "CMS MK 4099"
@@ -17,6 +17,7 @@ API_CALLS = {
     "/v1/diversifications": {"master": LABEL, "method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128},
     "/v1/keys/sign": {"key": LABEL, "mechanism": "AES_CMAC", "data": BLOCK.hex()},
 }
+BATCH = [{"master": LABEL, "method": "sp800-108-cmac", "input": f"{number:04x}"} for number in range(40)]
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
 
@@ -186,19 +187,25 @@ def in_parts(session, key):
     return session("C_EncryptUpdate", BLOCK, Buffer(16)) + session("C_EncryptFinal", Buffer(16))
 
 
+@pytest.mark.parametrize("code", ["0x30", "0x68", "0x21"])
 @pytest.mark.parametrize("interface", ["single-part", "multi-part", "api"])
-def test_an_occasional_error_exempts_no_result_from_its_comparison(cluster, interface):
+def test_an_occasional_error_exempts_no_result_from_its_comparison(cluster, interface, code):
+    def result():
+        cluster.order("hsm-b", f"C_Sign {code} once", f"C_EncryptUpdate {code} once", f"# {os.urandom(8).hex()}")
+        if interface == "api":
+            return cluster.call("/v1/keys/sign", API_CALLS["/v1/keys/sign"])[1].get("signature")
+        try:
+            return in_parts(session, key) if interface == "multi-part" else session.use("Sign", "AES_CMAC", key)
+        except TokenError:
+            return None
+
     with cluster.application() as session:
         key = create(session)
-        cluster.order("hsm-b", "C_Sign 0x30 every=2", "C_EncryptUpdate 0x5 every=2")
-        # Neither the proof nor a known-answer test can find this fault.
+        (right,) = {result() for _ in range(20)}
+        assert right
+        # The proof cannot find this fault, and a known-answer test only if it is already running.
         cluster.order("hsm-a", "vendor no-session-objects", "C_Sign corrupt", "C_EncryptUpdate corrupt")
-        call, error = {
-            "single-part": (lambda: outcome(session.use, "Sign", "AES_CMAC", key), "DEVICE_ERROR"),
-            "multi-part": (lambda: outcome(in_parts, session, key), "DEVICE_ERROR"),
-            "api": (lambda: cluster.call("/v1/keys/sign", API_CALLS["/v1/keys/sign"])[0], 503),
-        }[interface]
-        assert {call() for _ in range(30)} == {error}
+        assert {result() for _ in range(20)} - {right} == {None}
 
 
 def test_a_rejection_needs_a_new_proof_once_the_second_hsm_is_absent(cluster):
@@ -225,13 +232,12 @@ def test_every_item_of_a_batch_reaches_the_last_working_hsm(cluster):
     with cluster.application() as session:
         create(session)
     cluster.settle()
-    batch = [{"master": LABEL, "method": "sp800-108-cmac", "input": f"{number:04x}"} for number in range(40)]
-    right = cluster.call("/v1/diversifications", batch)
+    right = cluster.call("/v1/diversifications", BATCH)
     assert all("result" in item for item in right[1])
     for hsm, fault in {"hsm-b": "0x30", "hsm-c": "freeze", "hsm-d": "0x30"}.items():
         cluster.order(hsm, f"operations {fault}")
     for _ in range(3):
-        assert cluster.call("/v1/diversifications", batch) == right
+        assert cluster.call("/v1/diversifications", BATCH) == right
     cluster.order("hsm-c")
 
 
@@ -253,3 +259,36 @@ def test_a_distant_hsm_that_only_begins_operations_is_absent(cluster):
         outcome(session.encrypt, key)
         assert {session.encrypt(key) for _ in range(3)} == {software_encrypt(VALUE)}
         cluster.order("hsm-b")
+
+
+def test_an_error_that_takes_most_of_the_deadline_fails_no_later_call(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        right = session.use("Sign", "AES_CMAC", key)
+        cluster.order("hsm-b", "latency 1100", "C_Sign 0x30")
+        for _ in range(2):
+            outcome(session.use, "Sign", "AES_CMAC", key)
+        for _ in range(40):
+            assert session.use("Sign", "AES_CMAC", key) == right
+            time.sleep(0.1)
+
+
+@pytest.mark.cluster(nodes=3, vendors=dict.fromkeys(HSMS, ""))
+def test_a_batch_goes_on_without_an_hsm_whose_module_crashes(cluster):
+    with cluster.application() as session:
+        create(session)
+    cluster.settle()
+    right = cluster.call("/v1/diversifications", BATCH)
+    assert all("result" in item for item in right[1])
+    cluster.order("hsm-b", "C_Sign crash")
+    assert cluster.call("/v1/diversifications", BATCH) == right
+    cluster.order("hsm-b")
+
+
+def test_a_stream_that_finds_both_hsms_busy_does_not_go_on_unchecked(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        for hsm in HSMS:
+            cluster.order(hsm, "C_EncryptUpdate busy once")
+        assert outcome(in_parts, session, key) == "DEVICE_ERROR"
+        assert in_parts(session, key) == software_encrypt(VALUE)

@@ -44,8 +44,13 @@ final class EndpointCalls: Sendable {
     /// How many token hosts the current request has crashed.
     private var crashes: Int { CrashedHosts.current?.count ?? 0 }
 
+    /// If all crashes were in the token hosts of one HSM, its module is the likely cause, and the others go on.
+    private func isBarred(_ route: RouteName) -> Bool {
+        crashes >= RoutedCall.crashLimit && CrashedHosts.current?.hsms.contains(route.endpoint) == true
+    }
+
     private func noteCrash(on route: RouteName) {
-        CrashedHosts.current?.insert(route: "\(route)")
+        CrashedHosts.current?.insert(route: "\(route)", to: route.endpoint)
         // The token host knows only that a node sent the request.
         guard let origin = CallContext.origin else { return }
         activity.record(
@@ -88,6 +93,11 @@ final class EndpointCalls: Sendable {
                     key: check.key.map { UInt64(truncatingIfNeeded: $0.hashValue) })
             }
             way = RoutedOperation(routed, by: view.router, rule: check.rule)
+        }
+
+        mutating func note(_ reason: String, from route: RouteName) {
+            let sentence = "\(route): \(reason)"
+            if !reasons.contains(sentence) { reasons.append(sentence) }
         }
     }
 
@@ -143,11 +153,15 @@ final class EndpointCalls: Sendable {
     private func advance<Line>(_ call: inout Call<Line>, in view: KeyView) -> Instant? {
         while call.end == nil {
             switch call.way.next(at: Clock.moment.now) {
-            case .send where crashes >= RoutedCall.crashLimit: call.end = .failure(.crashedHosts)
+            case .send where CrashedHosts.current?.hsms.count ?? 0 >= RoutedCall.crashLimit:
+                call.end = .failure(.crashedHosts)
+            case .send(let endpoint, _) where isBarred(view.names[endpoint]):
+                call.way.withhold(from: endpoint)
             case .send(let endpoint, _): send(&call, to: endpoint, in: view)
             case .wait(let until): return until
             case .letGo: break
             case .accept(let position): call.end = .success(position)
+            case .fail(.unsuitable) where crashes >= RoutedCall.crashLimit: call.end = .failure(.crashedHosts)
             case .fail(let failure): call.end = .failure(failure)
             }
             if call.end != nil { finish(&call, in: view) }
@@ -223,7 +237,7 @@ final class EndpointCalls: Sendable {
             let role = call.way.checkRole(on: endpoint)
             call.way.sent(try call.line.send(to: endpoint, as: role, until: call.way.deadline), to: endpoint)
         } catch {
-            call.reasons.append("\(view.names[endpoint]): \(error.sentence)")
+            call.note(error.sentence, from: view.names[endpoint])
             let outcome: AttemptOutcome =
                 error == .busy
                 ? .failure(Classification(returnValue: nil, failureClass: .capacity)) : .notDelivered
@@ -239,13 +253,13 @@ final class EndpointCalls: Sendable {
             call.lastAnswerAt = Clock.moment.now
             call.way.answered(on: endpoint, call.line.ballot(of: answer), at: Clock.moment.now)
         case .failure(let reason, var outcome):
-            call.reasons.append("\(view.names[endpoint]): \(reason)")
+            call.note(reason, from: view.names[endpoint])
             if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
             // The policy of the other HSM that has the request may permit it.
             if call.check.rule != .first, case .failure(let failure) = outcome,
                 failure.failureClass == .badRequest
             {
-                outcome = .unsuitable
+                outcome = .refused
             }
             call.way.ended(on: endpoint, outcome, at: Clock.moment.now)
         }
@@ -294,8 +308,8 @@ final class EndpointCalls: Sendable {
                 view.router.begin(eligible: part.eligible, deadline: begin + patience, at: begin), in: view,
                 part.check)
         }
-        // After a crash they go on one at a time, so that the second crash is known before a third can happen.
-        while crashes == 0,
+        // After one crash they go on one at a time, so that the second is known before a third can happen.
+        while crashes != 1,
             let until = calls.indices.compactMap({ advance(&calls[$0], in: view) }).min()
         {
             await readAnswers(to: &calls, in: view, until: until)

@@ -32,13 +32,13 @@ enum Landing<Answer: Sendable> {
 extension AttemptOutcome {
     /// Another endpoint has its own credential and policy, so a rejection by either is no reason not to ask it.
     init(ofOwnCall failure: Classification?) {
-        guard let failure, failure.failureClass != .credential,
-            !Classification.policyValues.contains(UInt64(failure.returnValue ?? 0))
-        else {
+        guard let failure, failure.failureClass != .credential else {
             self = .unsuitable
             return
         }
-        self = .failure(failure)
+        self =
+            Classification.policyValues.contains(UInt64(failure.returnValue ?? 0))
+            ? .refused : .failure(failure)
     }
 }
 

@@ -331,13 +331,13 @@ private struct World {
         #expect(!world.router.hasEjected)
     }
 
-    @Test(arguments: turns) func invalidInputIsReportedEvenIfChecksAreRequired(turn: UInt64) {
+    @Test(arguments: turns) func requiredChecksReportInvalidInputIfTwoHSMsRejectIt(turn: UInt64) {
         var world = World([.rejecting, .inferring, .rejecting], firstTurn: turn)
         #expect(world.call(.required) == .confirmed(.invalidInput))
         world = World([.rejecting, .inferring], firstTurn: turn)
         #expect(world.call(.required) == .unconfirmed(.invalidInput))
         world = World([.rejecting, .down], firstTurn: turn)
-        #expect(world.call(.required) == .unconfirmed(.invalidInput))
+        #expect(world.call(.required) == .failed(.unconfirmed))
     }
 
     @Test(arguments: turns) func deviceErrorDoesNotConfirmThatInputIsInvalid(turn: UInt64) {
@@ -374,6 +374,24 @@ private struct World {
         #expect(world.call(.compared, mechanism: 1) == .confirmed(right))
         #expect(world.call(.compared) == .confirmed(right))
         world.hsms[1] = .failingAtFirst(1, error)
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test func aRefusalIsRepeatedUntilItProvesPermanent() {
+        var world = World([.right, .failingAtFirst(2, .refused)])
+        world.eligible = EndpointSet(first: 3)
+        #expect(world.call(.compared) == .confirmed(right))
+        world.hsms[1] = .ending(.refused)
+        for requests in [3, 1, 1] {
+            #expect(world.call(.compared) == .unconfirmed(right))
+            #expect(world.asked.count { $0 == 1 } == requests)
+        }
+    }
+
+    @Test func errorsForInvalidInputExemptNoResult() {
+        var world = World([.rejecting, .failingSlowly(isHealthy: true, servesOthers: true)])
+        for _ in 0..<5 { #expect(world.call(.compared) == .unconfirmed(.invalidInput)) }
+        world.hsms = [.right, .right]
         #expect(world.call(.compared) == .confirmed(right))
     }
 

@@ -41,15 +41,14 @@ extension EndpointBoard {
         -> Bool
     {
         // HSMs reject invalid input with different errors.
-        guard !type.hasInvalidInput, !record(of: type, on: error.route).isRefusing else { return false }
-        errors.add(at: error.receivedAt)
-        if errors.count < Self.refusalLimit,
-            error.receivedAt - error.sentAt < settings.deadline / (Self.refusalLimit + 1)
-        {
-            return true
+        guard !type.hasInvalidInput else { return false }
+        for route in device(at: error.route) {
+            cells[route].presence.update(type) { $0.refusals.add(ifSuccessive: error) }
         }
-        for route in device(at: error.route) { cells[route].presence.update(type) { $0.isRefusing = true } }
-        return false
+        guard record(of: type, on: error.route).refusals.count < Self.refusalLimit else { return false }
+        errors.add(at: error.receivedAt)
+        return errors.count < Self.refusalLimit
+            && error.receivedAt - error.sentAt < settings.deadline / (Self.refusalLimit + 1)
     }
 
     /// After a wait in vain, makes calls skip the routes whose errors are too slow to become persistent within a call.

@@ -19,6 +19,12 @@ package struct ErrorStreak: Sendable {
         (count, lastAt) = (count + 1, now)
     }
 
+    /// Ignores a request that was sent before the last error had arrived, because many threads can get their errors
+    /// before the first of them gets a result.
+    mutating func add(ifSuccessive error: RouteError) {
+        if error.sentAt >= lastAt { add(at: error.receivedAt) }
+    }
+
     package func isPersistent(_ settings: RouterSettings) -> Bool {
         count >= Self.persistentCount
             || count >= Self.persistentSlowCount && lastAt - firstAt >= settings.deadline / 3

@@ -12,7 +12,6 @@ final class RoutePresence: Sendable {
         var waited: Int64 = 0
         var waitedUntil: Int64 = .min
         var errors: ErrorStreak = ErrorStreak()
-        /// The errors whose requests were sent after the preceding one of them had arrived.
         var successiveErrors: ErrorStreak = ErrorStreak()
         /// The HSM has not failed a health check after the last error.
         var isReachable: Bool = false
@@ -20,14 +19,13 @@ final class RoutePresence: Sendable {
         var isFailing: Bool = false
         /// When they were last found too slow for every call to wait for them.
         var skippedAt: Int64 = .min
-        /// Repeating a refused request has not helped.
-        var isRefusing: Bool = false
+        /// The successive refusals of the HSM, on any route.
+        var refusals: ErrorStreak = ErrorStreak()
 
         /// Returns `isFailing`.
         mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {
             errors.add(at: error.receivedAt)
-            // Many threads can get their errors before the first of them gets a result.
-            if error.sentAt >= successiveErrors.lastAt { successiveErrors.add(at: error.receivedAt) }
+            successiveErrors.add(ifSuccessive: error)
             (isReachable, isFailing) = (
                 error.kind == .isolated, isFailing || successiveErrors.isPersistent(settings)
             )

@@ -388,6 +388,13 @@ private struct World {
         }
     }
 
+    @Test func refusalsBecomePermanentAlthoughNoCallHasTimeToRepeatThem() {
+        var world = World([.right, .ending(.refused)])
+        world.eligible = EndpointSet(first: 3)
+        for _ in 0..<2 { _ = world.call(.compared, within: .milliseconds(2)) }
+        #expect(world.call(.compared, within: .milliseconds(2)) == .unconfirmed(right))
+    }
+
     @Test func errorsForInvalidInputExemptNoResult() {
         var world = World([.rejecting, .failingSlowly(isHealthy: true, servesOthers: true)])
         for _ in 0..<5 { #expect(world.call(.compared) == .unconfirmed(.invalidInput)) }

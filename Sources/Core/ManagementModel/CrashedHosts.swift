@@ -9,12 +9,19 @@ package final class CrashedHosts: Sendable {
 
     /// The HSM of each route.
     private let routes = Mutex<[String: String]>([:])
+    private let stopped = Atomic<Bool>(false)
 
     package init() {}
 
     package var count: Int { routes.withLock { $0.count } }
 
     package var hsms: Set<String> { routes.withLock { Set($0.values) } }
+
+    /// The request itself is the likely cause: it has crashed the hosts of two HSMs, or `stop` was called.
+    package var isStopped: Bool { stopped.load(ordering: .relaxed) || hsms.count > 1 }
+
+    /// An operation has reached its limit of crashes, and no HSM has shown that it can be computed.
+    package func stop() { stopped.store(true, ordering: .relaxed) }
 
     package func insert(route: String, to hsm: String) { routes.withLock { $0[route] = hsm } }
 }

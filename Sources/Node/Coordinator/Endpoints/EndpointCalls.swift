@@ -153,7 +153,7 @@ final class EndpointCalls: Sendable {
     private func advance<Line>(_ call: inout Call<Line>, in view: KeyView) -> Instant? {
         while call.end == nil {
             switch call.way.next(at: Clock.moment.now) {
-            case .send where CrashedHosts.current?.hsms.count ?? 0 >= RoutedCall.crashLimit:
+            case .send where CrashedHosts.current?.isStopped == true:
                 call.end = .failure(.crashedHosts)
             case .send(let endpoint, _) where isBarred(view.names[endpoint]):
                 call.way.withhold(from: endpoint)
@@ -162,7 +162,9 @@ final class EndpointCalls: Sendable {
             case .letGo: break
             case .accept(let position): call.end = .success(position)
             case .fail(.unsuitable) where crashes >= RoutedCall.crashLimit: call.end = .failure(.crashedHosts)
-            case .fail(let failure): call.end = .failure(failure)
+            case .fail(let failure):
+                if failure == .crashedHosts { CrashedHosts.current?.stop() }
+                call.end = .failure(failure)
             }
             if call.end != nil { finish(&call, in: view) }
         }

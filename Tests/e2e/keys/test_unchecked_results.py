@@ -182,6 +182,16 @@ def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
         assert outcome(session, "C_SignFinal", Buffer(16)) == "DEVICE_ERROR"
 
 
+def healthy_batch(cluster):
+    """Creates the master key, and returns the response to BATCH before any fault."""
+    with cluster.application() as session:
+        create(session)
+    cluster.settle()
+    right = cluster.call("/v1/diversifications", BATCH)
+    assert all("result" in item for item in right[1])
+    return right
+
+
 def in_parts(session, key):
     session("C_EncryptInit", Mechanism("AES_ECB"), key)
     return session("C_EncryptUpdate", BLOCK, Buffer(16)) + session("C_EncryptFinal", Buffer(16))
@@ -229,11 +239,7 @@ def test_a_late_proof_does_not_make_its_hsm_absent(cluster):
 
 @pytest.mark.cluster(nodes=1, vendors=dict.fromkeys([*HSMS, "hsm-c", "hsm-d"], ""))
 def test_every_item_of_a_batch_reaches_the_last_working_hsm(cluster):
-    with cluster.application() as session:
-        create(session)
-    cluster.settle()
-    right = cluster.call("/v1/diversifications", BATCH)
-    assert all("result" in item for item in right[1])
+    right = healthy_batch(cluster)
     for hsm, fault in {"hsm-b": "0x30", "hsm-c": "freeze", "hsm-d": "0x30"}.items():
         cluster.order(hsm, f"operations {fault}")
     for _ in range(3):
@@ -275,11 +281,7 @@ def test_an_error_that_takes_most_of_the_deadline_fails_no_later_call(cluster):
 
 @pytest.mark.cluster(nodes=3, vendors=dict.fromkeys(HSMS, ""))
 def test_a_batch_goes_on_without_an_hsm_whose_module_crashes(cluster):
-    with cluster.application() as session:
-        create(session)
-    cluster.settle()
-    right = cluster.call("/v1/diversifications", BATCH)
-    assert all("result" in item for item in right[1])
+    right = healthy_batch(cluster)
     cluster.order("hsm-b", "C_Sign crash")
     assert cluster.call("/v1/diversifications", BATCH) == right
     cluster.order("hsm-b")

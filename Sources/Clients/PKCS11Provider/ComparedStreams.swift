@@ -30,24 +30,7 @@ extension Library {
         }
         let before = operation.kept
         second.stepSize.largestPiece = operation.stepSize.largestPiece
-        func run(_ one: inout ActiveOperation, avoiding other: ActiveOperation) -> Refusal? {
-            one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
-            one.isConfirmation =
-                other.lastStep.map { !one.isSampled && !one.requiresComparison(in: $0.view) } ?? false
-            defer { (one.isConfirmation, one.delays) = (false, []) }
-            do throws(Refusal) {
-                one.unreleased += try advanceStream(&one, by: step, &state, session)
-                if let last = one.lastStep {
-                    last.view.router.confirmed(one.callType(in: last.view), on: last.route)
-                }
-                return nil
-            } catch {
-                let now = network.now()
-                let present = one.delays.filter { !$0.view.router.recordAbsence(after: $0.wait, at: now) }
-                return present.isEmpty || error.blamesInput ? error : .confirmationOverdue
-            }
-        }
-        let firstError = run(&operation, avoiding: second)
+        let firstError = run(step, of: &operation, beside: second, &state, session)
         // Until the second stream has begun, the first can use every HSM, so its failure shows none of them absent.
         if let firstError,
             operation.lastStep == nil || second.lastStep == nil && !firstError.blamesInput
@@ -57,7 +40,7 @@ extension Library {
             throw firstError
         }
         if firstError == .device || firstError?.mayConcernOneHSM == true { operation.lastStep = nil }
-        let secondError = run(&second, avoiding: operation)
+        let secondError = run(step, of: &second, beside: operation, &state, session)
         switch (firstError, secondError) {
         case (nil, nil):
             operation.comparison = [second]
@@ -79,17 +62,50 @@ extension Library {
         case (let error?, let other?):
             abandon(second, session)
             let (stated, lost) = error == .device ? (other, error) : (error, other)
-            guard stated.blamesInput, lost == .device else { throw stated }
+            guard stated.blamesInput, !lost.concernsInput else { throw stated }
             // Only one HSM has rejected the input.
-            if lost.isConfirmationOverdue { throw lost }
+            if lost.withholdsResult { throw lost }
             throw try operation.requiresComparison(in: view(&state)) ? .unconfirmed : stated
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
             // One HSM has accepted what the other has rejected.
             guard !error.blamesInput else { throw .device }
-            guard !error.isConfirmationOverdue else { throw error }
+            guard !error.withholdsResult else { throw error }
             return try continueUnchecked(&operation)
+        }
+    }
+
+    /// Carries out a step of one of the two streams, and returns its error.
+    private func run(
+        _ step: StreamStep, of one: inout ActiveOperation, beside other: ActiveOperation,
+        _ state: inout SessionState, _ session: Session
+    ) -> Refusal? {
+        one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
+        one.isConfirmation =
+            other.lastStep.map { !one.isSampled && !one.requiresComparison(in: $0.view) } ?? false
+        defer { (one.isConfirmation, one.delays) = (false, []) }
+        do throws(Refusal) {
+            one.unreleased += try advanceStream(&one, by: step, &state, session)
+            if let last = one.lastStep {
+                last.view.router.confirmed(one.callType(in: last.view), on: last.route)
+            }
+            return nil
+        } catch {
+            let now = network.now()
+            let present = one.delays.filter { !$0.view.router.recordAbsence(after: $0.wait, at: now) }
+            guard !error.blamesInput else { return error }
+            guard present.isEmpty else { return .confirmationOverdue }
+            // An HSM with a limit on the length would fail every such operation, although it accepts a short one.
+            guard one.isConfirmation, one.kept == nil, !error.isAboutLength else { return error }
+            // The stream cannot be repeated, so a new one with only this step shows whether a second HSM is available.
+            var probe = one.repetition(of: KeptInput())
+            let failure = run(step, of: &probe, beside: other, &state, session)
+            abandon(probe, session)
+            guard let failure, !failure.withholdsResult, failure == error || !failure.concernsInput else {
+                return .comparisonInterrupted
+            }
+            return error
         }
     }
 
@@ -153,9 +169,8 @@ extension Library {
     ) {
         var steps = [first.lastStep, second.lastStep].compactMap { $0 }
         if let kept {
-            var third = ActiveOperation(function: first.function, key: first.key, mechanism: first.mechanism)
-            (third.kept, third.role, third.isOptional) = (kept, .repetition, true)
-            third.stepSize = first.stepSize
+            var third = first.repetition(of: kept)
+            third.isOptional = true
             third.avoidedHSMs = steps.map { $0.hsm }
             if (try? advanceStream(&third, by: step, &state, session)) != nil, let last = third.lastStep {
                 steps.append(last)
@@ -183,6 +198,15 @@ extension ActiveOperation {
         delays.append((stream.view, wait))
     }
 
+    /// A further stream with this input, which does not count as a use of the key.
+    fileprivate func repetition(of input: KeptInput) -> ActiveOperation {
+        var copy = ActiveOperation(function: function, key: key, mechanism: mechanism)
+        (copy.kept, copy.role, copy.stepSize, copy.crashedRoutes) = (
+            input, .repetition, stepSize, crashedRoutes
+        )
+        return copy
+    }
+
     fileprivate func requiresComparison(in view: DirectoryView) -> Bool {
         (isSampled ? view.sampleRule : view.masterKeyRule) == .required
     }
@@ -197,6 +221,7 @@ extension ActiveOperation {
 
 extension Refusal {
     var blamesInput: Bool { CKR.blamesInput(UInt64(code)) }
+    var concernsInput: Bool { CKR.concernsInput(UInt64(code)) }
 
     /// Whether another HSM may accept the step of a stream that has failed with this error.
     var mayConcernOneHSM: Bool { isAboutLength || origin == .module && !blamesInput }

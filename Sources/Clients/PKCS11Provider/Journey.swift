@@ -72,9 +72,12 @@ struct Journey {
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
         call.preferred = placed
-        call.type =
-            sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first
-            ?? check.type.with(key: view.masterKey(behind: sources))
+        call.type = check.type
+        if check.rule.compares || check.role != nil {
+            call.type =
+                sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first
+                ?? check.type.with(key: view.masterKey(behind: sources))
+        }
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
         way.mayBeRandomized = check.mayBeRandomized
@@ -475,7 +478,8 @@ struct Journey {
                 || reply.returnValue == check.valueForBadInput && CKR.blamesInput(reply.returnValue)
         {
             let stated: ResultVote.Ballot =
-                reply.returnValue == check.valueForBadInput ? .invalidInput : .abstention
+                reply.returnValue == check.valueForBadInput
+                ? .invalidInput : refusal.concernsInput ? .malformedInput : .abstention
             return vote(reply.isInferred ? .inference : stated, with: reply, on: endpoint)
         }
         if check.isConfirmation, origin == .module, classification.failureClass == .badRequest,

@@ -45,7 +45,7 @@ extension Library {
                 check: CallCheck(isConfirmation: true)
             ) { _ in .openData(sealed) }
         } catch {
-            if error.isConfirmationOverdue { throw error }
+            if error.withholdsResult { throw error }
             if error.code == CKR_ENCRYPTED_DATA_INVALID { throw .device }
         }
     }

@@ -12,8 +12,8 @@ struct Refusal: Error, Equatable {
     private(set) var isCrash = false
     /// The code blames the input for a device error, which another HSM has to confirm.
     private(set) var isInferred = false
-    /// A second HSM could have confirmed the result, but was too busy or too slow.
-    private(set) var isConfirmationOverdue = false
+    /// A second HSM is available but has not confirmed the result, so it must not be used unchecked.
+    private(set) var withholdsResult = false
     /// It comes from the policy or the replica of one HSM, and another may allow the request.
     var concernsOneHSM = false
     /// The cause, where the code does not tell it. It must hold no secret.
@@ -45,6 +45,12 @@ struct Refusal: Error, Equatable {
     func from(_ hsm: String) -> Refusal {
         var refusal = self
         refusal.hsm = hsm
+        return refusal
+    }
+
+    var withholdingResult: Refusal {
+        var refusal = self
+        refusal.withholdsResult = true
         return refusal
     }
 
@@ -88,14 +94,16 @@ struct Refusal: Error, Equatable {
         CKR_DEVICE_ERROR,
         "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
             + "requires. Two HSMs in service must have the key and the mechanism")
-    static let confirmationOverdue = {
-        var refusal = Refusal(
-            CKR_DEVICE_ERROR,
-            "a result was refused because the HSM that must confirm it is busy or slow. Repeat the call. If this "
-                + "recurs, use fewer threads, or raise deadline-milliseconds in provider.conf")
-        refusal.isConfirmationOverdue = true
-        return refusal
-    }()
+    static let confirmationOverdue = Refusal(
+        CKR_DEVICE_ERROR,
+        "a result was refused because the HSM that must confirm it is busy or slow. Repeat the call. If this "
+            + "recurs, use fewer threads, or raise deadline-milliseconds in provider.conf"
+    ).withholdingResult
+    static let comparisonInterrupted = Refusal(
+        CKR_DEVICE_ERROR,
+        "a multi-part operation was interrupted on one of the two HSMs that compare it, and its input is too long "
+            + "for the provider to send again. Repeat the operation"
+    ).withholdingResult
     static let loginWithdrawn = Refusal(
         CKR_USER_NOT_LOGGED_IN, "the login is no longer accepted; the audit log has the cause")
     /// The same for every cause, so that it does not reveal which users exist.

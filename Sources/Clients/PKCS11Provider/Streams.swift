@@ -82,7 +82,7 @@ extension Library {
                 guard let kept = operation.kept else { throw .device }
                 do throws(Refusal) {
                     try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
-                } catch { throw error.isConfirmationOverdue ? error : rejection ?? error }
+                } catch { throw error.withholdsResult ? error : rejection ?? error }
             }
             if operation.kept == nil { operation.stream?.fallbacks = EndpointSet() }
             // Only once, so that an operation on HSMs that are all slow does not keep moving.
@@ -129,19 +129,21 @@ extension Library {
                 guard !operation.routes(in: stream.view).subtracting(lost).isEmpty else { throw refusal }
                 continue
             }
-            let isRefused = failureClass == .badRequest && refusal.mayConcernOneHSM
-            let isCounted =
-                operation.isConfirmation
-                && (isRefused || refusal.origin != nil && classification?.isDeviceError == true)
-                && timesOutAt - network.now() >= RouterSettings.expiryMargin
-            if isCounted {
-                let isIsolated = refusal.origin?.isUnsuitable(UInt64(refusal.code)) == true
-                let kind: RouteError.Kind = isRefused ? .refusal : isIsolated ? .isolated : .device
-                let error = RouteError(kind, on: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
+            let outcome = classification.flatMap(refusal.outcome)
+            var isCounted = false
+            if operation.isConfirmation, timesOutAt - network.now() >= RouterSettings.expiryMargin,
+                let outcome,
+                let error = RouteError(
+                    outcome, on: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
+            {
+                isCounted = true
                 let type = operation.callType(in: stream.view)
-                if stream.view.router.shouldRepeat(after: error, of: type, in: &errors) { continue }
+                if stream.view.router.shouldRepeat(after: error, of: type, in: &errors), operation.kept != nil
+                {
+                    continue
+                }
             }
-            if refusal.isAboutLength || isRefused && operation.role != nil, operation.kept != nil {
+            if refusal.isAboutLength || outcome == .refused && operation.role != nil, operation.kept != nil {
                 // Tokens differ in their policies, and some accept only whole blocks in each piece.
                 rejection = refusal
                 lost = lost.union(stream.view.router.device(at: stream.endpoint))
@@ -166,7 +168,8 @@ extension Library {
             lost.insert(stream.endpoint)
         }
         dropStream(of: &operation, session)
-        throw rejection ?? Refusal(CKR_FUNCTION_FAILED)
+        let difference = rejection ?? Refusal(CKR_FUNCTION_FAILED)
+        throw operation.isConfirmation ? difference.withholdingResult : difference
     }
 
     private func dropStream(of operation: inout ActiveOperation, _ session: Session) {
@@ -220,7 +223,7 @@ extension Library {
         func note(_ outcome: AttemptOutcome) {
             stream.view.router.observed(outcome, on: stream.endpoint, sentAt: sentAt, at: network.now())
         }
-        let reply: OperationReply
+        var reply: OperationReply
         do throws(Refusal) {
             reply = try exchange(
                 request, session: session.handle, with: stream.endpoint, of: stream.view, until: end,
@@ -237,9 +240,11 @@ extension Library {
             if let classification = table.classify(UInt(reply.returnValue)) {
                 note(reply.isOverloadNotice ? .overloaded : .failure(classification))
             }
-            let refusal = Refusal(reply)
             // Only a token host can say that the key is gone. A module speaks of its own handle.
-            throw refusal == .keyHandle && reply.origin == .module ? .objectHandle : refusal
+            if reply.returnValue == CKR.KEY_HANDLE_INVALID, reply.origin == .module {
+                reply.returnValue = CKR.OBJECT_HANDLE_INVALID
+            }
+            throw Refusal(reply)
         }
         note(.success)
         receipt = reply.receipt
@@ -351,6 +356,16 @@ extension DirectoryView {
         return table.routes.indices.reduce(EndpointSet()) {
             names.contains(table.routes[$1].name.endpoint) ? $0.union(EndpointSet($1)) : $0
         }
+    }
+}
+
+extension Refusal {
+    /// How the router counts this failure of a step. Nil if there was no reply.
+    fileprivate func outcome(_ classification: Classification) -> AttemptOutcome? {
+        guard let origin else { return nil }
+        if origin.isUnsuitable(UInt64(code)) { return AttemptOutcome(unsuitable: UInt64(code)) }
+        return classification.failureClass == .badRequest && mayConcernOneHSM
+            ? .refused : .failure(classification)
     }
 }
 

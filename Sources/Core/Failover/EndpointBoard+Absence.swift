@@ -61,7 +61,9 @@ extension EndpointBoard {
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
                 presence.update(wait.type.forAllKeys) { $0.waited = 0 }
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
-                !hasResponded(routes, after: quietSince)
+                !hasResponded(routes, after: quietSince),
+                // The request that timed out was then a repetition, which had less time.
+                !hasReturnedError(routes.intersection(wait.routes), of: wait.type, after: quietSince)
             {
                 presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
             } else {
@@ -144,11 +146,8 @@ extension EndpointBoard {
     func noteFailure(
         of attempt: Attempt, _ outcome: AttemptOutcome, in call: inout RoutedCall, at now: Instant
     ) {
-        func error(_ kind: RouteError.Kind) -> RouteError {
-            RouteError(kind, on: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
-        }
-        if case .isolatedError = outcome { return call.newErrors.append(error(.isolated)) }
-        if case .refused = outcome { return call.newErrors.append(error(.refusal)) }
+        let error = RouteError(outcome, on: attempt.endpoint, sentAt: attempt.sentAt, receivedAt: now)
+        if let error, error.kind != .device { return call.newErrors.append(error) }
         guard call.failed.contains(attempt.endpoint), let last = call.last, last.failureClass != .staleSession
         else { return }
         // Token hosts and relays report an expired request as a device error or a lost link.
@@ -157,7 +156,7 @@ extension EndpointBoard {
             call.timedOut.insert(attempt.endpoint)
         } else if !hasExpired {
             call.broken.insert(attempt.endpoint)
-            if last.isDeviceError { call.newErrors.append(error(.device)) }
+            if let error { call.newErrors.append(error) }
         }
     }
 }

@@ -63,7 +63,8 @@ extension EndpointBoard {
     func preference(
         _ call: RoutedCall, _ candidates: EndpointSet, _ age: Int64, at now: Instant
     ) -> Choice {
-        let candidates = age >= settings.hedgeNanoseconds ? independent(candidates, of: call) : candidates
+        var candidates = preferringErrorFree(candidates, for: call.type)
+        if age >= settings.hedgeNanoseconds { candidates = independent(candidates, of: call) }
         let near = candidates.intersection(call.preferred)
         let nearest = near.isEmpty ? .none : choose(among: near, at: now.nanoseconds, turn: call.turn)
         if case .endpoint(_, isLastResort: false) = nearest { return nearest }

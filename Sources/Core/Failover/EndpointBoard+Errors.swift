@@ -9,7 +9,11 @@ extension EndpointBoard {
     /// Makes the routes with new errors eligible for another round, unless their errors are persistent.
     func reviewErrors(of call: inout RoutedCall) {
         for error in exchange(&call.newErrors, with: []) where !call.excluded.contains(error.route) {
-            guard shouldRepeat(after: error, of: call.type, in: &call.errors) else { continue }
+            guard shouldRepeat(after: error, of: call.type, in: &call.errors) else {
+                // The HSM would refuse on its other routes too, and the call may have no time to ask them all.
+                if error.kind == .refusal { call.excluded = call.excluded.union(device(at: error.route)) }
+                continue
+            }
             call.unsuitable.remove(error.route)
             call.broken.remove(error.route)
             call.failed.insert(error.route)
@@ -21,50 +25,68 @@ extension EndpointBoard {
     /// Records the error, and returns whether the route is worth another attempt.
     /// - Parameter errors: Those of this call. They limit it if only its input makes the HSM fail.
     func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak) -> Bool {
-        guard error.kind != .refusal else { return shouldRepeat(refusal: error, of: type, in: &errors) }
-        let isFailing: Bool = cells[error.route].presence.update(type) { $0.add(error, settings) }
-        guard isFailing else {
-            errors.add(at: error.receivedAt)
-            return !errors.isPersistent(settings)
-        }
+        let isPersistent: Bool =
+            error.kind == .refusal ? noteRefusal(error, of: type) : noteDeviceError(error, of: type)
+        guard !isPersistent else { return false }
+        errors.add(at: error.receivedAt)
+        return !errors.isPersistent(settings)
+    }
+
+    /// Returns whether the route's errors are persistent.
+    private func noteDeviceError(_ error: RouteError, of type: CallType) -> Bool {
+        guard cells[error.route].presence.update(type, { $0.add(error, settings) }) else { return false }
         // If every call waited for a slow error from every route, the failing HSM would use up their time.
         let routes: EndpointSet = device(at: error.route)
         let limit: Duration = (error.kind == .isolated ? settings.deadline : settings.hedgeAfter) / 2
         if (error.receivedAt - error.sentAt) * routes.count >= limit {
             skip(routes.filter { record(of: type, on: $0).isFailing }, for: type, at: error.receivedAt)
         }
-        return false
+        return true
     }
 
-    /// Refusals usually depend on the input, so they never make other calls skip the HSM.
-    private func shouldRepeat(refusal error: RouteError, of type: CallType, in errors: inout ErrorStreak)
-        -> Bool
-    {
-        // HSMs reject invalid input with different errors.
-        guard !type.hasInvalidInput else { return false }
+    /// The same for refusals. They usually depend on the input, so they never make other calls skip the HSM.
+    private func noteRefusal(_ error: RouteError, of type: CallType) -> Bool {
         for route in device(at: error.route) {
             cells[route].presence.update(type) { $0.refusals.add(ifSuccessive: error) }
         }
-        guard record(of: type, on: error.route).refusals.count < Self.refusalLimit else { return false }
-        errors.add(at: error.receivedAt)
-        return errors.count < Self.refusalLimit
-            && error.receivedAt - error.sentAt < settings.deadline / (Self.refusalLimit + 1)
+        return record(of: type, on: error.route).refusals.count >= Self.refusalLimit
     }
 
     /// After a wait in vain, makes calls skip the routes whose errors are too slow to become persistent within a call.
     func skipFailingRoutes(after wait: ConfirmationWait, at now: Instant) {
-        for route in wait.routes {
-            let records: [RoutePresence.Record] = device(at: route).map { record(of: wait.type, on: $0) }
-                .filter { $0.errors.count > 0 && $0.errors.lastAt > wait.start }
-            // If two routes have reached the HSM and failed there, a third would not do better.
-            guard
-                record(of: wait.type, on: route).errors.count > 0
-                    || records.count(where: { $0.isReachable }) > 1,
-                records.reduce(0, { $0 + $1.errors.count }) > 1,
-                records.contains(where: { now - $0.errors.firstAt >= settings.deadline / 4 })
+        for route in wait.routes where hasErrors(route, of: wait.type) {
+            let streaks: [ErrorStreak] = device(at: route).map { record(of: wait.type, on: $0).errors }
+                .filter { $0.count > 0 }
+            guard streaks.reduce(0, { $0 + $1.count }) > 1,
+                streaks.contains(where: { $0.lastAt > wait.start }),
+                streaks.contains(where: { now - $0.firstAt >= settings.deadline / 4 })
             else { continue }
             skip([route], for: wait.type, at: now)
         }
+    }
+
+    /// Omits the routes with errors if their HSM has a ready one without. Each route must fail for itself before it is
+    /// skipped, and a call may have time for only one of them.
+    func preferringErrorFree(_ candidates: EndpointSet, for type: CallType) -> EndpointSet {
+        var preferred: EndpointSet = candidates
+        for route in candidates where hasErrors(route, of: type) {
+            let others: EndpointSet = device(at: route).intersection(candidates)
+            if others.contains(where: { score(of: $0).isReady && !hasErrors($0, of: type) }) {
+                preferred.remove(route)
+            }
+        }
+        return preferred
+    }
+
+    func hasReturnedError(_ routes: EndpointSet, of type: CallType, after time: Instant) -> Bool {
+        routes.contains { route in
+            cells[route].presence.record(of: type).map { max($0.errors.lastAt, $0.refusals.lastAt) > time }
+                == true
+        }
+    }
+
+    private func hasErrors(_ route: Int, of type: CallType) -> Bool {
+        record(of: type, on: route).errors.count > 0
     }
 
     private func skip(_ routes: [Int], for type: CallType, at now: Instant) {

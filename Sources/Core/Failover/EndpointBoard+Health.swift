@@ -150,7 +150,7 @@ extension EndpointBoard {
         if let response {
             // This does not count as a response of the HSM, because a module may answer a probe by itself.
             endUnresponsiveness(of: position)
-            cells[position].presence.updateAll { if !$0.isReachable { $0.skippedAt = .min } }
+            cells[position].presence.updateAll { if !$0.isIsolated { $0.skippedAt = .min } }
             return cure(position, response: response, at: now)
         }
         if isTimeout { noteProbeTimeout(position, at: now) }

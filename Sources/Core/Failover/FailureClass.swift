@@ -94,11 +94,6 @@ package struct Classification: Hashable, Sendable {
         self.failureClass = failureClass
     }
 
-    /// The HSM or its token host has responded with an error that says nothing about the request.
-    package var isDeviceError: Bool {
-        returnValue != nil && (failureClass == .gone || failureClass == .ambiguous)
-    }
-
     /// What to do with a call of this kind.
     /// - Parameter hasRetried: True when the one repetition on this endpoint has been used up.
     package func disposition(for kind: OperationKind, hasRetried: Bool = false) -> Disposition {

@@ -39,8 +39,13 @@ package struct ResultVote: Sendable {
         case abstention
         /// An abstention that blames the input for a device error.
         case inference
+        /// An abstention about the length or the form of the input, which another HSM may call invalid or accept.
+        case malformedInput
 
-        var abstains: Bool { self == .abstention || self == .inference }
+        var abstains: Bool { isRefusal || self == .inference }
+        var isRefusal: Bool { self == .abstention || self == .malformedInput }
+        var blamesInput: Bool { self == .invalidInput || self == .inference }
+        var isResult: Bool { if case .result = self { true } else { false } }
     }
 
     package struct Answer: Hashable, Sendable {
@@ -99,11 +104,24 @@ package struct ResultVote: Sendable {
 
     /// The position of the answer to use if no more arrive.
     package var best: Int? {
-        confirmed ?? answers.firstIndex { if case .result = $0.ballot { true } else { false } }
+        confirmed ?? answers.firstIndex { $0.ballot.isResult }
             ?? answers.firstIndex { $0.ballot == .invalidInput } ?? answers.indices.first
     }
 
     var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot.abstains } }
+
+    /// Whether an HSM has called the input invalid, and none has a result.
+    var rejectsInput: Bool {
+        !answers.contains { $0.ballot.isResult } && answers.contains { $0.ballot.blamesInput }
+    }
+
+    /// The routes to the HSMs whose answers are final. Any other refusal may be temporary.
+    var settled: EndpointSet {
+        answers.reduce(EndpointSet()) { routes, answer in
+            let isFinal = !answer.ballot.isRefusal || answer.ballot == .malformedInput && rejectsInput
+            return isFinal ? routes.union(answer.device) : routes
+        }
+    }
 
     /// How many more HSMs must answer at least.
     package var missing: Int {

@@ -4,8 +4,8 @@ import ClusterModel
 
 /// An error in response to one request.
 package struct RouteError: Sendable {
-    package enum Kind: Sendable {
-        /// A device error, which the route may have caused.
+    enum Kind: Sendable {
+        /// An error that says nothing about the request, and that the route may have caused.
         case device
         /// A device error of an HSM that has not failed a health check on this route.
         case isolated
@@ -18,8 +18,17 @@ package struct RouteError: Sendable {
     var sentAt: Instant
     var receivedAt: Instant
 
-    package init(_ kind: Kind, on route: Int, sentAt: Instant, receivedAt: Instant) {
-        self.kind = kind
+    /// Nil if there was no response, or one that is not counted as an error, such as that of a busy HSM.
+    package init?(_ outcome: AttemptOutcome, on route: Int, sentAt: Instant, receivedAt: Instant) {
+        switch outcome {
+        case .refused: kind = .refusal
+        case .isolatedError: kind = .isolated
+        case .failure(let failure)
+        where failure.returnValue != nil && failure.failureClass != .capacity
+            && failure.failureClass != .badRequest:
+            kind = .device
+        default: return nil
+        }
         self.route = route
         self.sentAt = sentAt
         self.receivedAt = receivedAt

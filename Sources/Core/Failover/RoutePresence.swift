@@ -13,8 +13,8 @@ final class RoutePresence: Sendable {
         var waitedUntil: Int64 = .min
         var errors: ErrorStreak = ErrorStreak()
         var successiveErrors: ErrorStreak = ErrorStreak()
-        /// The HSM has not failed a health check after the last error.
-        var isReachable: Bool = false
+        /// The last error was isolated, so a probe that succeeds does not show a recovery.
+        var isIsolated: Bool = false
         /// The errors have persisted, so that a call asks the route at most once.
         var isFailing: Bool = false
         /// When they were last found too slow for every call to wait for them.
@@ -26,9 +26,8 @@ final class RoutePresence: Sendable {
         mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {
             errors.add(at: error.receivedAt)
             successiveErrors.add(ifSuccessive: error)
-            (isReachable, isFailing) = (
-                error.kind == .isolated, isFailing || successiveErrors.isPersistent(settings)
-            )
+            isIsolated = error.kind == .isolated
+            isFailing = isFailing || successiveErrors.isPersistent(settings)
             return isFailing
         }
 

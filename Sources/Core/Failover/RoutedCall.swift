@@ -27,7 +27,7 @@ package enum AttemptOutcome: Hashable, Sendable {
     case notDelivered
     /// This endpoint lacks the key or the mechanism: another may have it. Nothing against the endpoint.
     case unsuitable
-    /// The HSM has failed the request with this value, but passes a health check. Counts as `unsuitable`.
+    /// The HSM has failed the request with this value, but has failed no health check. Counts as `unsuitable`.
     case isolatedError(UInt64)
     /// The HSM does not allow or support the request. Counts as `unsuitable`.
     case refused

@@ -102,17 +102,16 @@ package struct RoutedOperation<Flight> {
             makeOptional(at: now)
             return nil
         }
-        guard vote.hasOnlyAbstentions else {
-            guard !call.distrusted.contains(vote.answers[best].route) else { return .fail(.disagreement) }
-            // HSMs reject invalid input with different errors, so any of them confirms a rejection.
-            let isRejected =
-                vote.answers[best].ballot == .invalidInput
-                && vote.answers.contains { $0.device != vote.answers[best].device }
-            return vote.rule == .required && !isRejected ? .fail(.unconfirmed) : .accept(best)
+        let answer = vote.answers[best]
+        if answer.ballot.abstains {
+            // The HSM that has not answered in time may have a result.
+            if case .deadlineExceeded = failure, vote.answers.count < 2 { return .fail(failure) }
+        } else if call.distrusted.contains(answer.route) {
+            return .fail(.disagreement)
         }
-        // The HSM that has not answered in time may have a result.
-        if case .deadlineExceeded = failure, vote.answers.count < 2 { return .fail(failure) }
-        return .accept(best)
+        guard vote.rule == .required, !answer.ballot.isRefusal else { return .accept(best) }
+        // HSMs reject invalid input with different errors, so two rejections need not be equal.
+        return vote.rejectsInput && router.deviceCount(vote.settled) > 1 ? .accept(best) : .fail(.unconfirmed)
     }
 
     /// Limits the wait for further answers, because the caller can do without them.
@@ -127,8 +126,8 @@ package struct RoutedOperation<Flight> {
     /// Records an HSM's answer, which `next` then weighs against the others.
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
         vote.add(ballot, from: endpoint, of: router.device(at: endpoint))
-        call.type.hasInvalidInput = vote.best.map { vote.answers[$0].ballot } == .invalidInput
-        if ballot == .abstention {
+        call.type.hasInvalidInput = vote.rejectsInput
+        if ballot.isRefusal {
             refused(on: endpoint, at: now)
         } else {
             ended(on: endpoint, ballot.abstains ? .unsuitable : .success, at: now)
@@ -141,16 +140,14 @@ package struct RoutedOperation<Flight> {
         }
         call.excluded = call.excluded.union(router.device(at: endpoint))
         guard call.insistsOnConfirmation || call.distrusted.contains(endpoint), !vote.isDisputed,
-            !vote.hasOnlyAbstentions
+            !vote.settled.isEmpty
         else {
             return makeOptional(at: now)
         }
         // An earlier abstention has made further answers optional.
         call.patienceEnds = nil
-        call.excluded = vote.answers.reduce(EndpointSet()) {
-            $1.ballot == .abstention ? $0 : $0.union($1.device)
-        }
-        if vote.rule == .compared || ballot == .invalidInput { makeConfirmation(at: now) }
+        call.excluded = vote.settled
+        if vote.rule == .compared || call.type.hasInvalidInput { makeConfirmation(at: now) }
     }
 
     /// The role of a request to this route; nil if the call needs one answer only.

@@ -18,10 +18,13 @@ package final class CrashedHosts: Sendable {
     package var hsms: Set<String> { routes.withLock { Set($0.values) } }
 
     /// The request itself is the likely cause: it has crashed the hosts of two HSMs, or `stop` was called.
-    package var isStopped: Bool { stopped.load(ordering: .relaxed) || hsms.count > 1 }
+    package var isStopped: Bool { stopped.load(ordering: .relaxed) }
 
     /// An operation has reached its limit of crashes, and no HSM has shown that it can be computed.
     package func stop() { stopped.store(true, ordering: .relaxed) }
 
-    package func insert(route: String, to hsm: String) { routes.withLock { $0[route] = hsm } }
+    package func insert(route: String, to hsm: String) {
+        routes.withLock { $0[route] = hsm }
+        if hsms.count > 1 { stop() }
+    }
 }

@@ -131,6 +131,17 @@ extension CKR {
     package static func blamesInput(_ value: UInt64) -> Bool {
         value == SIGNATURE_INVALID || value == ENCRYPTED_DATA_INVALID || value == WRAPPED_KEY_INVALID
     }
+
+    /// Whether a return value rejects such input in any way, including for its length or form.
+    package static func concernsInput(_ value: UInt64) -> Bool {
+        switch value {
+        case DATA_INVALID, DATA_LEN_RANGE, ENCRYPTED_DATA_LEN_RANGE, SIGNATURE_LEN_RANGE,
+            WRAPPED_KEY_LEN_RANGE,
+            AEAD_DECRYPT_FAILED:
+            true
+        default: blamesInput(value)
+        }
+    }
 }
 
 extension [WireAttribute] {

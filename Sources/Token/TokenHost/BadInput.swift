@@ -50,11 +50,11 @@ extension DataWorker {
     )
         throws -> OperationReply.Body
     {
-        guard let input = request.operation.untrustedInput else { return try run() }
+        guard request.operation.valueForBadInput != nil else { return try run() }
         let isPadded = request.operation.removesPadding
         let runs = !isPadded ? Self.failuresOfBadInput : request.check == nil ? Self.runsWithPadding : 1
         var (answer, deviceError): (Result<OperationReply.Body, any Error>?, PKCS11Error?)
-        for _ in 0..<runs where answer == nil || isPadded {
+        for number in 0..<runs where answer == nil || isPadded {
             do {
                 let body = try run()
                 if answer == nil { answer = .success(body) } else { discard(body.objects, client) }
@@ -63,10 +63,15 @@ extension DataWorker {
             {
                 deviceError = error
                 if RingClock.now() >= deadline { break }
-                guard request.check != nil, !isPadded, inputTest == nil else { continue }
+                guard request.check != nil, !isPadded, number == 0,
+                    let input = request.operation.untrustedInput
+                else { continue }
                 // Another HSM's result waits for this one, so no time is spent on an HSM that fails valid input too.
-                inputTest = hasTimeForTest ? testInput(like: input) : .inconclusive
-                if inputTest != .accepted { break }
+                let test = hasTimeForTest ? testInput(like: input) : .inconclusive
+                // An acceptance is not kept, because a fault may begin during the remaining runs.
+                guard test != .accepted else { continue }
+                inputTest = test
+                break
             } catch {
                 answer = answer ?? .failure(error)
             }

@@ -47,7 +47,7 @@ final class DataWorker: RingWorker {
     /// The receipt for the current step of a multi-part operation.
     var streamReceipt: [UInt8] = []
 
-    /// Set if the current attempt has already tested the HSM, or has no time for that.
+    /// Set if the current attempt has found that the HSM fails valid input too, or has no time for that test.
     var inputTest: InputTest?
 
     /// What the reply to the current request must wait for.

@@ -3,12 +3,13 @@ import Failover
 import TestSelection
 import Testing
 
-// Calls that need answers from several HSMs, driven in virtual time. Each HSM has two routes.
+// Calls that need answers from several HSMs, driven in virtual time.
 
 private struct World {
     enum Behaviour {
         case right, hung, down, inferring, rejecting, random
         case wrong(UInt8)
+        case voting(ResultVote.Ballot)
         /// Right, but not before this time.
         case slow(until: Instant)
         /// Ends every attempt in this way.
@@ -33,12 +34,20 @@ private struct World {
     var mayBeRandomized = false
     var eligible = EndpointSet.all
     var key: UInt64 = 1
+    /// Of the second HSM.
+    var latency = Duration.zero
+    /// Routes on which no response comes in time.
+    var lateRoutes = EndpointSet()
+    /// To each HSM.
+    let routes: Int
 
-    init(_ hsms: [Behaviour], firstTurn: UInt64 = 0) {
-        self.hsms = hsms
-        let endpoints = (0..<2 * hsms.count).map { route in
+    init(_ hsms: [Behaviour], routes: Int = 2, firstTurn: UInt64 = 0) {
+        (self.hsms, self.routes) = (hsms, routes)
+        let endpoints = (0..<routes * hsms.count).map { route in
             var endpoint = RouterEndpoint(name: "route \(route)")
-            endpoint.sameDevice = EndpointSet(route ^ 1)
+            for other in 0..<routes * hsms.count where other != route && other / routes == route / routes {
+                endpoint.sameDevice.insert(other)
+            }
             return endpoint
         }
         router = Router(endpoints: endpoints, firstTurn: firstTurn)
@@ -63,16 +72,18 @@ private struct World {
         while true {
             switch way.next(at: now) {
             case .send(let route, _):
-                asked.append(route / 2)
+                asked.append(route / routes)
                 sentAt[route] = now
                 way.sent(route, to: route)
             case .wait(let until):
                 if askedAtOnce == 0 { askedAtOnce = asked.count }
                 let position = way.flights.firstIndex {
-                    switch hsms[$0.endpoint / 2] {
+                    let (hsm, waited) = ($0.endpoint / routes, now - sentAt[$0.endpoint, default: now])
+                    if lateRoutes.contains($0.endpoint) || hsm == 1 && waited < latency { return false }
+                    return switch hsms[hsm] {
                     case .hung, .servingOthers: false
                     case .slow(let end): now >= end
-                    case .failingSlowly: now - sentAt[$0.endpoint, default: now] >= .milliseconds(600)
+                    case .failingSlowly: waited >= .milliseconds(600)
                     default: true
                     }
                 }
@@ -80,23 +91,23 @@ private struct World {
                 for hsm in hsms.indices {
                     switch hsms[hsm] {
                     case .servingOthers, .failingSlowly(_, true):
-                        router.observed(.success, on: 2 * hsm, sentAt: now, at: now)
+                        router.observed(.success, on: routes * hsm, sentAt: now, at: now)
                     default: break
                     }
                 }
                 guard let position else { continue }
                 let route = way.land(position).endpoint
-                if let ballot = answer(of: route / 2) {
+                if let ballot = answer(of: route / routes) {
                     way.answered(on: route, ballot, at: now)
-                } else if case .failingSlowly(true, _) = hsms[route / 2] {
+                } else if case .failingSlowly(true, _) = hsms[route / routes] {
                     way.ended(on: route, .isolatedError(CKR.DEVICE_ERROR), at: now)
-                } else if case .failingSlowly = hsms[route / 2] {
+                } else if case .failingSlowly = hsms[route / routes] {
                     let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)
                     way.ended(on: route, .failure(error), at: now)
-                } else if case .failingAtFirst(let count, let outcome) = hsms[route / 2] {
-                    hsms[route / 2] = .failingAtFirst(count - 1, outcome)
+                } else if case .failingAtFirst(let count, let outcome) = hsms[route / routes] {
+                    hsms[route / routes] = .failingAtFirst(count - 1, outcome)
                     way.ended(on: route, outcome, at: now)
-                } else if case .ending(let outcome) = hsms[route / 2] {
+                } else if case .ending(let outcome) = hsms[route / routes] {
                     way.ended(on: route, outcome, at: now)
                 } else {
                     way.ended(on: route, .notDelivered, at: now)
@@ -118,6 +129,7 @@ private struct World {
             hsms[hsm] = .wrongAtFirst(count - 1)
             return .result(ResultDigest(of: [9]))
         case .random: return .result(ResultDigest(of: ByteOrder.bigEndian(UInt64(now.nanoseconds))))
+        case .voting(let ballot): return ballot
         case .inferring: return .inference
         case .rejecting: return .invalidInput
         case .down, .hung, .ending, .servingOthers, .failingSlowly, .failingAtFirst: return nil
@@ -336,8 +348,14 @@ private struct World {
         #expect(world.call(.required) == .confirmed(.invalidInput))
         world = World([.rejecting, .inferring], firstTurn: turn)
         #expect(world.call(.required) == .unconfirmed(.invalidInput))
-        world = World([.rejecting, .down], firstTurn: turn)
-        #expect(world.call(.required) == .failed(.unconfirmed))
+        world = World([.rejecting, .voting(.malformedInput)], firstTurn: turn)
+        #expect(world.call(.required) == .unconfirmed(.invalidInput) && world.asked.count == 2)
+        for hsms in [
+            [World.Behaviour.rejecting, .down], [.rejecting, .voting(.abstention)], [.inferring, .down],
+        ] {
+            world = World(hsms, firstTurn: turn)
+            #expect(world.call(.required) == .failed(.unconfirmed))
+        }
     }
 
     @Test(arguments: turns) func deviceErrorDoesNotConfirmThatInputIsInvalid(turn: UInt64) {
@@ -361,6 +379,47 @@ private struct World {
         }
         var world = World([.right, .hung, .failingAtFirst(2, error)], firstTurn: turn)
         #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    private static let latencies = [0, 350, 650, 700, 1_000, 1_400].map { Duration.milliseconds($0) }
+
+    @Test(arguments: [1, 2, 3, 5], errors + [.refused])
+    func oneErrorReleasesNoWrongAnswerAtAnyLatency(routes: Int, error: AttemptOutcome) {
+        for latency in Self.latencies {
+            for faulty in [World.Behaviour.wrong(1), .rejecting, .inferring] {
+                var world = World([faulty, .failingAtFirst(1, error)], routes: routes)
+                world.latency = latency
+                for _ in 0..<2 {
+                    let outcome = world.call(.compared)
+                    if case .failed = outcome { continue }
+                    #expect(outcome == .unconfirmed(right), "\(faulty), \(latency)")
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [1, 2, 3, 5], errors + [.refused])
+    func persistentErrorsFailOnlyTheFirstCallsAtAnyLatency(routes: Int, error: AttemptOutcome) {
+        for latency in Self.latencies {
+            for (pause, isSaturated) in [(0, false), (0, true), (1, true), (60, false), (60, true)] {
+                var world = World([.right, .ending(error)], routes: routes)
+                world.latency = latency
+                for route in routes..<2 * routes { world.router.setSaturated(isSaturated, at: route) }
+                let failed = (0..<20).filter { _ in
+                    world.now = world.now + .seconds(pause)
+                    return world.call(.compared) != .unconfirmed(right)
+                }
+                let limit = latency * max(3, routes) < .seconds(2) ? 0 : max(2, routes - 1)
+                #expect(failed.allSatisfy { $0 < limit }, "\(latency), \(pause), \(isSaturated): \(failed)")
+            }
+        }
+    }
+
+    @Test(arguments: errors) func errorsOnTwoRoutesDoNotExemptTheThird(error: AttemptOutcome) {
+        var world = World([.wrong(1), .ending(error)], routes: 3)
+        (world.latency, world.lateRoutes) = (.milliseconds(700), EndpointSet(5))
+        world.router.setSaturated(true, at: 5)
+        for _ in 0..<10 { #expect(world.call(.compared) == .failed(.confirmationOverdue)) }
     }
 
     @Test(arguments: errors) func persistentErrorsCostLaterCallsOneRequest(error: AttemptOutcome) {

@@ -1,0 +1,75 @@
+"""Only persistent errors of the second HSM exempt a master key result, or a rejection, from its comparison."""
+
+import pytest
+
+from e2e.keys.test_damaged_replicas import HSMS
+from e2e.keys.test_unchecked_results import VALUE, create
+from e2e.support.cryptoki import Buffer, Mechanism
+from e2e.support.faults import reconfigure
+from e2e.support.session import BLOCK, outcome, software_encrypt
+
+MEBIBYTE = bytes(1 << 20)
+
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+@pytest.mark.parametrize(("latency", "code"), [(600, "0x68"), (1100, "0x68"), (1100, "0x30")])
+def test_one_slow_error_releases_no_wrong_result(cluster, latency, code):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", f"latency {latency}", f"C_Sign {code} once")
+        cluster.order("hsm-a", "vendor no-session-objects", "C_Sign corrupt")
+        assert outcome(session.use, "Sign", "AES_CMAC", key) == "DEVICE_ERROR"
+
+
+def test_a_slow_hsm_that_always_refuses_fails_only_the_first_calls(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        right = session.use("Sign", "AES_CMAC", key)
+        cluster.order("hsm-b", "latency 800", "C_Sign 0x68")
+        for _ in range(2):
+            outcome(session.use, "Sign", "AES_CMAC", key)
+        assert {session.use("Sign", "AES_CMAC", key) for _ in range(4)} == {right}
+
+
+@pytest.mark.parametrize("hsm", HSMS)
+def test_a_stream_beyond_the_buffer_limit_goes_on_alone_only_after_persistent_errors(cluster, hsm):
+    def next_block(rule):
+        cluster.order(hsm)
+        session = first.another()
+        session("C_EncryptInit", Mechanism("AES_ECB"), key)
+        for _ in range(33):
+            session("C_EncryptUpdate", MEBIBYTE, Buffer(len(MEBIBYTE)))
+        cluster.order(hsm, f"C_EncryptUpdate {rule}")
+        return session("C_EncryptUpdate", BLOCK, Buffer(16))
+
+    with cluster.application() as first:
+        key = create(first)
+        for code in "0x30", "0x68":
+            assert outcome(next_block, f"{code} once") == "DEVICE_ERROR"
+            assert next_block(code) == software_encrypt(VALUE)
+
+
+@pytest.mark.parametrize("hsm", HSMS)
+def test_a_stream_fails_if_its_repetition_has_other_output(cluster, hsm):
+    with cluster.application() as session:
+        session("C_EncryptInit", Mechanism("AES_ECB"), create(session))
+        session("C_EncryptUpdate", BLOCK, Buffer(16))
+        cluster.order(hsm, "vendor no-session-objects", "C_EncryptUpdate 0x30 once", "C_EncryptUpdate corrupt")
+        assert outcome(session, "C_EncryptUpdate", BLOCK, Buffer(16)) == "FUNCTION_FAILED"
+
+
+def test_a_required_rejection_needs_two_errors_about_the_input(cluster):
+    def verify_in_parts():
+        session("C_VerifyInit", Mechanism("AES_CMAC"), key)
+        session("C_VerifyUpdate", MEBIBYTE)
+        session("C_VerifyFinal", BLOCK)
+
+    reconfigure(cluster, resultChecks={"masterKeys": "required"})
+    with cluster.application() as session:
+        key = create(session)
+        assert outcome(verify_in_parts) == "SIGNATURE_INVALID"
+        # CKR_SIGNATURE_LEN_RANGE and CKR_KEY_SIZE_RANGE.
+        for code, expected in {"0xc1": "SIGNATURE_INVALID", "0x62": "DEVICE_ERROR"}.items():
+            cluster.order("hsm-b", f"C_Verify {code}")
+            assert outcome(session.verify, "AES_CMAC", key, BLOCK) == expected

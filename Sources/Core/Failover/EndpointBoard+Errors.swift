@@ -10,8 +10,11 @@ extension EndpointBoard {
     func reviewErrors(of call: inout RoutedCall) {
         for error in exchange(&call.newErrors, with: []) where !call.excluded.contains(error.route) {
             guard shouldRepeat(after: error, of: call.type, in: &call.errors) else {
-                // The HSM would refuse on its other routes too, and the call may have no time to ask them all.
-                if error.kind == .refusal { call.excluded = call.excluded.union(device(at: error.route)) }
+                guard error.kind == .refusal else { continue }
+                // The call may have no time to get the same refusal from every route again.
+                for route in device(at: error.route) where record(of: call.type, on: route).hasRefused {
+                    call.excluded.insert(route)
+                }
                 continue
             }
             call.unsuitable.remove(error.route)
@@ -47,14 +50,17 @@ extension EndpointBoard {
     /// The same for refusals. They usually depend on the input, so they never make other calls skip the HSM.
     private func noteRefusal(_ error: RouteError, of type: CallType) -> Bool {
         for route in device(at: error.route) {
-            cells[route].presence.update(type) { $0.refusals.add(ifSuccessive: error) }
+            cells[route].presence.update(type) {
+                $0.refusals.add(ifSuccessive: error)
+                if route == error.route { $0.hasRefused = true }
+            }
         }
         return record(of: type, on: error.route).refusals.count >= Self.refusalLimit
     }
 
     /// After a wait in vain, makes calls skip the routes whose errors are too slow to become persistent within a call.
     func skipFailingRoutes(after wait: ConfirmationWait, at now: Instant) {
-        for route in wait.routes where hasErrors(route, of: wait.type) {
+        for route in wait.routes where record(of: wait.type, on: route).errors.count > 0 {
             let streaks: [ErrorStreak] = device(at: route).map { record(of: wait.type, on: $0).errors }
                 .filter { $0.count > 0 }
             guard streaks.reduce(0, { $0 + $1.count }) > 1,
@@ -86,7 +92,7 @@ extension EndpointBoard {
     }
 
     private func hasErrors(_ route: Int, of type: CallType) -> Bool {
-        record(of: type, on: route).errors.count > 0
+        cells[route].presence.record(of: type).map { $0.errors.count > 0 || $0.hasRefused } == true
     }
 
     private func skip(_ routes: [Int], for type: CallType, at now: Instant) {

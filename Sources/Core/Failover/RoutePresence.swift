@@ -21,6 +21,8 @@ final class RoutePresence: Sendable {
         var skippedAt: Int64 = .min
         /// The successive refusals of the HSM, on any route.
         var refusals: ErrorStreak = ErrorStreak()
+        /// This route has returned a refusal. Each node has its own module, whose settings may be the cause.
+        var hasRefused: Bool = false
 
         /// Returns `isFailing`.
         mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {

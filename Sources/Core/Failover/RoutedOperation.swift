@@ -174,10 +174,10 @@ package struct RoutedOperation<Flight> {
         _ = router.ended(&call, on: endpoint, outcome, at: now)
     }
 
-    /// Records that the HSM does not allow the request, whichever route leads to it. Another HSM may.
+    /// Records that the HSM does not allow the request. Its other routes are asked only if a result awaits confirmation.
     package mutating func refused(on endpoint: Int, at now: Instant) {
         ended(on: endpoint, .refused, at: now)
-        call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
+        if call.unconfirmedSince == nil { call.excluded = call.excluded.union(router.device(at: endpoint)) }
     }
 
     /// The driver does not send the request to this HSM after all, which says nothing about its health.

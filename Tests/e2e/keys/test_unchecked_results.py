@@ -197,7 +197,7 @@ def in_parts(session, key):
     return session("C_EncryptUpdate", BLOCK, Buffer(16)) + session("C_EncryptFinal", Buffer(16))
 
 
-@pytest.mark.parametrize("code", ["0x30", "0x68", "0x21", "0xb3"])
+@pytest.mark.parametrize("code", ["0x30", "0x68", "0x21", "0xb3", "0xa3"])
 @pytest.mark.parametrize("interface", ["single-part", "multi-part", "api"])
 def test_an_occasional_error_exempts_no_result_from_its_comparison(cluster, interface, code):
     def result():

@@ -491,7 +491,8 @@ private struct RingLine: EndpointLine {
         let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
         // What the token host refuses says nothing about the HSM.
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
-        if isOwnWord || reply.isInferred { return .failure(name, .unsuitable) }
+        if isOwnWord { return .failure(name, .refused) }
+        if reply.isInferred { return .failure(name, .unsuitable) }
         guard reply.origin.isUnsuitable(reply.returnValue) else {
             return .failure(name, AttemptOutcome(ofOwnCall: failure))
         }

@@ -33,7 +33,7 @@ extension AttemptOutcome {
     /// Another endpoint has its own credential and policy, so a rejection by either is no reason not to ask it.
     init(ofOwnCall failure: Classification?) {
         guard let failure, failure.failureClass != .credential else {
-            self = .unsuitable
+            self = .refused
             return
         }
         self =

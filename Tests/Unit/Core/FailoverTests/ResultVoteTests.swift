@@ -415,7 +415,7 @@ private struct World {
         }
     }
 
-    @Test(arguments: errors) func errorsOnTwoRoutesDoNotExemptTheThird(error: AttemptOutcome) {
+    @Test(arguments: errors + [.refused]) func errorsOnTwoRoutesDoNotExemptTheThird(error: AttemptOutcome) {
         var world = World([.wrong(1), .ending(error)], routes: 3)
         (world.latency, world.lateRoutes) = (.milliseconds(700), EndpointSet(5))
         world.router.setSaturated(true, at: 5)
@@ -442,6 +442,14 @@ private struct World {
         #expect(world.call(.compared) == .confirmed(right))
         world.hsms[1] = .ending(.refused)
         for requests in [3, 1, 1] {
+            #expect(world.call(.compared) == .unconfirmed(right))
+            #expect(world.asked.count { $0 == 1 } == requests)
+        }
+    }
+
+    @Test(arguments: turns) func everyRouteMustRefuseOnce(turn: UInt64) {
+        var world = World([.right, .voting(.abstention)], routes: 5, firstTurn: turn)
+        for requests in [5, 1, 1] {
             #expect(world.call(.compared) == .unconfirmed(right))
             #expect(world.asked.count { $0 == 1 } == requests)
         }

@@ -97,7 +97,9 @@ extension Library {
             guard !error.blamesInput else { return error }
             guard present.isEmpty else { return .confirmationOverdue }
             // An HSM with a limit on the length would fail every such operation, although it accepts a short one.
-            guard one.isConfirmation, one.kept == nil, !error.isAboutLength else { return error }
+            guard one.isConfirmation, one.kept == nil, !error.isAboutLength, !error.isCrash else {
+                return error
+            }
             // The stream cannot be repeated, so a new one with only this step shows whether a second HSM is available.
             var probe = one.repetition(of: KeptInput())
             let failure = run(step, of: &probe, beside: other, &state, session)

@@ -113,6 +113,12 @@ extension Library {
             let failureClass = classification?.failureClass
             operation.noteFailure(
                 on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: network.now())
+            // Like a single-part call, the step waits for a busy HSM. The router delays the next attempt.
+            if failureClass == .capacity, refusal.origin == .module, operation.kept != nil,
+                let first = operation.delays.first, network.now() < stream.deadline(from: first.wait.start)
+            {
+                continue
+            }
             if refusal.isCrash { operation.crashedRoutes.append(stream.view.endpoints[stream.endpoint].name) }
             guard operation.crashedRoutes.count < RoutedCall.crashLimit else {
                 throw .crash

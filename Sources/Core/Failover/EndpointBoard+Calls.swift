@@ -139,7 +139,7 @@ extension EndpointBoard {
         }
         // Where everybody is slow, copies only make it worse; unless whoever has the request shows no sign of
         // life.
-        let isStuck = inFlightAreEjected(call)
+        let isStuck = inFlightAreEjected(call) || call.needsSecondRoute(at: now)
         let choice = choose(
             among: independent(candidates.subtracting(routesToSlowDevices(of: call, at: now)), of: call),
             at: now.nanoseconds, turn: call.turn, spills: isStuck,
@@ -259,6 +259,9 @@ extension EndpointBoard {
         switch disposition {
         case .tryAnotherEndpoint, .backOff, .stopAndAlarm, .reconcile:
             // A rejected credential is the endpoint's own: another one has its own.
+            call.failed.insert(attempt.endpoint)
+        case .retryOnceHere where call.unconfirmedSince != nil:
+            // `reviewErrors` decides on the repetition, so that the error is counted.
             call.failed.insert(attempt.endpoint)
         case .retryOnceHere, .reopenSession:
             call.repeated.insert(attempt.endpoint)

@@ -4,8 +4,6 @@ import ClusterModel
 // only once the call has that result, because until then the input may be their cause.
 
 extension EndpointBoard {
-    private static var refusalLimit: Int { 3 }
-
     /// Makes the routes with new errors eligible for another round, unless their errors are persistent.
     func reviewErrors(of call: inout RoutedCall) {
         for error in exchange(&call.newErrors, with: []) where !call.excluded.contains(error.route) {
@@ -55,7 +53,7 @@ extension EndpointBoard {
                 if route == error.route { $0.hasRefused = true }
             }
         }
-        return record(of: type, on: error.route).refusals.count >= Self.refusalLimit
+        return record(of: type, on: error.route).refusals.isPersistent(settings)
     }
 
     /// After a wait in vain, makes calls skip the routes whose errors are too slow to become persistent within a call.
@@ -63,7 +61,7 @@ extension EndpointBoard {
         for route in wait.routes where record(of: wait.type, on: route).errors.count > 0 {
             let streaks: [ErrorStreak] = device(at: route).map { record(of: wait.type, on: $0).errors }
                 .filter { $0.count > 0 }
-            guard streaks.reduce(0, { $0 + $1.count }) > 1,
+            guard streaks.reduce(0, { $0 + $1.count }) >= ErrorStreak.persistentSlowCount,
                 streaks.contains(where: { $0.lastAt > wait.start }),
                 streaks.contains(where: { now - $0.firstAt >= settings.deadline / 4 })
             else { continue }
@@ -76,10 +74,10 @@ extension EndpointBoard {
     func preferringErrorFree(_ candidates: EndpointSet, for type: CallType) -> EndpointSet {
         var preferred: EndpointSet = candidates
         for route in candidates where hasErrors(route, of: type) {
-            let others: EndpointSet = device(at: route).intersection(candidates)
-            if others.contains(where: { score(of: $0).isReady && !hasErrors($0, of: type) }) {
-                preferred.remove(route)
+            let hasAlternative: Bool = device(at: route).intersection(candidates).contains {
+                endpoints[$0].isInService && score(of: $0).isReady && !hasErrors($0, of: type)
             }
+            if hasAlternative { preferred.remove(route) }
         }
         return preferred
     }

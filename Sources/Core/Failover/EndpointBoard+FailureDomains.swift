@@ -49,8 +49,8 @@ extension EndpointBoard {
             let attempt = call.attempt(at: index)
             let score = score(of: attempt.endpoint)
             let waited = now.nanoseconds - attempt.sentAt.nanoseconds
-            guard score.isReady,
-                waited / Int64(settings.slownessFactor) < score.response || isQueued(attempt, of: call)
+            let isUsual = waited / Int64(settings.slownessFactor) < score.response
+            guard score.isReady, isUsual && !call.needsSecondRoute(at: now) || isQueued(attempt, of: call)
             else { continue }
             routes = routes.union(endpoints[attempt.endpoint].sameDevice)
         }

@@ -6,7 +6,7 @@ import ClusterModel
 package struct ErrorStreak: Sendable {
     private static let persistentCount: Int = 6
     /// Fewer errors are enough if more would not fit into a call.
-    private static let persistentSlowCount: Int = 3
+    static let persistentSlowCount: Int = 3
 
     private(set) var count: Int = 0
     private(set) var firstAt: Instant = .origin

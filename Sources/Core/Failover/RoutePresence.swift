@@ -74,11 +74,14 @@ final class RoutePresence: Sendable {
         }
     }
 
-    /// The HSM has returned a result for this type.
+    /// The HSM has answered a call of this type. A rejection also ends the errors of calls with valid input, because
+    /// the other HSM may accept that input.
     func clear(_ type: CallType) {
         guard hasRecords.load(ordering: .relaxed) else { return }
+        var valid: CallType = type
+        valid.hasInvalidInput = false
         records.withLock { records in
-            records.removeAll { $0.type == type || $0.type == type.forAllKeys }
+            records.removeAll { $0.type == type || $0.type == valid || $0.type == type.forAllKeys }
             hasRecords.store(!records.isEmpty, ordering: .relaxed)
         }
     }

@@ -214,6 +214,13 @@ package struct RoutedCall: Sendable {
     /// Whether the endpoints that have failed may be tried again.
     var hasRoundsLeft: Bool { unconfirmedSince != nil || round + 1 < rounds && patienceEnds == nil }
 
+    /// Whether a confirmation still depends on one route after half of the time. That route alone may hang, so another
+    /// must be asked before its HSM can count as absent.
+    func needsSecondRoute(at now: Instant) -> Bool {
+        unconfirmedSince != nil && inFlightCount == 1
+            && now - attempt(at: 0).sentAt >= (deadline - begunAt) / 2
+    }
+
     /// Makes the endpoints that have failed eligible again.
     mutating func beginRound() {
         round += 1

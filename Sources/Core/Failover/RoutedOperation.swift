@@ -174,7 +174,7 @@ package struct RoutedOperation<Flight> {
         _ = router.ended(&call, on: endpoint, outcome, at: now)
     }
 
-    /// Records that the HSM does not allow the request. Its other routes are asked only if a result awaits confirmation.
+    /// Records that the HSM does not allow the request. Its other routes are asked only to confirm a result.
     package mutating func refused(on endpoint: Int, at now: Instant) {
         ended(on: endpoint, .refused, at: now)
         if call.unconfirmedSince == nil { call.excluded = call.excluded.union(router.device(at: endpoint)) }

@@ -3,7 +3,7 @@
 import pytest
 
 from e2e.keys.test_damaged_replicas import HSMS
-from e2e.keys.test_unchecked_results import VALUE, create
+from e2e.keys.test_unchecked_results import VALUE, create, in_parts
 from e2e.support.cryptoki import Buffer, Mechanism
 from e2e.support.faults import reconfigure
 from e2e.support.session import BLOCK, outcome, software_encrypt
@@ -13,7 +13,7 @@ MEBIBYTE = bytes(1 << 20)
 pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
 
 
-@pytest.mark.parametrize(("latency", "code"), [(600, "0x68"), (1100, "0x68"), (1100, "0x30")])
+@pytest.mark.parametrize(("latency", "code"), [(600, "0x68"), (1100, "0x68"), (1100, "0x30"), (1100, "0x80000035")])
 def test_one_slow_error_releases_no_wrong_result(cluster, latency, code):
     with cluster.application() as session:
         key = create(session)
@@ -73,3 +73,13 @@ def test_a_required_rejection_needs_two_errors_about_the_input(cluster):
         for code, expected in {"0xc1": "SIGNATURE_INVALID", "0x62": "DEVICE_ERROR"}.items():
             cluster.order("hsm-b", f"C_Verify {code}")
             assert outcome(session.verify, "AES_CMAC", key, BLOCK) == expected
+
+
+def test_a_stream_waits_for_a_busy_hsm_until_that_counts_as_absent(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", "C_EncryptUpdate busy once")
+        assert in_parts(session, key) == software_encrypt(VALUE)
+        cluster.order("hsm-b", "C_EncryptUpdate busy")
+        outcomes = [outcome(in_parts, session, key) for _ in range(8)]
+        assert (outcomes[0], outcomes[-1]) == ("DEVICE_ERROR", "OK")

@@ -366,6 +366,7 @@ private struct World {
     private static let errors: [AttemptOutcome] = [
         .isolatedError(CKR.DEVICE_ERROR),
         .failure(Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .gone)),
+        .failure(Classification(returnValue: 0x8000_0035, failureClass: .ambiguous)),
     ]
 
     @Test(arguments: turns, errors) func passingErrorsExemptNoResult(turn: UInt64, error: AttemptOutcome) {
@@ -437,28 +438,46 @@ private struct World {
     }
 
     @Test func aRefusalIsRepeatedUntilItProvesPermanent() {
-        var world = World([.right, .failingAtFirst(2, .refused)])
+        var world = World([.right, .failingAtFirst(5, .refused)])
         world.eligible = EndpointSet(first: 3)
         #expect(world.call(.compared) == .confirmed(right))
         world.hsms[1] = .ending(.refused)
-        for requests in [3, 1, 1] {
+        for requests in [6, 1, 1] {
             #expect(world.call(.compared) == .unconfirmed(right))
             #expect(world.asked.count { $0 == 1 } == requests)
         }
     }
 
     @Test(arguments: turns) func everyRouteMustRefuseOnce(turn: UInt64) {
-        var world = World([.right, .voting(.abstention)], routes: 5, firstTurn: turn)
-        for requests in [5, 1, 1] {
+        var world = World([.right, .voting(.abstention)], routes: 7, firstTurn: turn)
+        for requests in [7, 1, 1] {
             #expect(world.call(.compared) == .unconfirmed(right))
             #expect(world.asked.count { $0 == 1 } == requests)
+        }
+    }
+
+    @Test func aRejectionEndsASeriesOfErrors() {
+        var world = World([.right, .ending(.refused)], routes: 1)
+        _ = world.call(.compared)
+        world.hsms = [.rejecting, .rejecting]
+        _ = world.call(.compared)
+        world.hsms = [.right, .failingAtFirst(1, .refused)]
+        #expect(world.call(.compared) == .confirmed(right))
+    }
+
+    @Test(arguments: turns, [2, 3]) func oneHungRouteDoesNotMakeADistantHSMAbsent(turn: UInt64, hung: Int) {
+        var world = World([.right, .right], firstTurn: turn)
+        world.latency = .milliseconds(700)
+        for late in [EndpointSet(), EndpointSet(hung)] {
+            world.lateRoutes = late
+            for _ in 0..<10 { #expect(world.call(.compared) == .confirmed(right)) }
         }
     }
 
     @Test func refusalsBecomePermanentAlthoughNoCallHasTimeToRepeatThem() {
         var world = World([.right, .ending(.refused)])
         world.eligible = EndpointSet(first: 3)
-        for _ in 0..<2 { _ = world.call(.compared, within: .milliseconds(2)) }
+        for _ in 0..<5 { _ = world.call(.compared, within: .milliseconds(2)) }
         #expect(world.call(.compared, within: .milliseconds(2)) == .unconfirmed(right))
     }
 

@@ -60,6 +60,10 @@ extension EndpointBoard {
             let (presence, routes) = (cells[position].presence, device(at: position))
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
                 presence.update(wait.type.forAllKeys) { $0.waited = 0 }
+                // Its results may all come too late, and occasional errors between them must not add up.
+                if !hasReturnedError(routes, of: wait.type, after: wait.start) {
+                    presence.update(wait.type) { $0.endStreaks() }
+                }
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince),
                 // The request that timed out was then a repetition, which had less time.

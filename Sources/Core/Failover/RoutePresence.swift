@@ -33,6 +33,11 @@ final class RoutePresence: Sendable {
             return isFailing
         }
 
+        mutating func endStreaks() {
+            guard !isFailing else { return }
+            (errors, successiveErrors, refusals) = (ErrorStreak(), ErrorStreak(), ErrorStreak())
+        }
+
         /// Time in which several calls have waited counts once.
         mutating func addWait(from start: Instant, to now: Instant) {
             waited += max(0, now.nanoseconds - max(start.nanoseconds, waitedUntil))

@@ -474,6 +474,16 @@ private struct World {
         }
     }
 
+    @Test(arguments: errors + [.refused]) func errorsBetweenLateResultsDoNotAddUp(error: AttemptOutcome) {
+        var world = World([.wrong(1), .right], routes: 1)
+        world.latency = .milliseconds(1_200)
+        world.router.setSaturated(true, at: 1)
+        for call in 0..<20 {
+            world.hsms[1] = call.isMultiple(of: 2) ? .ending(error) : .hung
+            #expect(world.call(.compared) == .failed(.confirmationOverdue))
+        }
+    }
+
     @Test func refusalsBecomePermanentAlthoughNoCallHasTimeToRepeatThem() {
         var world = World([.right, .ending(.refused)])
         world.eligible = EndpointSet(first: 3)

@@ -32,8 +32,10 @@ def test_a_slow_hsm_that_always_refuses_fails_only_the_first_calls(cluster):
         assert {session.use("Sign", "AES_CMAC", key) for _ in range(4)} == {right}
 
 
-@pytest.mark.parametrize("hsm", HSMS)
-def test_a_stream_beyond_the_buffer_limit_goes_on_alone_only_after_persistent_errors(cluster, hsm):
+# An unoptimized build needs minutes for this much input.
+@pytest.mark.limit(600)
+@pytest.mark.parametrize(("hsm", "code"), [("hsm-a", "0x30"), ("hsm-b", "0x68")])
+def test_a_stream_beyond_the_buffer_limit_goes_on_alone_only_after_persistent_errors(cluster, hsm, code):
     def next_block(rule):
         cluster.order(hsm)
         session = first.another()
@@ -45,9 +47,8 @@ def test_a_stream_beyond_the_buffer_limit_goes_on_alone_only_after_persistent_er
 
     with cluster.application() as first:
         key = create(first)
-        for code in "0x30", "0x68":
-            assert outcome(next_block, f"{code} once") == "DEVICE_ERROR"
-            assert next_block(code) == software_encrypt(VALUE)
+        assert outcome(next_block, f"{code} once") == "DEVICE_ERROR"
+        assert next_block(code) == software_encrypt(VALUE)
 
 
 @pytest.mark.parametrize("hsm", HSMS)

@@ -394,16 +394,17 @@ static CK_RV faulty_C_GetInfo(CK_INFO *info) {
 }
 
 // A function that ends an operation also when it fails: the real module must not think that it goes on.
-#define ENDING(NAME, PARAMETERS, ARGUMENTS, FAILING) \
+#define ENDING(NAME, PARAMETERS, ARGUMENTS, FAILING) TERMINATING(NAME, 1, PARAMETERS, ARGUMENTS, NAME FAILING)
+#define TERMINATING(NAME, IS_OPERATION, PARAMETERS, ARGUMENTS, TERMINATION) \
     static CK_RV faulty_##NAME PARAMETERS { \
         CK_RV result; \
-        if (!misbehave(#NAME, 1, session, &result)) return real.NAME ARGUMENTS; \
+        if (!misbehave(#NAME, IS_OPERATION, session, &result)) return real.NAME ARGUMENTS; \
         if (result != CKR_BUFFER_TOO_SMALL) { \
             CK_BYTE scratch[SCRATCH_BYTES]; \
             CK_ULONG scratch_length = sizeof scratch; \
             (void)scratch_length; \
             (void)scratch; \
-            real.NAME FAILING; \
+            real.TERMINATION; \
         } \
         return result; \
     }
@@ -443,16 +444,12 @@ static CK_RV faulty_C_EncryptInit(S, MECHANISM, KEY) {
 }
 ENDING(C_Encrypt, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length),
        (session, data, data_length, scratch, &scratch_length))
-static CK_RV faulty_C_EncryptUpdate(S, IN(data), OUT(output)) {
-    CK_RV result;
-    if (!misbehave("C_EncryptUpdate", 0, session, &result)) {
-        return real.C_EncryptUpdate(session, data, data_length, output, output_length);
-    }
-    CK_BYTE scratch[SCRATCH_BYTES];
-    CK_ULONG scratch_length = sizeof scratch;
-    if (result != CKR_BUFFER_TOO_SMALL) real.C_EncryptFinal(session, scratch, &scratch_length);
-    return result;
-}
+TERMINATING(C_EncryptUpdate, 0, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length),
+            C_EncryptFinal(session, scratch, &scratch_length))
+TERMINATING(C_EncryptFinal, 0, (S, OUT(output)), (session, output, output_length),
+            C_EncryptFinal(session, scratch, &scratch_length))
+TERMINATING(C_VerifyFinal, 0, (S, IN(signature)), (session, signature, signature_length),
+            C_VerifyFinal(session, signature, signature_length))
 FAULTY(C_DecryptInit, 0, session, (S, MECHANISM, KEY), (session, mechanism, key))
 ENDING(C_Decrypt, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length),
        (session, data, data_length, scratch, &scratch_length))
@@ -629,6 +626,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     STAND_BEFORE(C_EncryptInit);
     STAND_BEFORE(C_Encrypt);
     STAND_BEFORE(C_EncryptUpdate);
+    STAND_BEFORE(C_EncryptFinal);
     STAND_BEFORE(C_DecryptInit);
     STAND_BEFORE(C_Decrypt);
     STAND_BEFORE(C_DigestInit);
@@ -637,6 +635,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     STAND_BEFORE(C_Sign);
     STAND_BEFORE(C_VerifyInit);
     STAND_BEFORE(C_Verify);
+    STAND_BEFORE(C_VerifyFinal);
     STAND_BEFORE(C_GenerateKey);
     STAND_BEFORE(C_GenerateKeyPair);
     STAND_BEFORE(C_WrapKey);

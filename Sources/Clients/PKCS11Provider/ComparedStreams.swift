@@ -69,8 +69,12 @@ extension Library {
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
-            // One HSM has accepted what the other has rejected.
-            guard !error.blamesInput else { throw .device }
+            guard !error.blamesInput else {
+                if let last = operation.lastStep {
+                    report(dispute: [(last.route, last.receipt)], of: last.view)
+                }
+                throw .disputedInput
+            }
             guard !error.withholdsResult else { throw error }
             return try continueUnchecked(&operation)
         }
@@ -83,18 +87,20 @@ extension Library {
     ) -> Refusal? {
         one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
         one.isConfirmation =
-            other.lastStep.map { !one.isSampled && !one.requiresComparison(in: $0.view) } ?? false
+            other.lastStep.map { !one.isSampled || one.requiresComparison(in: $0.view) } ?? false
+        one.isEnding = step.isEnd
         defer { (one.isConfirmation, one.delays) = (false, []) }
         do throws(Refusal) {
             one.unreleased += try advanceStream(&one, by: step, &state, session)
-            if let last = one.lastStep {
-                last.view.router.confirmed(one.callType(in: last.view), on: last.route)
-            }
+            one.noteAnswer()
             return nil
         } catch {
             let now = network.now()
             let present = one.delays.filter { !$0.view.router.recordAbsence(after: $0.wait, at: now) }
-            guard !error.blamesInput else { return error }
+            guard !error.blamesInput else {
+                one.noteAnswer()
+                return error
+            }
             guard present.isEmpty else { return .confirmationOverdue }
             // An HSM with a limit on the length would fail every such operation, although it accepts a short one.
             guard one.isConfirmation, one.kept == nil, !error.isAboutLength, !error.isCrash else {
@@ -185,8 +191,14 @@ extension Library {
 
 extension ActiveOperation {
     func callType(in view: DirectoryView) -> CallType {
-        CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true).with(
-            key: view.masterKey(behind: sources))
+        var type = CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true)
+        type.isLastStep = isEnding
+        return type.with(key: view.masterKey(behind: sources))
+    }
+
+    /// Records that the HSM of the last step has returned a result or rejected the input.
+    fileprivate func noteAnswer() {
+        if let lastStep { lastStep.view.router.confirmed(callType(in: lastStep.view), on: lastStep.route) }
     }
 
     /// Remembers a failed step unless its error was definite, because its HSM may be only busy or slow.
@@ -209,7 +221,7 @@ extension ActiveOperation {
         return copy
     }
 
-    fileprivate func requiresComparison(in view: DirectoryView) -> Bool {
+    func requiresComparison(in view: DirectoryView) -> Bool {
         (isSampled ? view.sampleRule : view.masterKeyRule) == .required
     }
 

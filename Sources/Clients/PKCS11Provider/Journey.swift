@@ -82,7 +82,7 @@ struct Journey {
         way.distrustsOutvoted = check.canProveFault
         way.mayBeRandomized = check.mayBeRandomized
         if check.isOptional { way.makeOptional(at: now) }
-        if check.isConfirmation { way.makeConfirmation(at: now) }
+        if check.isConfirmation { way.makeConfirmation(isRequired: check.isRequired, at: now) }
     }
 
     var deadline: Instant { way.deadline }

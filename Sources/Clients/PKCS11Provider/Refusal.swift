@@ -104,6 +104,7 @@ struct Refusal: Error, Equatable {
         "a multi-part operation was interrupted on one of the two HSMs that compare it, and its input is too long "
             + "for the provider to send again. Repeat the operation"
     ).withholdingResult
+    static let disputedInput = Refusal(CKR_DEVICE_ERROR, "one HSM has rejected input that another accepts")
     static let loginWithdrawn = Refusal(
         CKR_USER_NOT_LOGGED_IN, "the login is no longer accepted; the audit log has the cause")
     /// The same for every cause, so that it does not reveal which users exist.

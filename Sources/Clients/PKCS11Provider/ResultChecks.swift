@@ -15,6 +15,8 @@ struct CallCheck {
     var isOptional = false
     /// The call confirms another, whose result may be used alone only if no HSM for this one is present.
     var isConfirmation = false
+    /// That result may not be used alone at all.
+    var isRequired = false
     var type = CallType()
     var valueForBadInput: UInt64?
     var isOfDESKey = false

@@ -87,8 +87,10 @@ struct ActiveOperation {
     /// The HSMs of the streams that this one is compared with.
     var avoidedHSMs: [String] = []
     var isOptional = false
-    /// The other stream may continue alone only if no HSM for this one is present.
+    /// The other stream must not continue alone while an HSM for this one is present.
     var isConfirmation = false
+    /// The current step of a compared stream is its last.
+    var isEnding = false
     /// The attempts at the current step that found their HSM busy or timed out.
     var delays: [(view: DirectoryView, wait: ConfirmationWait)] = []
     /// It is compared only as part of the sample, so one stream is enough.

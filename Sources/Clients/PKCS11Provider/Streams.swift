@@ -103,7 +103,7 @@ extension Library {
                 let output = try send(next, &operation.stepSize, stream, session, &record.receipt)
                 guard rejection?.blamesInput == true else { return output }
                 // Either HSM may be the faulty one.
-                rejection = Refusal(CKR_DEVICE_ERROR, "one HSM has rejected input that another accepts")
+                rejection = .disputedInput
                 break
             } catch { refusal = error }
             // The step may only be slow, and its stream holds a session of the HSM.
@@ -299,11 +299,13 @@ extension Library {
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
-                type: operation.callType(in: view))
+                isRequired: operation.requiresComparison(in: view), type: operation.callType(in: view))
         }
+        // A busy route may still begin the stream, so the router alone would keep choosing it.
+        let undelayed = operation.delays.reduce(able) { $0.subtracting($1.wait.routes) }
         let done = try perform(
             session: session.handle, in: view, sources: own + extra, using: mechanism, excluding: excluded,
-            check: check
+            preferring: operation.delays.isEmpty ? nil : undelayed, check: check
         ) { references in
             .streamBegin(
                 number, function, key: hasKey ? references[0] : nil,

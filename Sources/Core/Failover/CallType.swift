@@ -11,6 +11,8 @@ package struct CallType: Hashable, Sendable {
     private var key: UInt64?
     /// Another HSM has rejected the input. Errors with such input must not exempt the results of valid input.
     var hasInvalidInput: Bool = false
+    /// A module may need its HSM only for the last step of a multi-part operation.
+    package var isLastStep: Bool = false
 
     package init(mechanism: UInt64 = 0, function: DataFunction? = nil, isMultiPart: Bool = false) {
         self.mechanism = mechanism
@@ -35,4 +37,14 @@ package struct CallType: Hashable, Sendable {
 
     /// Waits count for all keys together, because calls fail during them.
     var forAllKeys: CallType { with(key: nil) }
+
+    /// Whether an answer to this type of call ends what is recorded for the other.
+    func clears(_ other: CallType) -> Bool {
+        var (valid, last): (CallType, CallType) = (self, self)
+        // The other HSM may accept the input that this one has rejected.
+        valid.hasInvalidInput = false
+        // Invalid input causes errors in the last step, so they must not add up over several operations. Waits do.
+        last.isLastStep = true
+        return other == self || other == forAllKeys || other == valid || key != nil && other == last
+    }
 }

@@ -31,7 +31,6 @@ extension EndpointBoard {
 
     /// Stops awaiting routes that are unreachable or keep failing, and those that any call has found absent.
     func excludeAbsent(_ call: inout RoutedCall, at now: Instant) {
-        reviewErrors(of: &call)
         call.excluded = call.excluded.union(call.broken.subtracting(call.inFlight))
             .union(absent(among: able(call), for: call.type, at: now))
     }
@@ -62,7 +61,7 @@ extension EndpointBoard {
                 presence.update(wait.type.forAllKeys) { $0.waited = 0 }
                 // Its results may all come too late, and occasional errors between them must not add up.
                 if !hasReturnedError(routes, of: wait.type, after: wait.start) {
-                    presence.update(wait.type) { $0.endStreaks() }
+                    presence.update(wait.type) { $0.endStreaks(settings) }
                 }
             } else if wait.start <= quietSince, !routes.intersection(wait.timedOut).isEmpty,
                 !hasResponded(routes, after: quietSince),

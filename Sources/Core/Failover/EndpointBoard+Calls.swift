@@ -7,6 +7,7 @@ extension EndpointBoard {
 
     func advance(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         if case .fail(let failure) = call.pending { return .fail(failure) }
+        if call.awaitsConfirmation { reviewErrors(of: &call) }
         if call.unconfirmedSince != nil { excludeAbsent(&call, at: now) }
         guard now < call.deadline else { return giveUpLate(&call, at: now) }
         if let end = call.patienceEnds, now >= end, !extendPatience(&call, at: now) {
@@ -60,11 +61,26 @@ extension EndpointBoard {
         return wait(call, until: now.nanoseconds + RouterSettings.roomPause.lowerBound)
     }
 
+    /// Errors affect only the choice among the routes to an HSM. They end when it answers, so it must still get calls.
     func preference(
         _ call: RoutedCall, _ candidates: EndpointSet, _ age: Int64, at now: Instant
     ) -> Choice {
-        var candidates = preferringErrorFree(candidates, for: call.type)
-        if age >= settings.hedgeNanoseconds { candidates = independent(candidates, of: call) }
+        let choice = bestRoute(call, candidates, age, at: now)
+        guard case .endpoint(let route, _) = choice, record(of: call.type, on: route).hasErrors else {
+            return choice
+        }
+        let alternatives = errorFree(device(at: route).intersection(candidates), for: call.type)
+        let alternative = bestRoute(call, alternatives, age, at: now)
+        guard case .endpoint(_, let isLastResort) = alternative else { return choice }
+        // An ejected route is worth the delay only if the call cannot do without this HSM.
+        return isLastResort && deviceCount(candidates.union(call.inFlight)) > call.width
+            ? choice : alternative
+    }
+
+    private func bestRoute(
+        _ call: RoutedCall, _ candidates: EndpointSet, _ age: Int64, at now: Instant
+    ) -> Choice {
+        let candidates = age >= settings.hedgeNanoseconds ? independent(candidates, of: call) : candidates
         let near = candidates.intersection(call.preferred)
         let nearest = near.isEmpty ? .none : choose(among: near, at: now.nanoseconds, turn: call.turn)
         if case .endpoint(_, isLastResort: false) = nearest { return nearest }

@@ -7,6 +7,8 @@ extension EndpointBoard {
     /// Makes the routes with new errors eligible for another round, unless their errors are persistent.
     func reviewErrors(of call: inout RoutedCall) {
         for error in exchange(&call.newErrors, with: []) where !call.excluded.contains(error.route) {
+            // A call that cannot do without the route goes on trying it in the usual rounds.
+            if error.kind == .device, call.unconfirmedSince == nil { continue }
             guard shouldRepeat(after: error, of: call.type, in: &call.errors) else {
                 guard error.kind == .refusal else { continue }
                 // The call may have no time to get the same refusal from every route again.
@@ -69,28 +71,16 @@ extension EndpointBoard {
         }
     }
 
-    /// Omits the routes with errors if their HSM has a ready one without. Each route must fail for itself before it is
-    /// skipped, and a call may have time for only one of them.
-    func preferringErrorFree(_ candidates: EndpointSet, for type: CallType) -> EndpointSet {
-        var preferred: EndpointSet = candidates
-        for route in candidates where hasErrors(route, of: type) {
-            let hasAlternative: Bool = device(at: route).intersection(candidates).contains {
-                endpoints[$0].isInService && score(of: $0).isReady && !hasErrors($0, of: type)
-            }
-            if hasAlternative { preferred.remove(route) }
+    /// The ready routes without errors. Each route must fail for itself before it is skipped, and a call may have time
+    /// for only one of them.
+    func errorFree(_ routes: EndpointSet, for type: CallType) -> EndpointSet {
+        routes.reduce(EndpointSet()) {
+            score(of: $1).isReady && !record(of: type, on: $1).hasErrors ? $0.union(EndpointSet($1)) : $0
         }
-        return preferred
     }
 
     func hasReturnedError(_ routes: EndpointSet, of type: CallType, after time: Instant) -> Bool {
-        routes.contains { route in
-            cells[route].presence.record(of: type).map { max($0.errors.lastAt, $0.refusals.lastAt) > time }
-                == true
-        }
-    }
-
-    private func hasErrors(_ route: Int, of type: CallType) -> Bool {
-        cells[route].presence.record(of: type).map { $0.errors.count > 0 || $0.hasRefused } == true
+        routes.contains { record(of: type, on: $0).hasError(after: time) }
     }
 
     private func skip(_ routes: [Int], for type: CallType, at now: Instant) {
@@ -99,7 +89,7 @@ extension EndpointBoard {
         }
     }
 
-    private func record(of type: CallType, on route: Int) -> RoutePresence.Record {
+    func record(of type: CallType, on route: Int) -> RoutePresence.Record {
         cells[route].presence.record(of: type) ?? RoutePresence.Record()
     }
 }

@@ -41,6 +41,7 @@ extension EndpointBoard {
     /// Lets a call go on for `patience`, with the routes that are not known to be silent.
     func limit(_ call: inout RoutedCall, to patience: Duration, at now: Instant) {
         (call.patienceEnds, call.patienceStep, call.unconfirmedSince) = (now + patience, patience, nil)
+        call.requiresConfirmation = false
         call.excluded = call.excluded.union(silent(among: able(call), at: now))
     }
 

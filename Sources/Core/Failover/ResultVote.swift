@@ -88,8 +88,7 @@ package struct ResultVote: Sendable {
     var variesEverywhere: Bool {
         Set(answers.map { $0.ballot }).count == answers.count
             && answers.allSatisfy { one in
-                guard case .result = one.ballot else { return false }
-                return answers.count { $0.device == one.device } > 1
+                one.ballot.isResult && answers.count { $0.device == one.device } > 1
             }
     }
 

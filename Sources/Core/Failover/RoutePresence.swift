@@ -24,6 +24,10 @@ final class RoutePresence: Sendable {
         /// This route has returned a refusal. Each node has its own module, whose settings may be the cause.
         var hasRefused: Bool = false
 
+        var hasErrors: Bool { errors.count > 0 || hasRefused }
+
+        func hasError(after time: Instant) -> Bool { max(errors.lastAt, refusals.lastAt) > time }
+
         /// Returns `isFailing`.
         mutating func add(_ error: RouteError, _ settings: RouterSettings) -> Bool {
             errors.add(at: error.receivedAt)
@@ -33,9 +37,10 @@ final class RoutePresence: Sendable {
             return isFailing
         }
 
-        mutating func endStreaks() {
-            guard !isFailing else { return }
-            (errors, successiveErrors, refusals) = (ErrorStreak(), ErrorStreak(), ErrorStreak())
+        /// Persistent errors and refusals end only with an answer.
+        mutating func endStreaks(_ settings: RouterSettings) {
+            if !isFailing { (errors, successiveErrors) = (ErrorStreak(), ErrorStreak()) }
+            if !refusals.isPersistent(settings) { refusals = ErrorStreak() }
         }
 
         /// Time in which several calls have waited counts once.
@@ -79,14 +84,11 @@ final class RoutePresence: Sendable {
         }
     }
 
-    /// The HSM has answered a call of this type. A rejection also ends the errors of calls with valid input, because
-    /// the other HSM may accept that input.
+    /// The HSM has answered a call of this type.
     func clear(_ type: CallType) {
         guard hasRecords.load(ordering: .relaxed) else { return }
-        var valid: CallType = type
-        valid.hasInvalidInput = false
         records.withLock { records in
-            records.removeAll { $0.type == type || $0.type == valid || $0.type == type.forAllKeys }
+            records.removeAll { type.clears($0.type) }
             hasRecords.store(!records.isEmpty, ordering: .relaxed)
         }
     }

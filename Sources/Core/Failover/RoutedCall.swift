@@ -144,6 +144,8 @@ package struct RoutedCall: Sendable {
     var insistsOnConfirmation = false
     /// Since when the call has had a result that it may use unconfirmed only if all other HSMs are absent.
     var unconfirmedSince: Instant?
+    /// Whether it has a result that it may never use unconfirmed, so that it treats no HSM as absent.
+    var requiresConfirmation = false
     /// The routes that have failed with a definite error in this round.
     var broken = EndpointSet()
     /// The errors that `reviewErrors` has not seen yet, and those that it has counted.
@@ -210,6 +212,9 @@ package struct RoutedCall: Sendable {
         attempts += 1
         if attempt.isHedge { hedges += 1 }
     }
+
+    /// Whether a result waits for a second HSM, which is therefore asked again after an error.
+    var awaitsConfirmation: Bool { unconfirmedSince != nil || requiresConfirmation }
 
     /// Whether the endpoints that have failed may be tried again.
     var hasRoundsLeft: Bool { unconfirmedSince != nil || round + 1 < rounds && patienceEnds == nil }

@@ -121,7 +121,14 @@ package struct RoutedOperation<Flight> {
     }
 
     /// For a call that confirms the result of another. It fails with `confirmationOverdue` if an HSM is only busy.
-    package mutating func makeConfirmation(at now: Instant) { router.board.awaitConfirmation(&call, at: now) }
+    /// - Parameter isRequired: The result is useless without it, so the call does not tell busy HSMs from absent ones.
+    package mutating func makeConfirmation(isRequired: Bool, at now: Instant) {
+        if isRequired {
+            call.requiresConfirmation = true
+        } else {
+            router.board.awaitConfirmation(&call, at: now)
+        }
+    }
 
     /// Records an HSM's answer, which `next` then weighs against the others.
     package mutating func answered(on endpoint: Int, _ ballot: ResultVote.Ballot, at now: Instant) {
@@ -147,7 +154,7 @@ package struct RoutedOperation<Flight> {
         // An earlier abstention has made further answers optional.
         call.patienceEnds = nil
         call.excluded = vote.settled
-        if vote.rule == .compared || call.type.hasInvalidInput { makeConfirmation(at: now) }
+        makeConfirmation(isRequired: vote.rule != .compared && !call.type.hasInvalidInput, at: now)
     }
 
     /// The role of a request to this route; nil if the call needs one answer only.
@@ -177,7 +184,7 @@ package struct RoutedOperation<Flight> {
     /// Records that the HSM does not allow the request. Its other routes are asked only to confirm a result.
     package mutating func refused(on endpoint: Int, at now: Instant) {
         ended(on: endpoint, .refused, at: now)
-        if call.unconfirmedSince == nil { call.excluded = call.excluded.union(router.device(at: endpoint)) }
+        if !call.awaitsConfirmation { call.excluded = call.excluded.union(router.device(at: endpoint)) }
     }
 
     /// The driver does not send the request to this HSM after all, which says nothing about its health.

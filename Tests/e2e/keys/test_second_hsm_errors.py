@@ -5,8 +5,8 @@ import pytest
 from e2e.keys.test_damaged_replicas import HSMS
 from e2e.keys.test_unchecked_results import VALUE, create, in_parts
 from e2e.support.cryptoki import Buffer, Mechanism
-from e2e.support.faults import reconfigure
-from e2e.support.session import BLOCK, outcome, software_encrypt
+from e2e.support.faults import module_rules, reconfigure
+from e2e.support.session import BLOCK, Session, outcome, software_encrypt
 
 MEBIBYTE = bytes(1 << 20)
 
@@ -60,27 +60,54 @@ def test_a_stream_fails_if_its_repetition_has_other_output(cluster, hsm):
         assert outcome(session, "C_EncryptUpdate", BLOCK, Buffer(16)) == "FUNCTION_FAILED"
 
 
-def test_a_required_rejection_needs_two_errors_about_the_input(cluster):
-    def verify_in_parts():
-        session("C_VerifyInit", Mechanism("AES_CMAC"), key)
-        session("C_VerifyUpdate", MEBIBYTE)
-        session("C_VerifyFinal", BLOCK)
+def verify_in_parts(session, key):
+    session("C_VerifyInit", Mechanism("AES_CMAC"), key)
+    session("C_VerifyUpdate", MEBIBYTE)
+    session("C_VerifyFinal", BLOCK)
 
+
+def test_a_required_rejection_needs_two_errors_about_the_input(cluster):
     reconfigure(cluster, resultChecks={"masterKeys": "required"})
     with cluster.application() as session:
         key = create(session)
-        assert outcome(verify_in_parts) == "SIGNATURE_INVALID"
+        assert outcome(verify_in_parts, session, key) == "SIGNATURE_INVALID"
         # CKR_SIGNATURE_LEN_RANGE and CKR_KEY_SIZE_RANGE.
         for code, expected in {"0xc1": "SIGNATURE_INVALID", "0x62": "DEVICE_ERROR"}.items():
             cluster.order("hsm-b", f"C_Verify {code}")
             assert outcome(session.verify, "AES_CMAC", key, BLOCK) == expected
 
 
-def test_a_stream_waits_for_a_busy_hsm_until_that_counts_as_absent(cluster):
+def test_a_required_confirmation_is_repeated_after_one_error(cluster):
+    reconfigure(cluster, resultChecks={"masterKeys": "required"})
+    uses = {"C_Encrypt": Session.encrypt, "C_EncryptInit": in_parts, "C_EncryptFinal": in_parts}
     with cluster.application() as session:
         key = create(session)
-        cluster.order("hsm-b", "C_EncryptUpdate busy once")
+        for function, use in uses.items():
+            for code in ("0x68", "0x30", "busy"):
+                cluster.order("hsm-b", f"{function} {code} once")
+                assert use(session, key) == software_encrypt(VALUE)
+            cluster.order("hsm-b", f"{function} 0x68")
+            assert outcome(use, session, key) == "DEVICE_ERROR"
+            cluster.order("hsm-b")
+            assert use(session, key) == software_encrypt(VALUE)
+
+
+@pytest.mark.parametrize("function", ["C_EncryptUpdate", "C_EncryptFinal"])
+def test_a_stream_waits_for_a_busy_hsm_until_that_counts_as_absent(cluster, function):
+    with cluster.application() as session:
+        key = create(session)
+        cluster.order("hsm-b", f"{function} busy once")
         assert in_parts(session, key) == software_encrypt(VALUE)
-        cluster.order("hsm-b", "C_EncryptUpdate busy")
+        cluster.order("hsm-b", f"{function} busy")
         outcomes = [outcome(in_parts, session, key) for _ in range(8)]
         assert (outcomes[0], outcomes[-1]) == ("DEVICE_ERROR", "OK")
+
+
+@pytest.mark.cluster(nodes=3, vendors=dict.fromkeys(HSMS, ""))
+def test_a_stream_leaves_a_busy_route(cluster):
+    routes = cluster.routes_to("hsm-b")
+    with cluster.application() as session:
+        key = create(session)
+        for free in routes:
+            with module_rules(cluster, [route for route in routes if route != free], ["C_EncryptFinal busy"]):
+                assert in_parts(session, key) == software_encrypt(VALUE)

@@ -456,6 +456,43 @@ private struct World {
         }
     }
 
+    @Test(arguments: [AttemptOutcome.refused, .isolatedError(CKR.DEVICE_ERROR)])
+    func anHSMGetsCallsAgainAfterAnErrorOnItsNearestRoute(error: AttemptOutcome) {
+        var world = World([.right, .right, .ending(error)])
+        for route in 0..<6 {
+            world.router.setCondition(isReady: true, outstanding: 0, distance: route % 2, at: route)
+        }
+        world.eligible = EndpointSet(0).union(EndpointSet(4))
+        _ = world.call(.compared)
+        (world.hsms[2], world.eligible) = (.right, .all)
+        var asked: Set<Int> = []
+        for _ in 0..<30 {
+            world.now = world.now + .seconds(1)
+            #expect(world.call(.compared) == .confirmed(right))
+            asked.formUnion(world.asked)
+        }
+        #expect(asked == [0, 1, 2])
+    }
+
+    @Test(arguments: errors + [.refused]) func aRequiredConfirmationIsRepeated(error: AttemptOutcome) {
+        var world = World([.right, .failingAtFirst(3, error)], routes: 1)
+        #expect(world.call(.required) == .confirmed(right))
+        world.hsms[1] = .ending(error)
+        for _ in 0..<10 { #expect(world.call(.required) == .failed(.unconfirmed)) }
+        world.hsms[1] = .right
+        #expect(world.call(.required) == .confirmed(right))
+    }
+
+    @Test func aTimeoutDoesNotEndPersistentRefusals() {
+        var world = World([.right, .ending(.refused)], routes: 1)
+        world.router.setSaturated(true, at: 1)
+        _ = world.call(.compared)
+        world.hsms[1] = .hung
+        #expect(world.call(.compared) == .failed(.confirmationOverdue))
+        world.hsms[1] = .ending(.refused)
+        #expect(world.call(.compared) == .unconfirmed(right) && world.asked.count == 2)
+    }
+
     @Test func aRejectionEndsASeriesOfErrors() {
         var world = World([.right, .ending(.refused)], routes: 1)
         _ = world.call(.compared)

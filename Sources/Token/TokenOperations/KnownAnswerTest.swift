@@ -40,13 +40,14 @@ final class KnownAnswerTest {
             attempt(part.run)
         }
         if wrong.isEmpty, !passed.contains("C_Encrypt"), isUnavailable || passed.isEmpty, let deviceError {
-            throw EndpointFailure(.busy, detail: "known-answer test: \(deviceError)")
+            throw EndpointFailure(
+                isUnavailable ? .busy : .mechanismMissing, detail: "known-answer test: \(deviceError)")
         }
         return .wrongFunctions(wrong, passed: passed.sorted())
     }
 
     private func testAES() throws {
-        let uses: [AttributeKey<Bool>] = [.encrypt, .decrypt, .sign, .derive]
+        let uses: [AttributeKey<Bool>] = [.encrypt, .decrypt, .sign, .verify, .derive]
         guard try unlessPolicyRefuses({ try testAES(uses: uses) }) == nil else { return }
         // Some HSMs allow a key only one purpose.
         for use in uses { attempt { try testAES(uses: [use]) } }
@@ -62,6 +63,12 @@ final class KnownAnswerTest {
             check("C_DeriveKey") { try derives(ciphertext, from: key, using: .aesECBEncryptData(plaintext)) }
             expect(ciphertext, of: "C_EncryptUpdate") { try inParts(.encrypt, key, .aesECB) }
             expect(TestVectors.cmac, of: "C_SignFinal") { try inParts(.sign, key, .aesCMAC) }
+            expectRejection(by: "C_Verify") {
+                try session.checkSignature($0, of: plaintext, with: key, using: .aesCMAC)
+            }
+            expectRejection(by: "C_VerifyFinal") {
+                _ = try inParts(.verify, key, .aesCMAC, signature: $0)
+            }
         }
     }
 
@@ -125,11 +132,12 @@ final class KnownAnswerTest {
             == SoftwareVault.encrypt(value, under: value, .aes128)
     }
 
-    private func inParts(_ function: MultiPartFunction, _ key: ObjectHandle, _ mechanism: Mechanism) throws
-        -> [UInt8]
-    {
+    private func inParts(
+        _ function: MultiPartFunction, _ key: ObjectHandle, _ mechanism: Mechanism, signature: [UInt8] = []
+    ) throws -> [UInt8] {
         try session.begin(function, with: key, using: mechanism)
-        return try session.update(function, TestVectors.plaintext) + session.finish(function, signature: [])
+        return try session.update(function, TestVectors.plaintext)
+            + session.finish(function, signature: signature)
     }
 
     private func withKey(
@@ -165,6 +173,18 @@ final class KnownAnswerTest {
         check(name) {
             let result: [UInt8] = try compute()
             return result.count == expected.count ? result == expected : nil
+        }
+    }
+
+    /// Submits a wrong CMAC. The right one proves nothing, because an HSM whose audit log is full can reject it.
+    private func expectRejection(by name: String, _ verify: ([UInt8]) throws -> Void) {
+        check(name) {
+            do {
+                try verify(TestVectors.cmac.map { ~$0 })
+                return false
+            } catch let error as PKCS11Error where error.returnValue == .signatureInvalid {
+                return true
+            }
         }
     }
 

@@ -50,6 +50,10 @@ extension ClusterEndpoints {
                 detail: EndpointFault.reason(forFailing: functions),
                 whatToDo: "Have the HSM repaired or replace it. The cluster takes it out of service.")
         case .success: return .init(title, .skipped, detail: "the token host returned an unexpected response")
+        case .failure(let failure) where failure.kind == .busy:
+            return .init(
+                title, .failed, detail: "it could not be tested (\(failure.detail))",
+                whatToDo: "Correct the errors that the HSM reports, or reduce its load, and check again.")
         case .failure(let failure):
             return .init(title, .skipped, detail: "it could not be tested (\(failure.detail))")
         }

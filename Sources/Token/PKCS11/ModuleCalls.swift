@@ -15,7 +15,7 @@ package enum ModuleCalls {
     static let primeSearchMilliseconds: Int64 = 120_000
 
     /// Longer than the round trip to a distant HSM.
-    private static let slowMilliseconds: Int64 = 150
+    package static let slowMilliseconds: Int64 = 150
     private static let slowCallObserver = Mutex<(@Sendable () -> Void)?>(nil)
 
     private static let slots = Mutex<[Slot]>([])

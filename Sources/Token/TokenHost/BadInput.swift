@@ -80,7 +80,11 @@ extension DataWorker {
             service.unreliableUntil.store(RingClock.now() + Self.unreliableNanoseconds, ordering: .relaxed)
         }
         guard let answer else { throw deviceError ?? DataRefusal(.deviceError) }
-        return try answer.get()
+        let body = try answer.get()
+        if !service.rejectedValidInput.isEmpty, let input = request.operation.untrustedInput {
+            service.rejectedValidInput.remove(input.kind)
+        }
+        return body
     }
 
     /// False if a test of the HSM would make its error arrive too late, so that the caller would take it for busy.
@@ -96,15 +100,20 @@ extension DataWorker {
 
     /// The reply to a failure on a token that works; nil if the token does not, or the failure is of another kind.
     /// - Parameter input: Set if the input can be the cause.
-    func reply(to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?)
+    func reply(
+        to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?, _ client: DataClient
+    )
         -> OperationReply?
     {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
-        let test = inputTest ?? input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
+        let test =
+            inputTest ?? input.map { isTrouble ? testInput(like: $0) : testAfterRejection(of: $0, client) }
+            ?? (stillWorks() ? .inconclusive : .tokenFails)
         switch test {
         case .tokenFails: return nil
         case .rejected:
+            if let input { service.rejectedValidInput.insert(input.kind) }
             service.receipts.note(.suspect, [], by: nil)
             var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
             reply.reason = "the HSM also rejects valid input"

@@ -32,6 +32,8 @@ enum DataLimits {
 
 /// One client's session objects. Used from any thread.
 final class DataClient: Sendable {
+    /// The input that the HSM has rejected too slowly for this client.
+    let lateRejections: RecentInputKinds = RecentInputKinds(lifetime: .seconds(6))
     /// What is known of a session object.
     struct Owned {
         var handle: ObjectHandle

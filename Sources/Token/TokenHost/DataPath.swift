@@ -161,6 +161,8 @@ final class DataService: RingService {
     let signatures = Atomic<UInt64>(0)
     /// Until this time of `RingClock`, device errors are not blamed on the input.
     let unreliableUntil = Atomic<Int64>(.min)
+    /// The input that the HSM has rejected in a test although it was valid, and has not accepted since.
+    let rejectedValidInput: RecentInputKinds = RecentInputKinds(lifetime: .seconds(30))
     let packaging = Monitor<[Int: PackagingSupport]>([:])
     /// The endpoint has been a destination for packages since this process started.
     let wasPackageDestination = Atomic(false)

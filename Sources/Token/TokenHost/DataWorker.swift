@@ -130,6 +130,9 @@ final class DataWorker: RingWorker {
         lastDeed = decoded.operation.kind.map { kind in
             RingDeed(kind: kind.rawValue, hasFailed: answer.isFailure)
         }
+        if isCompared, let client, isOccasionalError(answer, to: decoded, client) {
+            answer = .overloadNotice(number: decoded.number)
+        }
         do throws(WireError) {
             reply = try answer.encode()
             if let awaited, let client {
@@ -176,7 +179,7 @@ final class DataWorker: RingWorker {
             } catch let failure as StreamFailure {
                 guard
                     var answer = self.reply(
-                        to: request.number, failedWith: failure.value, blaming: failure.input)
+                        to: request.number, failedWith: failure.value, blaming: failure.input, client)
                 else { return reply(failure.value, .module) }
                 excludeDamage(to: failure.lineage, before: &answer, isCompared: false)
                 return answer
@@ -200,7 +203,7 @@ final class DataWorker: RingWorker {
                 let blamed = request.operation.untrustedInput
                 if blamed == nil, request.check != nil, !hasTimeForTest { inputTest = .inconclusive }
                 if error.function != .getAttributeValue || blamed == nil,
-                    var answer = self.reply(to: request.number, failedWith: value, blaming: blamed)
+                    var answer = self.reply(to: request.number, failedWith: value, blaming: blamed, client)
                 {
                     // A check of the replica would reveal that the padding was invalid.
                     guard !request.operation.removesPadding else { return answer }

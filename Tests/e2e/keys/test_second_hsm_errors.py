@@ -1,5 +1,7 @@
 """Only persistent errors of the second HSM exempt a master key result, or a rejection, from its comparison."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from e2e.keys.test_damaged_replicas import HSMS
@@ -111,3 +113,28 @@ def test_a_stream_leaves_a_busy_route(cluster):
         for free in routes:
             with module_rules(cluster, [route for route in routes if route != free], ["C_EncryptFinal busy"]):
                 assert in_parts(session, key) == software_encrypt(VALUE)
+
+
+@pytest.mark.parametrize(
+    "rules", [["latency 1200"], ["latency 700", "C_Verify 0x30 every=2"], ["latency 700", "C_Verify 0x68 every=2"]]
+)
+def test_an_hsm_whose_rejections_come_too_late_is_not_absent(cluster, rules):
+    def verify(session):
+        return {outcome(session.verify, "AES_CMAC", key, BLOCK) for _ in range(4)}
+
+    with cluster.application() as first, ThreadPoolExecutor(3) as pool:
+        key = create(first)
+        sessions = [first.another() for _ in range(3)]
+        assert set().union(*pool.map(verify, sessions)) == {"SIGNATURE_INVALID"}
+        cluster.order("hsm-b", *rules)
+        cluster.order("hsm-a", "vendor no-session-objects", "C_Verify 0x0")
+        assert set().union(*pool.map(verify, sessions)) <= {"DEVICE_ERROR", "DEVICE_MEMORY"}
+
+
+def test_a_slow_hsm_that_rejects_every_mac_does_not_stop_verification(cluster):
+    with cluster.application() as session:
+        key = create(session)
+        mac = session.use("Sign", "AES_CMAC", key)
+        cluster.order("hsm-b", "latency 700", "C_Verify 0xc0")
+        outcomes = [outcome(session.verify, "AES_CMAC", key, mac) for _ in range(10)]
+        assert "SIGNATURE_INVALID" not in outcomes and outcomes[-3:] == ["OK"] * 3

@@ -99,17 +99,16 @@ extension DataWorker {
     }
 
     /// The reply to a failure on a token that works; nil if the token does not, or the failure is of another kind.
-    /// - Parameter input: Set if the input can be the cause.
+    /// - Parameters:
+    ///   - input: Set if the input can be the cause.
+    ///   - client: Nil if later replies must not depend on this one, because they would reveal invalid padding.
     func reply(
-        to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?, _ client: DataClient
-    )
-        -> OperationReply?
-    {
+        to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?, _ client: DataClient?
+    ) -> OperationReply? {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
-        let test =
-            inputTest ?? input.map { isTrouble ? testInput(like: $0) : testAfterRejection(of: $0, client) }
-            ?? (stillWorks() ? .inconclusive : .tokenFails)
+        if !isTrouble, let input, let client { noteRejection(of: input.kind, client) }
+        let test = inputTest ?? input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
         switch test {
         case .tokenFails: return nil
         case .rejected:

@@ -34,6 +34,7 @@ enum DataLimits {
 final class DataClient: Sendable {
     /// The input that the HSM has rejected too slowly for this client.
     let lateRejections: RecentInputKinds = RecentInputKinds(lifetime: .seconds(6))
+
     /// What is known of a session object.
     struct Owned {
         var handle: ObjectHandle

@@ -28,19 +28,18 @@ extension DataWorker {
     /// How many further HSM operations a rejection can need.
     private static let operationsAfterRejection: Int64 = 4
 
-    /// Tests an HSM that has called the input invalid.
-    func testAfterRejection(of input: UntrustedInput, _ client: DataClient) -> InputTest {
+    /// Call before the test of an HSM that has called the input invalid.
+    func noteRejection(of kind: InputKind, _ client: DataClient) {
         let now: Int64 = RingClock.now()
-        guard now - startedAt >= ModuleCalls.slowMilliseconds * 1_000_000 else {
-            return testInput(like: input)
-        }
-        if now + Self.operationsAfterRejection * (now - startedAt) > deadline {
+        guard now - startedAt >= ModuleCalls.slowMilliseconds * 1_000_000 else { return }
+        let isLate: Bool = now + Self.operationsAfterRejection * (now - startedAt) > deadline
+        if isLate, service.rejectedValidInput.contains(kind) {
             // The caller must learn of this fault in time, or it would keep waiting for the HSM.
-            guard !service.rejectedValidInput.contains(input.kind) else { return .rejected }
-            client.lateRejections.insert(input.kind)
+            inputTest = .rejected
+        } else {
+            if isLate { client.lateRejections.insert(kind) }
+            service.saturation.announce()
         }
-        service.saturation.announce()
-        return testInput(like: input)
     }
 
     /// Whether the reply is an error of the HSM between late rejections, which must not count against it.

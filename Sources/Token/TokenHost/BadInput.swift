@@ -103,7 +103,8 @@ extension DataWorker {
     ///   - input: Set if the input can be the cause.
     ///   - client: Nil if later replies must not depend on this one, because they would reveal invalid padding.
     func reply(
-        to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?, _ client: DataClient?
+        to number: UInt64, failedWith value: ReturnValue, blaming input: UntrustedInput?,
+        _ client: DataClient?
     ) -> OperationReply? {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
@@ -117,7 +118,9 @@ extension DataWorker {
             var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
             reply.reason = "the HSM also rejects valid input"
             return reply
-        case .accepted, .inconclusive: break
+        case .deviceError where !isTrouble:
+            return OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        case .accepted, .deviceError, .inconclusive: break
         }
         guard isTrouble else { return OperationReply(number: number, returnValue: code) }
         guard let input, test == .accepted,
@@ -134,7 +137,9 @@ extension DataWorker {
         case accepted
         /// It calls that input invalid.
         case rejected
-        /// It returns another error, but passes a health check.
+        /// It returns a device error, but passes a health check.
+        case deviceError
+        /// Its policy or its capacity does not allow the test, or there is no time for it.
         case inconclusive
         case tokenFails
     }
@@ -151,7 +156,9 @@ extension DataWorker {
                 performer = nil
                 if (try? tokenOperator().submitValidInput(input.kind)) != nil { return .accepted }
             }
-            return stillWorks() ? .inconclusive : .tokenFails
+            guard stillWorks() else { return .tokenFails }
+            let value: ReturnValue? = (error as? PKCS11Error)?.returnValue
+            return value.map(service.custodian.meaning.isDeviceTrouble) == true ? .deviceError : .inconclusive
         }
     }
 

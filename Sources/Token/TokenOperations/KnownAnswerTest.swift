@@ -63,10 +63,10 @@ final class KnownAnswerTest {
             check("C_DeriveKey") { try derives(ciphertext, from: key, using: .aesECBEncryptData(plaintext)) }
             expect(ciphertext, of: "C_EncryptUpdate") { try inParts(.encrypt, key, .aesECB) }
             expect(TestVectors.cmac, of: "C_SignFinal") { try inParts(.sign, key, .aesCMAC) }
-            expectRejection(by: "C_Verify") {
+            expectRejection(ofAltered: TestVectors.cmac, by: "C_Verify") {
                 try session.checkSignature($0, of: plaintext, with: key, using: .aesCMAC)
             }
-            expectRejection(by: "C_VerifyFinal") {
+            expectRejection(ofAltered: TestVectors.cmac, by: "C_VerifyFinal") {
                 _ = try inParts(.verify, key, .aesCMAC, signature: $0)
             }
         }
@@ -83,10 +83,17 @@ final class KnownAnswerTest {
     }
 
     private func testHMAC() throws {
+        try unlessPolicyRefuses { try testHMAC(uses: [.sign, .verify]) } ?? testHMAC(uses: [.sign])
+    }
+
+    private func testHMAC(uses: [AttributeKey<Bool>]) throws {
         let mechanism = Mechanism(MechanismType(UInt(CKM.SHA256_HMAC)))
-        try withKey(.genericSecret, TestVectors.key + TestVectors.key, uses: [.sign]) { key in
+        try withKey(.genericSecret, TestVectors.key + TestVectors.key, uses: uses) { key in
             expect(TestVectors.hmac, of: "C_Sign with HMAC") {
                 try session.sign(TestVectors.plaintext, with: key, using: mechanism)
+            }
+            expectRejection(ofAltered: TestVectors.hmac, by: "C_Verify with HMAC") {
+                try session.checkSignature($0, of: TestVectors.plaintext, with: key, using: mechanism)
             }
         }
     }
@@ -176,15 +183,14 @@ final class KnownAnswerTest {
         }
     }
 
-    /// Submits a wrong CMAC. The right one proves nothing, because an HSM whose audit log is full can reject it.
-    private func expectRejection(by name: String, _ verify: ([UInt8]) throws -> Void) {
+    /// A rejection of the right MAC is no wrong result, because an HSM whose audit log is full returns it too.
+    private func expectRejection(ofAltered mac: [UInt8], by name: String, _ verify: ([UInt8]) throws -> Void)
+    {
         check(name) {
-            do {
-                try verify(TestVectors.cmac.map { ~$0 })
-                return false
-            } catch let error as PKCS11Error where error.returnValue == .signatureInvalid {
-                return true
-            }
+            guard (try? verify(mac.map { ~$0 })) == nil else { return false }
+            // Tokens reject a MAC with any error, so only the right one shows that the function works.
+            try verify(mac)
+            return true
         }
     }
 

@@ -20,12 +20,7 @@ extension TokenOperator {
             } submit: {
                 _ = try session.decrypt($1, with: $0, using: .aesECB)
             }
-        case .mac:
-            try withValidInput(kind, uses: [.sign, .verify]) {
-                try session.sign(block, with: $0, using: .aesCMAC)
-            } submit: {
-                try session.checkSignature($1, of: block, with: $0, using: .aesCMAC)
-            }
+        case .mac: try verifyValidMAC()
         case .signature:
             try withTestPublicKey { key in
                 try session.checkSignature(
@@ -38,9 +33,24 @@ extension TokenOperator {
         }
     }
 
+    /// Uses HMAC on a token that cannot verify a CMAC, such as NSS.
+    private func verifyValidMAC() throws {
+        func verify(_ type: KeyType, _ mechanism: Mechanism) throws {
+            try withValidInput(.mac, type: type, uses: [.sign, .verify]) {
+                try session.sign(TestVectors.plaintext, with: $0, using: mechanism)
+            } submit: {
+                try session.checkSignature($1, of: TestVectors.plaintext, with: $0, using: mechanism)
+            }
+        }
+        let usesHMAC: Bool = validInputs[.mac]?.1.count == TestVectors.hmac.count
+        guard try usesHMAC || unlessPolicyRefuses({ try verify(.aes, .aesCMAC) }) == nil else { return }
+        try verify(.genericSecret, Mechanism(MechanismType(UInt(CKM.SHA256_HMAC))))
+    }
+
     /// Keeps the key and its input, because every PKCS #1 v1.5 decryption needs them.
     private func withValidInput(
-        _ kind: InputKind, uses: [AttributeKey<Bool>], create: (ObjectHandle) throws -> [UInt8],
+        _ kind: InputKind, type: KeyType = .aes, uses: [AttributeKey<Bool>],
+        create: (ObjectHandle) throws -> [UInt8],
         submit: (ObjectHandle, [UInt8]) throws -> Void
     ) throws {
         if let (key, input) = validInputs[kind] {
@@ -48,9 +58,11 @@ extension TokenOperator {
             validInputs[kind] = nil
             try? session.destroyObject(key)
         }
-        var template: Template = TestVectors.template(.aes, uses: uses)
+        var template: Template = TestVectors.template(type, uses: uses)
         template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
-        let key: ObjectHandle = try session.generateKey(.aesKeyGeneration, template: template)
+        let generation: Mechanism =
+            type == .aes ? .aesKeyGeneration : Mechanism(MechanismType(UInt(CKM.GENERIC_SECRET_KEY_GEN)))
+        let key: ObjectHandle = try session.generateKey(generation, template: template)
         do {
             let input: [UInt8] = try create(key)
             try submit(key, input)

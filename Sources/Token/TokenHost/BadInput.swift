@@ -157,8 +157,13 @@ extension DataWorker {
                 if (try? tokenOperator().submitValidInput(input.kind)) != nil { return .accepted }
             }
             guard stillWorks() else { return .tokenFails }
-            let value: ReturnValue? = (error as? PKCS11Error)?.returnValue
-            return value.map(service.custodian.meaning.isDeviceTrouble) == true ? .deviceError : .inconclusive
+            guard let error = error as? PKCS11Error,
+                service.custodian.meaning.isDeviceTrouble(error.returnValue)
+            else { return .inconclusive }
+            // A vendor's own error may come from a policy, which would prevent every rejection.
+            let isStandard: Bool = [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED].contains(
+                UInt64(error.returnValue.rawValue))
+            return isStandard || error.isTransient ? .deviceError : .inconclusive
         }
     }
 

@@ -203,7 +203,9 @@ final class DataWorker: RingWorker {
                 let blamed = request.operation.untrustedInput
                 if blamed == nil, request.check != nil, !hasTimeForTest { inputTest = .inconclusive }
                 if error.function != .getAttributeValue || blamed == nil,
-                    var answer = self.reply(to: request.number, failedWith: value, blaming: blamed, request.operation.removesPadding ? nil : client)
+                    var answer = self.reply(
+                        to: request.number, failedWith: value, blaming: blamed,
+                        request.operation.removesPadding ? nil : client)
                 {
                     // A check of the replica would reveal that the padding was invalid.
                     guard !request.operation.removesPadding else { return answer }

@@ -105,7 +105,7 @@ def test_a_stream_waits_for_a_busy_hsm_until_that_counts_as_absent(cluster, func
         assert (outcomes[0], outcomes[-1]) == ("DEVICE_ERROR", "OK")
 
 
-@pytest.mark.cluster(nodes=3, vendors=dict.fromkeys(HSMS, ""))
+@pytest.mark.cluster(nodes=3, vendors=None, endpoints=HSMS, faults=True, key=False)
 def test_a_stream_leaves_a_busy_route(cluster):
     routes = cluster.routes_to("hsm-b")
     with cluster.application() as session:
@@ -113,6 +113,8 @@ def test_a_stream_leaves_a_busy_route(cluster):
         for free in routes:
             with module_rules(cluster, [route for route in routes if route != free], ["C_EncryptFinal busy"]):
                 assert in_parts(session, key) == software_encrypt(VALUE)
+        with module_rules(cluster, routes, ["C_EncryptFinal busy"]):
+            assert outcome(in_parts, session, key) == "DEVICE_ERROR"
 
 
 @pytest.mark.parametrize(

@@ -60,8 +60,7 @@ extension TokenOperator {
         }
         var template: Template = TestVectors.template(type, uses: uses)
         template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
-        let generation: Mechanism =
-            type == .aes ? .aesKeyGeneration : Mechanism(MechanismType(UInt(CKM.GENERIC_SECRET_KEY_GEN)))
+        let generation: Mechanism = type == .aes ? .aesKeyGeneration : .genericSecretKeyGeneration
         let key: ObjectHandle = try session.generateKey(generation, template: template)
         do {
             let input: [UInt8] = try create(key)

@@ -60,7 +60,8 @@ package enum HSMReply: Hashable, Sendable, Codable {
     /// A certificate or public key.
     case publicObject([ObjectAttribute])
     /// The functions whose results differ from the test vectors, and those that have returned a right one.
-    case wrongFunctions([String], passed: [String]? = nil)
+    /// Those in `rejecting` have called a right MAC invalid.
+    case wrongFunctions([String], passed: [String]? = nil, rejecting: [String]? = nil)
     case sealing(SealingReply)
 }
 

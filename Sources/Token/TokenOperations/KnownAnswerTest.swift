@@ -17,6 +17,8 @@ final class KnownAnswerTest {
     private let rounds: Int
     private var wrong: [String] = []
     private var passed: Set<String> = []
+    /// The functions that have called a right MAC invalid.
+    private var rejecting: Set<String> = []
     private var deviceError: String?
     /// An error has occurred that no policy causes.
     private var isUnavailable: Bool = false
@@ -43,7 +45,7 @@ final class KnownAnswerTest {
             throw EndpointFailure(
                 isUnavailable ? .busy : .mechanismMissing, detail: "known-answer test: \(deviceError)")
         }
-        return .wrongFunctions(wrong, passed: passed.sorted())
+        return .wrongFunctions(wrong, passed: passed.sorted(), rejecting: rejecting.sorted())
     }
 
     private func testAES() throws {
@@ -63,10 +65,10 @@ final class KnownAnswerTest {
             check("C_DeriveKey") { try derives(ciphertext, from: key, using: .aesECBEncryptData(plaintext)) }
             expect(ciphertext, of: "C_EncryptUpdate") { try inParts(.encrypt, key, .aesECB) }
             expect(TestVectors.cmac, of: "C_SignFinal") { try inParts(.sign, key, .aesCMAC) }
-            expectRejection(ofAltered: TestVectors.cmac, by: "C_Verify") {
+            expectRejection(ofAltered: TestVectors.cmac, from: "C_Sign", by: "C_Verify") {
                 try session.checkSignature($0, of: plaintext, with: key, using: .aesCMAC)
             }
-            expectRejection(ofAltered: TestVectors.cmac, by: "C_VerifyFinal") {
+            expectRejection(ofAltered: TestVectors.cmac, from: "C_Sign", by: "C_VerifyFinal") {
                 _ = try inParts(.verify, key, .aesCMAC, signature: $0)
             }
         }
@@ -92,7 +94,7 @@ final class KnownAnswerTest {
             expect(TestVectors.hmac, of: "C_Sign with HMAC") {
                 try session.sign(TestVectors.plaintext, with: key, using: mechanism)
             }
-            expectRejection(ofAltered: TestVectors.hmac, by: "C_Verify with HMAC") {
+            expectRejection(ofAltered: TestVectors.hmac, from: "C_Sign with HMAC", by: "C_Verify with HMAC") {
                 try session.checkSignature($0, of: TestVectors.plaintext, with: key, using: mechanism)
             }
         }
@@ -166,7 +168,7 @@ final class KnownAnswerTest {
         }
         repeating { body(key) }
         // After a hidden reconnect, another thread's new key can take the handle before that is noticed.
-        if !key.isValid { wrong = [] }
+        if !key.isValid { (wrong, rejecting) = ([], []) }
         try session.destroyObject(key)
     }
 
@@ -184,12 +186,19 @@ final class KnownAnswerTest {
     }
 
     /// A rejection of the right MAC is no wrong result, because an HSM whose audit log is full returns it too.
-    private func expectRejection(ofAltered mac: [UInt8], by name: String, _ verify: ([UInt8]) throws -> Void)
-    {
+    /// - Parameter signing: The function that computes the MAC. Unless it has passed, the HSM may define another length.
+    private func expectRejection(
+        ofAltered mac: [UInt8], from signing: String, by name: String, _ verify: ([UInt8]) throws -> Void
+    ) {
         check(name) {
             guard (try? verify(mac.map { ~$0 })) == nil else { return false }
             // Tokens reject a MAC with any error, so only the right one shows that the function works.
-            try verify(mac)
+            do {
+                try verify(mac)
+            } catch let error as PKCS11Error where error.returnValue.rawValue == CKR.SIGNATURE_INVALID {
+                if passed.contains(signing) { rejecting.insert(name) }
+                throw error
+            }
             return true
         }
     }

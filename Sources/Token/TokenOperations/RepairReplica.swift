@@ -44,7 +44,8 @@ extension TokenOperator {
             try reproduces(expected, object, replica, challenge) == false
         }
         let wrong: [ObjectHandle] = try objects(of: replica).filter(isWrong)
-        guard !wrong.isEmpty, case .wrongFunctions([], _) = try KnownAnswerTest(self, isThorough: true).run()
+        guard !wrong.isEmpty,
+            case .wrongFunctions([], _, _) = try KnownAnswerTest(self, isThorough: true).run()
         else { return }
         for object in try wrong.filter(isWrong) { try session.destroyObject(object) }
     }

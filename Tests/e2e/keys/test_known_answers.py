@@ -34,15 +34,17 @@ def test_an_hsm_that_accepts_every_mac_leaves_service(cluster, function):
 
 
 @two_hsms
-def test_a_check_fails_only_if_device_errors_prevent_the_known_answer_test(cluster):
+def test_a_check_fails_if_the_hsm_rejects_correct_macs_or_cannot_be_tested(cluster):
     def known_answers(*rules):
         cluster.order("hsm-a", *rules)
         steps = json.loads(cluster.cli("endpoints", "check", "hsm-a", "--output", "json", ok=None).stdout)[0]["steps"]
         return next(step["outcome"] for step in steps if step["name"] == "known answers")
 
-    for code in ("0xc0", "0x5", "0x70"):
+    for code in ("0x5", "0x70"):
         assert known_answers(f"C_Verify {code}", f"C_VerifyFinal {code}") == "passed"
-    assert known_answers("C_Encrypt 0x30") == "failed"
+    for rule in ("C_Verify 0xc0", "C_VerifyFinal 0xc0", "C_Encrypt 0x30"):
+        assert known_answers(rule) == "failed"
+    assert cluster.endpoint("hsm-a")["inService"]
 
 
 @pytest.mark.needs("token")

@@ -92,7 +92,7 @@ extension KeyCustody {
         } else {
             test.awaitsVectors = false
             if case .failure = result { test.hasError = true }
-            if case .success(.hsm(.wrongFunctions(let functions, _))) = result, !functions.isEmpty,
+            if case .success(.hsm(.wrongFunctions(let functions, _, _))) = result, !functions.isEmpty,
                 !test.isObsolete
             {
                 noteFault(of: name, EndpointFault.reason(forFailing: functions))

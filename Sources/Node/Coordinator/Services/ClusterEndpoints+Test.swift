@@ -36,14 +36,18 @@ extension ClusterEndpoints {
     {
         let title: String = "known answers"
         switch await call(name, .hsm(.testVectors(isThorough: fault != nil)), within: Self.testDeadline) {
-        case .success(.hsm(.wrongFunctions([], let passed))):
+        case .success(.hsm(.wrongFunctions([], _, let rejecting?))) where !rejecting.isEmpty:
+            return .init(
+                title, .failed, detail: "it rejects correct MACs in \(rejecting.joined(separator: ", "))",
+                whatToDo: "Check the HSM's own log, and whether its audit log is full. Then check again.")
+        case .success(.hsm(.wrongFunctions([], let passed, _))):
             if let untested = fault?.failedFunctions.first(where: { passed?.contains($0) == false }) {
                 return .init(
                     title, .skipped,
                     detail: "it returns no result for \(untested), which it had computed wrongly")
             }
             return .init(title, .passed, detail: "no result was wrong")
-        case .success(.hsm(.wrongFunctions(let functions, _))):
+        case .success(.hsm(.wrongFunctions(let functions, _, _))):
             handle.activity.results.record([ResultReport(.suspect, on: name, key: nil)])
             return .init(
                 title, .failed,

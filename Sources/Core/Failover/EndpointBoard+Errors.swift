@@ -74,9 +74,7 @@ extension EndpointBoard {
     /// The ready routes without errors. Each route must fail for itself before it is skipped, and a call may have time
     /// for only one of them.
     func errorFree(_ routes: EndpointSet, for type: CallType) -> EndpointSet {
-        routes.reduce(EndpointSet()) {
-            score(of: $1).isReady && !record(of: type, on: $1).hasErrors ? $0.union(EndpointSet($1)) : $0
-        }
+        routes.subset { score(of: $0).isReady && !record(of: type, on: $0).hasErrors }
     }
 
     func hasReturnedError(_ routes: EndpointSet, of type: CallType, after time: Instant) -> Bool {

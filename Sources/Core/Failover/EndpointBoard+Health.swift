@@ -141,7 +141,7 @@ extension EndpointBoard {
     private var wellCount: Int { deviceCount(healthy(among: EndpointSet(first: count))) }
 
     func healthy(among routes: EndpointSet) -> EndpointSet {
-        routes.reduce(EndpointSet()) { score(of: $1).isWell ? $0.union(EndpointSet($1)) : $0 }
+        routes.subset { score(of: $0).isWell }
     }
 
     func landProbe(_ position: Int, succeededIn response: Int64?, at now: Instant) {

@@ -66,9 +66,7 @@ extension EndpointBoard {
 
     private func silent(among routes: EndpointSet, at now: Instant) -> EndpointSet {
         let recently = now.nanoseconds - RouterSettings.silenceNanoseconds
-        return routes.reduce(EndpointSet()) {
-            cells[$1].silentAt.load(ordering: .relaxed) > recently ? $0.union(EndpointSet($1)) : $0
-        }
+        return routes.subset { cells[$0].silentAt.load(ordering: .relaxed) > recently }
     }
 
     /// The routes to HSMs that were outvoted recently.
@@ -79,6 +77,10 @@ extension EndpointBoard {
             routes.insert(position)
         }
         return routes
+    }
+
+    func trust(_ routes: EndpointSet) {
+        for position in routes { cells[position].distrustedUntil.store(.min, ordering: .relaxed) }
     }
 
     func distrust(_ routes: EndpointSet, at now: Instant) {

@@ -50,6 +50,11 @@ package struct EndpointSet: Hashable, Sendable {
         EndpointSet(rawValue: rawValue & ~other.rawValue)
     }
 
+    /// The positions that satisfy a condition.
+    package func subset(where isIncluded: (Int) -> Bool) -> EndpointSet {
+        reduce(EndpointSet()) { isIncluded($1) ? $0.union(EndpointSet($1)) : $0 }
+    }
+
     private static func bit(_ position: Int) -> UInt64 {
         (0..<RouterLimits.endpoints).contains(position) ? 1 << UInt64(position) : 0
     }

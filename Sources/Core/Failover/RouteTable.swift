@@ -59,6 +59,8 @@ package struct RouteTable: Sendable {
     /// The routes that calls may use.
     package let inService: EndpointSet
     private let byEndpoint: [EndpointSet]
+    /// The directory reflects the log at least up to this index.
+    private let logIndex: UInt64
 
     /// - Parameters:
     ///   - localNode: The node on this machine, if any.
@@ -95,6 +97,15 @@ package struct RouteTable: Sendable {
         settings.processors = processors
         router = Router(
             endpoints: entries, settings: settings, inheriting: former?.router, firstTurn: seed >> 32)
+        logIndex = directory.endpoints.reduce(Directory.applied(in: directory.epoch)) {
+            max($0, $1.returnIndex)
+        }
+        guard let former else { return }
+        // An idle caller has not seen the HSM out of service.
+        for (endpoint, routes) in zip(directory.endpoints, byEndpoint)
+        where endpoint.returnIndex > former.logIndex {
+            router.board.trust(routes)
+        }
     }
 
     /// Every endpoint's first route comes before any second one, so that the router's limit drops alternatives only.

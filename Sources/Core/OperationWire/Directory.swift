@@ -78,6 +78,8 @@ package struct Directory: Hashable, Sendable {
         package var failureVendor: String
         /// Lines of overrides.
         package var failureOverrides: String
+        /// The log index at which the publishing node has last seen it return to service, or 0.
+        package var returnIndex: UInt64 = 0
 
         package init(
             name: String, service: Service, weight: UInt32 = 1, priority: UInt32 = 0,

@@ -25,11 +25,25 @@ extension ResultChecks {
 extension Directory.Key {
     private static let checksNumber: UInt64 = DirectoryLimits.keyNumber - 3
 
-    init(carrying checks: ResultChecks) {
+    /// The entry also has each endpoint's `returnIndex`, because the encoding of an endpoint cannot be extended.
+    init(carrying checks: ResultChecks, _ endpoints: [Directory.Endpoint]) {
+        var indexes = ByteWriter(capacity: endpoints.count * 8)
+        for endpoint in endpoints { indexes.write(endpoint.returnIndex) }
+        let carried: [ObjectAttribute] = checks.attributes + [ObjectAttribute(CKA.VALUE, indexes.bytes)]
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
             length: 0, flags: [.isPrivate],
-            attributes: checks.attributes.map { .init(type: $0.type, value: $0.value) }, replicas: [])
+            attributes: carried.map { .init(type: $0.type, value: $0.value) }, replicas: [])
+    }
+
+    func readReturnIndexes(into endpoints: inout [Directory.Endpoint]) throws(WireError) {
+        guard let bytes = attributes.first(where: { $0.type == CKA.VALUE })?.value else { return }
+        let indexes: [UInt64] = try decodeBytes(bytes) { raw throws(WireError) in
+            var (reader, indexes): (ByteReader, [UInt64]) = (ByteReader(raw), [])
+            while reader.remaining > 0 { indexes.append(try reader.uint64()) }
+            return indexes
+        }
+        for (position, index) in zip(endpoints.indices, indexes) { endpoints[position].returnIndex = index }
     }
 
     /// Nil unless this entry carries the settings.

@@ -95,6 +95,9 @@ final class DirectoryPublisher: @unchecked Sendable {
         if isNewLineage {
             // Log indexes of the former lineage would make this node look newer than it is.
             writing.async { self.epoch = 0 }
+            for position in (published?.endpoints ?? []).indices {
+                published?.endpoints[position].returnIndex = 0
+            }
         }
         if let previous, isNewLineage || node.appliedIndex.rawValue >= Directory.applied(in: previous.epoch) {
             endCatchingUp()
@@ -113,6 +116,7 @@ final class DirectoryPublisher: @unchecked Sendable {
             directory.keys = []
             tracker = DirectoryTracker()
         }
+        noteReturns(in: &directory, at: node.appliedIndex)
         // While no HSM is in service, calls must fail as unavailable and not for an unknown mechanism.
         if directory.mechanisms.isEmpty, directory.offers.isEmpty {
             directory.mechanisms = published?.mechanisms ?? []
@@ -128,6 +132,16 @@ final class DirectoryPublisher: @unchecked Sendable {
             if self.lists.apply(changes, to: directory) || isNew || !self.isWritten {
                 self.write(directory, applied: applied)
             }
+        }
+    }
+
+    private func noteReturns(in directory: inout Directory, at index: LogIndex) {
+        for (position, endpoint) in directory.endpoints.enumerated() {
+            guard let former = published?.endpoints.first(where: { $0.name == endpoint.name }) else {
+                continue
+            }
+            let hasReturned = former.service == .out && endpoint.service != .out
+            directory.endpoints[position].returnIndex = hasReturned ? index.rawValue : former.returnIndex
         }
     }
 

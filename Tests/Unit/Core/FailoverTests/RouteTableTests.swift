@@ -1,7 +1,8 @@
 import ClusterModel
-import Failover
 import OperationWire
 import Testing
+
+@testable import Failover
 
 @Suite struct RouteTableTests {
     private func table(
@@ -142,6 +143,27 @@ import Testing
         var (first, second) = (table.router.begin(at: at(0)), table.router.begin(at: at(0)))
         #expect(target(table, &first, at: 0) == 0)
         #expect(target(table, &second, at: 500) == nil)
+    }
+
+    @Test func distrustEndsWithAReturnToServiceThatTheCallerHasNotSeen() throws {
+        func next(after former: RouteTable?, applied: UInt64, returnIndex: UInt64) throws -> RouteTable {
+            var directory = Directory(
+                epoch: Directory.epoch(after: 0, applied: applied), clusterName: "test", tokenLabel: "test",
+                tokenSerialNumber: "1",
+                endpoints: ["a", "b"].map { .init(name: $0, service: .inService, socketPath: "socket") },
+                mechanisms: [], keys: [])
+            (directory.resultChecks, directory.endpoints[1].returnIndex) = (.standard, returnIndex)
+            return RouteTable(
+                try Directory(decoding: directory.encode()), localNode: nil, seed: 0, processors: 8,
+                after: former)
+        }
+        var table = try next(after: nil, applied: 20, returnIndex: 10)
+        table.router.board.distrust(EndpointSet(1), at: at(0))
+        // Another node has noticed the earlier return a little later.
+        table = try next(after: table, applied: 30, returnIndex: 11)
+        #expect(!table.router.begin(at: at(1)).eligible.contains(1))
+        table = try next(after: table, applied: 40, returnIndex: 35)
+        #expect(table.router.begin(at: at(2)).eligible.contains(1))
     }
 
     @Test func aLargeClusterKeepsTheLocalRouteToEveryHSM() throws {

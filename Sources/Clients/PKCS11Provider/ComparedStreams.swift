@@ -4,7 +4,8 @@ internal import Failover
 internal import OperationWire
 
 // A multi-part operation with a master key, or in the sample, runs as two streams on different HSMs. Output is released
-// when both have produced it, because HSMs differ in how much they hold back until the next step.
+// when both have produced it, because HSMs differ in how much they hold back until the next step. Any other operation
+// is repeated on a second HSM if the first rejects its input.
 
 /// One step of a multi-part operation.
 enum StreamStep {
@@ -22,19 +23,32 @@ extension Library {
         _ operation: inout ActiveOperation, by step: StreamStep, _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
+        do throws(Refusal) {
+            return try compare(&operation, by: step, &state, session)
+        } catch { throw error.isUntested ? .untestedRejection : error }
+    }
+
+    private func compare(
+        _ operation: inout ActiveOperation, by step: StreamStep, _ state: inout SessionState,
+        _ session: Session
+    ) throws(Refusal) -> [UInt8] {
         if operation.stream == nil, operation.role == nil {
             try prepareComparison(of: &operation, in: view(&state))
         }
         guard var second = operation.comparison.popLast() else {
-            return try advanceStream(&operation, by: step, &state, session)
+            do throws(Refusal) {
+                return try advanceStream(&operation, by: step, &state, session)
+            } catch { throw confirm(error, of: operation, in: step, &state, session) }
         }
         let before = operation.kept
         second.stepSize.largestPiece = operation.stepSize.largestPiece
         let firstError = run(step, of: &operation, beside: second, &state, session)
         // Until the second stream has begun, the first can use every HSM, so its failure shows none of them absent.
         if let firstError,
-            operation.lastStep == nil || second.lastStep == nil && !firstError.blamesInput
-                || firstError != .device && !firstError.mayConcernOneHSM && !step.isEnd
+            operation.lastStep == nil
+                || !firstError.blamesInput
+                    && (second.lastStep == nil
+                        || firstError != .device && !firstError.mayConcernOneHSM && !step.isEnd)
         {
             abandon(second, session)
             throw firstError
@@ -61,11 +75,14 @@ extension Library {
             return Array(operation.unreleased.prefix(count))
         case (let error?, let other?):
             abandon(second, session)
-            let (stated, lost) = error == .device ? (other, error) : (error, other)
+            let (stated, lost) =
+                error == .device || error.isUntested && other.blamesInput ? (other, error) : (error, other)
             guard stated.blamesInput, !lost.concernsInput else { throw stated }
             // Only one HSM has rejected the input.
             if lost.withholdsResult { throw lost }
-            throw try operation.requiresComparison(in: view(&state)) ? .unconfirmed : stated
+            guard try !operation.requiresComparison(in: view(&state)) else { throw .unconfirmed }
+            // A sample has not waited for the other HSM.
+            throw operation.isSampled ? confirm(stated, of: operation, in: step, &state, session) : stated
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
@@ -80,6 +97,23 @@ extension Library {
         }
     }
 
+    /// Has another HSM repeat an operation whose input was rejected, and returns the error for the application.
+    private func confirm(
+        _ error: Refusal, of operation: ActiveOperation, in step: StreamStep, _ state: inout SessionState,
+        _ session: Session
+    ) -> Refusal {
+        guard error.blamesInput, let hsm = error.hsm, let kept = operation.kept, let view = try? view(&state)
+        else { return error }
+        var second = operation.repetition(of: kept)
+        second.avoidedHSMs = operation.blamingHSMs + [hsm]
+        (second.isConfirmation, second.confirmsRejection) = (true, true)
+        guard !second.routes(in: view).isEmpty else { return error }
+        defer { abandon(second, session) }
+        // Either HSM may be the faulty one.
+        guard let other = run(step, of: &second, &state, session) else { return .disputedInput }
+        return other.withholdsResult || error.isUntested && other.blamesInput ? other : error
+    }
+
     /// Carries out a step of one of the two streams, and returns its error.
     private func run(
         _ step: StreamStep, of one: inout ActiveOperation, beside other: ActiveOperation,
@@ -88,6 +122,12 @@ extension Library {
         one.avoidedHSMs = other.lastStep.map { [$0.hsm] } ?? []
         one.isConfirmation =
             other.lastStep.map { !one.isSampled || one.requiresComparison(in: $0.view) } ?? false
+        return run(step, of: &one, &state, session)
+    }
+
+    private func run(
+        _ step: StreamStep, of one: inout ActiveOperation, _ state: inout SessionState, _ session: Session
+    ) -> Refusal? {
         one.isEnding = step.isEnd
         defer { (one.isConfirmation, one.delays) = (false, []) }
         do throws(Refusal) {
@@ -108,7 +148,8 @@ extension Library {
             }
             // The stream cannot be repeated, so a new one with only this step shows whether a second HSM is available.
             var probe = one.repetition(of: KeptInput())
-            let failure = run(step, of: &probe, beside: other, &state, session)
+            (probe.avoidedHSMs, probe.isConfirmation) = (one.avoidedHSMs, true)
+            let failure = run(step, of: &probe, &state, session)
             abandon(probe, session)
             guard let failure, !failure.withholdsResult, failure == error || !failure.concernsInput else {
                 return .comparisonInterrupted
@@ -192,7 +233,7 @@ extension Library {
 extension ActiveOperation {
     func callType(in view: DirectoryView) -> CallType {
         var type = CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true)
-        type.isLastStep = isEnding
+        (type.isLastStep, type.hasInvalidInput) = (isEnding, confirmsRejection)
         return type.with(key: view.masterKey(behind: sources))
     }
 

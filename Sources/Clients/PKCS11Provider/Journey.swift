@@ -477,10 +477,10 @@ struct Journey {
             reply.isInferred || way.vote.rule != .first
                 || reply.returnValue == check.valueForBadInput && CKR.blamesInput(reply.returnValue)
         {
-            let stated: ResultVote.Ballot =
-                reply.returnValue == check.valueForBadInput
-                ? .invalidInput : refusal.concernsInput ? .malformedInput : .abstention
-            return vote(reply.isInferred ? .inference : stated, with: reply, on: endpoint)
+            let ballot: ResultVote.Ballot =
+                reply.isInferred || reply.returnValue == check.valueForBadInput
+                ? ResultVote.Ballot(rejection: reply) : refusal.concernsInput ? .malformedInput : .abstention
+            return vote(ballot, with: reply, on: endpoint)
         }
         if check.isConfirmation, origin == .module, classification.failureClass == .badRequest,
             !refusal.blamesInput
@@ -506,6 +506,7 @@ struct Journey {
         case .disagreement: Refusal(CKR_DEVICE_ERROR, "the HSMs returned different results")
         case .unconfirmed: .unconfirmed
         case .confirmationOverdue: .confirmationOverdue
+        case .untestedRejection: .untestedRejection
         case .crashedHosts: .crash
         }
     }

@@ -12,6 +12,8 @@ struct Refusal: Error, Equatable {
     private(set) var isCrash = false
     /// The code blames the input for a device error, which another HSM has to confirm.
     private(set) var isInferred = false
+    /// The HSM has rejected the input, but had no capacity for its test with valid input.
+    private(set) var isUntested = false
     /// A second HSM is available but has not confirmed the result, so it must not be used unchecked.
     private(set) var withholdsResult = false
     /// It comes from the policy or the replica of one HSM, and another may allow the request.
@@ -38,7 +40,7 @@ struct Refusal: Error, Equatable {
 
     init(_ reply: OperationReply) {
         code = CK_RV(clamping: reply.returnValue)
-        isInferred = reply.isInferred
+        (isInferred, isUntested) = (reply.isInferred, reply.isUntestedRejection)
         (reason, origin) = (reply.reason, reply.origin)
     }
 
@@ -104,6 +106,10 @@ struct Refusal: Error, Equatable {
         "a multi-part operation was interrupted on one of the two HSMs that compare it, and its input is too long "
             + "for the provider to send again. Repeat the operation"
     ).withholdingResult
+    static let untestedRejection = Refusal(
+        CKR_DEVICE_MEMORY,
+        "an HSM has rejected the input, but is too busy or too full to show that it accepts valid input. Repeat "
+            + "the call")
     static let disputedInput = Refusal(CKR_DEVICE_ERROR, "one HSM has rejected input that another accepts")
     static let loginWithdrawn = Refusal(
         CKR_USER_NOT_LOGGED_IN, "the login is no longer accepted; the audit log has the cause")

@@ -89,6 +89,8 @@ struct ActiveOperation {
     var isOptional = false
     /// The other stream must not continue alone while an HSM for this one is present.
     var isConfirmation = false
+    /// It repeats an operation whose input another HSM has rejected.
+    var confirmsRejection = false
     /// The current step of a compared stream is its last.
     var isEnding = false
     /// The attempts at the current step that found their HSM busy or timed out.

@@ -100,12 +100,9 @@ extension Library {
                 var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
                 defer { operation.lastStep = record }
                 timesOutAt = stream.deadline(from: network.now())
-                let output = try send(next, &operation.stepSize, stream, session, &record.receipt)
-                guard rejection?.blamesInput == true else { return output }
-                // Either HSM may be the faulty one.
-                rejection = .disputedInput
-                break
+                return try send(next, &operation.stepSize, stream, session, &record.receipt)
             } catch { refusal = error }
+            let hsm = stream.view.table.routes[stream.endpoint].name.endpoint
             // The step may only be slow, and its stream holds a session of the HSM.
             dropStream(of: &operation, session)
             operation.wasRestarted = true
@@ -124,17 +121,11 @@ extension Library {
                 throw .crash
             }
             if refusal.isInferred {
-                operation.blamingHSMs.append(stream.view.table.routes[stream.endpoint].name.endpoint)
-                guard !operation.hasInvalidInput(in: stream.view) else { throw refusal.final }
+                operation.blamingHSMs.append(hsm)
+                guard !operation.hasInvalidInput(in: stream.view) else { throw refusal.final.from(hsm) }
                 continue
             }
-            // A compared stream has its second opinion already.
-            if refusal.blamesInput, rejection == nil, operation.kept != nil, operation.role == nil {
-                rejection = refusal
-                lost = lost.union(stream.view.router.device(at: stream.endpoint))
-                guard !operation.routes(in: stream.view).subtracting(lost).isEmpty else { throw refusal }
-                continue
-            }
+            if refusal.blamesInput { throw refusal.from(hsm) }
             let outcome = classification.flatMap(refusal.outcome)
             var isCounted = false
             if operation.isConfirmation, timesOutAt - network.now() >= RouterSettings.expiryMargin,
@@ -299,7 +290,8 @@ extension Library {
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,
-                isRequired: operation.requiresComparison(in: view), type: operation.callType(in: view))
+                isRequired: !operation.confirmsRejection && operation.requiresComparison(in: view),
+                type: operation.callType(in: view))
         }
         // A busy route may still begin the stream, so the router alone would keep choosing it.
         let undelayed = operation.delays.reduce(able) { $0.subtracting($1.wait.routes) }

@@ -10,7 +10,7 @@ package struct CallType: Hashable, Sendable {
     /// Identifies the master key in this process. Errors with one key must not exempt the results of another.
     private var key: UInt64?
     /// Another HSM has rejected the input. Errors with such input must not exempt the results of valid input.
-    var hasInvalidInput: Bool = false
+    package var hasInvalidInput: Bool = false
     /// A module may need its HSM only for the last step of a multi-part operation.
     package var isLastStep: Bool = false
 

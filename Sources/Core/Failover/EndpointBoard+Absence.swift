@@ -29,6 +29,20 @@ extension EndpointBoard {
         call.end(by: now + max(settings.deadline, RouterSettings.longestConfirmation))
     }
 
+    /// A call that asks its HSMs in turn would fail on distant ones if both had to answer within one deadline.
+    func allowLateConfirmation(_ call: inout RoutedCall, at now: Instant) {
+        if now - call.begunAt >= settings.deadline / 4 { call.extend(to: now + settings.deadline) }
+    }
+
+    /// Whether an HSM that has not answered the call is only busy, for a call that does not wait to find out. Such
+    /// calls leave a silent route alone for a while, so its last response can be that old.
+    func hasBusyRoute(for call: RoutedCall, besides answered: EndpointSet, at now: Instant) -> Bool {
+        let failed = call.failed.union(call.unsuitable).reduce(answered) { $0.union(device(at: $1)) }
+        let unanswered = call.eligible.intersection(EndpointSet(first: count)).subtracting(failed)
+        return hasResponded(
+            unanswered, after: now - .nanoseconds(RouterSettings.silenceNanoseconds) - settings.hedgeAfter)
+    }
+
     /// Stops awaiting routes that are unreachable or keep failing, and those that any call has found absent.
     func excludeAbsent(_ call: inout RoutedCall, at now: Instant) {
         call.excluded = call.excluded.union(call.broken.subtracting(call.inFlight))
@@ -38,9 +52,7 @@ extension EndpointBoard {
     /// Whether an HSM that could confirm the call's result is merely busy or slow, given how the wait has ended.
     func isConfirmationOverdue(_ call: RoutedCall, after failure: CallFailure, at now: Instant) -> Bool {
         guard let since = call.unconfirmedSince, failure != .crashedHosts else { return false }
-        var routes = able(call).reduce(EndpointSet()) {
-            endpoints[$1].isInService ? $0.union(EndpointSet($1)) : $0
-        }
+        var routes = able(call).subset { endpoints[$0].isInService }
         // Logging in again has not helped on these.
         if case .allFailed = failure { routes = routes.intersection(call.timedOut) }
         // If the first HSM has needed most of the time, the others may be only a little slower.
@@ -78,11 +90,9 @@ extension EndpointBoard {
     }
 
     func absent(among routes: EndpointSet, for type: CallType, at now: Instant) -> EndpointSet {
-        routes.reduce(EndpointSet()) { absent, position in
-            let isAbsent =
-                isUnresponsive(position, at: now)
-                || hasGivenUp(type, on: position, after: now.nanoseconds - settings.absenceNanoseconds)
-            return isAbsent ? absent.union(EndpointSet(position)) : absent
+        routes.subset {
+            isUnresponsive($0, at: now)
+                || hasGivenUp(type, on: $0, after: now.nanoseconds - settings.absenceNanoseconds)
         }
     }
 

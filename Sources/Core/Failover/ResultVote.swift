@@ -1,4 +1,5 @@
 import ClusterModel
+import OperationWire
 
 // Compares what different HSMs return for one call. A result is accepted when two HSMs agree on it.
 
@@ -6,7 +7,7 @@ import ClusterModel
 package struct ResultVote: Sendable {
     /// What a call needs before it ends.
     package enum Rule: Hashable, Sendable {
-        /// The first result. A rejection of the input is compared like a sample.
+        /// The first result. A rejection of the input is compared, and waits for every HSM that is not absent.
         case first
         /// Two answers of any kind, so that the duration does not depend on the kind.
         case paired
@@ -35,6 +36,9 @@ package struct ResultVote: Sendable {
         case result(ResultDigest)
         /// The HSM has stated that the input is invalid.
         case invalidInput
+        /// The same from an HSM that had no capacity for its test with valid input. It contradicts a result and
+        /// confirms a rejection, but is never returned.
+        case untestedRejection
         /// An error that another HSM may not have. It is returned only if no HSM has a result.
         case abstention
         /// An abstention that blames the input for a device error.
@@ -42,10 +46,20 @@ package struct ResultVote: Sendable {
         /// An abstention about the length or the form of the input, which another HSM may call invalid or accept.
         case malformedInput
 
+        package init(rejection reply: OperationReply) {
+            self =
+                reply.isInferred ? .inference : reply.isUntestedRejection ? .untestedRejection : .invalidInput
+        }
+
         var abstains: Bool { isRefusal || self == .inference }
         var isRefusal: Bool { self == .abstention || self == .malformedInput }
-        var blamesInput: Bool { self == .invalidInput || self == .inference }
+        var isStatedRejection: Bool { self == .invalidInput || self == .untestedRejection }
+        var blamesInput: Bool { isStatedRejection || self == .inference }
         var isResult: Bool { if case .result = self { true } else { false } }
+
+        func agrees(with other: Ballot) -> Bool {
+            self == other || isStatedRejection && other.isStatedRejection
+        }
     }
 
     package struct Answer: Hashable, Sendable {
@@ -64,14 +78,15 @@ package struct ResultVote: Sendable {
     package mutating func add(_ ballot: Ballot, from route: Int, of device: EndpointSet) {
         answers.append(Answer(route: route, ballot: ballot, device: device))
         // A damaged replica or a faulty HSM rejects correct input.
-        if rule == .first, ballot == .invalidInput { rule = .sampled }
+        if rule == .first, ballot.isStatedRejection { rule = .sampled }
     }
 
     /// The position of the first answer that another HSM confirms.
     package var confirmed: Int? {
         guard rule.compares else { return nil }
         return answers.firstIndex { one in
-            !one.ballot.abstains && answers.contains { $0.ballot == one.ballot && $0.device != one.device }
+            !one.ballot.abstains && one.ballot != .untestedRejection
+                && answers.contains { $0.ballot.agrees(with: one.ballot) && $0.device != one.device }
         }
     }
 
@@ -80,8 +95,8 @@ package struct ResultVote: Sendable {
 
     /// Whether two answers differ.
     package var isDisputed: Bool {
-        guard rule.compares, let best else { return false }
-        return answers.contains { !$0.ballot.abstains && $0.ballot != answers[best].ballot }
+        guard rule.compares, let best, !answers[best].ballot.abstains else { return false }
+        return answers.contains { !$0.ballot.abstains && !$0.ballot.agrees(with: answers[best].ballot) }
     }
 
     /// Whether every HSM has responded repeatedly, and no two results are equal.
@@ -103,15 +118,27 @@ package struct ResultVote: Sendable {
 
     /// The position of the answer to use if no more arrive.
     package var best: Int? {
-        confirmed ?? answers.firstIndex { $0.ballot.isResult }
-            ?? answers.firstIndex { $0.ballot == .invalidInput } ?? answers.indices.first
+        if let position = confirmed ?? answers.firstIndex(where: { $0.ballot.isResult })
+            ?? first(.invalidInput)
+        {
+            return position
+        }
+        guard let untested = first(.untestedRejection) else { return answers.indices.first }
+        return first(.inference) ?? untested
     }
+
+    private func first(_ ballot: Ballot) -> Int? { answers.firstIndex { $0.ballot == ballot } }
 
     var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot.abstains } }
 
     /// Whether an HSM has called the input invalid, and none has a result.
     var rejectsInput: Bool {
         !answers.contains { $0.ballot.isResult } && answers.contains { $0.ballot.blamesInput }
+    }
+
+    /// Whether the call waits for every HSM that is not absent. A paired call must not take longer after a rejection.
+    var insistsOnConfirmation: Bool {
+        rule == .compared || rule == .required || rule != .paired && rejectsInput
     }
 
     /// The routes to the HSMs whose answers are final. Any other refusal may be temporary.

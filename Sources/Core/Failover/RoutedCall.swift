@@ -80,6 +80,8 @@ package enum CallFailure: Error, Hashable, Sendable {
     case unconfirmed
     /// A second HSM could confirm the result, but is too busy or too slow.
     case confirmationOverdue
+    /// The HSMs that have rejected the input were too busy or too full for their test with valid input.
+    case untestedRejection
 }
 
 /// What an answer means for the call.
@@ -191,6 +193,8 @@ package struct RoutedCall: Sendable {
     }
 
     mutating func end(by time: Instant) { deadline = min(deadline, time) }
+
+    mutating func extend(to time: Instant) { deadline = max(deadline, time) }
 
     /// Who has it now.
     package var inFlight: EndpointSet {

@@ -46,7 +46,7 @@ package struct RoutedOperation<Flight> {
         self.call.width = vote.missing
         if rule.compares { self.call.eligible = call.eligible.union(call.distrusted) }
         self.call.marksSilence = rule != .sampled
-        self.call.insistsOnConfirmation = rule == .compared || rule == .required
+        self.call.insistsOnConfirmation = vote.insistsOnConfirmation
     }
 
     /// When it must have ended.
@@ -68,7 +68,7 @@ package struct RoutedOperation<Flight> {
 
     package mutating func next(at now: Instant) -> Step {
         while true {
-            if call.width == 0, let best = vote.best { return .accept(best) }
+            if call.width == 0, let best = vote.best { return accept(best) }
             switch router.next(&call, at: now) {
             // A session key may have been derived wrongly.
             case .send(let attempt, _): return .send(to: attempt.endpoint, isReopened: isRepeated)
@@ -85,6 +85,10 @@ package struct RoutedOperation<Flight> {
         }
     }
 
+    private func accept(_ position: Int) -> Step {
+        vote.answers[position].ballot == .untestedRejection ? .fail(.untestedRejection) : .accept(position)
+    }
+
     /// Decides with the answers so far, since no further HSM has one. Nil if the call goes on.
     private mutating func conclude(after failure: CallFailure, at now: Instant) -> Step? {
         if case .rejected = failure { return .fail(failure) }
@@ -92,6 +96,11 @@ package struct RoutedOperation<Flight> {
             return .fail(.confirmationOverdue)
         }
         guard let best = vote.best else { return .fail(failure) }
+        if vote.rule == .paired, vote.rejectsInput,
+            router.board.hasBusyRoute(for: call, besides: vote.settled, at: now)
+        {
+            return .fail(.confirmationOverdue)
+        }
         if vote.isDisputed, !isRandomized {
             guard !isRepeated, failure != .crashedHosts, now < call.deadline else {
                 return .fail(.disagreement)
@@ -109,9 +118,9 @@ package struct RoutedOperation<Flight> {
         } else if call.distrusted.contains(answer.route) {
             return .fail(.disagreement)
         }
-        guard vote.rule == .required, !answer.ballot.isRefusal else { return .accept(best) }
+        guard vote.rule == .required, !answer.ballot.isRefusal else { return accept(best) }
         // HSMs reject invalid input with different errors, so two rejections need not be equal.
-        return vote.rejectsInput && router.deviceCount(vote.settled) > 1 ? .accept(best) : .fail(.unconfirmed)
+        return vote.rejectsInput && router.deviceCount(vote.settled) > 1 ? accept(best) : .fail(.unconfirmed)
     }
 
     /// Limits the wait for further answers, because the caller can do without them.
@@ -146,6 +155,10 @@ package struct RoutedOperation<Flight> {
             return
         }
         call.excluded = call.excluded.union(router.device(at: endpoint))
+        if vote.insistsOnConfirmation, !call.insistsOnConfirmation {
+            router.board.allowLateConfirmation(&call, at: now)
+        }
+        call.insistsOnConfirmation = vote.insistsOnConfirmation
         guard call.insistsOnConfirmation || call.distrusted.contains(endpoint), !vote.isDisputed,
             !vote.settled.isEmpty
         else {

@@ -107,6 +107,16 @@ package struct OperationReply: Hashable, Sendable {
         if case .number = body { returnValue != CKR.OK } else { false }
     }
 
+    /// A rejection of the input by an HSM that had no capacity for its test with valid input. Older callers take it for
+    /// any other rejection.
+    package static func untestedRejection(number: UInt64, returnValue: UInt64) -> OperationReply {
+        OperationReply(number: number, returnValue: returnValue, body: .bytes([]))
+    }
+
+    package var isUntestedRejection: Bool {
+        CKR.blamesInput(returnValue) && origin == .module && body == .bytes([])
+    }
+
     /// Why the token host rejected the request. It is the body of an error, which older providers ignore.
     package var reason: String? {
         get {

@@ -1,4 +1,5 @@
 import ClusterModel
+import Glibc
 import OperationWire
 import PKCS11
 import RingLink
@@ -40,6 +41,9 @@ extension DataWorker {
     private static let failuresOfBadInput = 6
     /// How often one that removes padding runs, whatever its outcome, unless the caller also asks another HSM.
     private static let runsWithPadding = 3
+    /// How often the valid input is submitted before a passing error makes a rejection an error too.
+    private static let testsOfRejection = 3
+    private static let testPauseMicroseconds: UInt32 = 5_000
     /// For this long after an operation has both failed and succeeded, no input is blamed.
     private static let unreliableNanoseconds: Int64 = 10_000_000_000
 
@@ -81,10 +85,13 @@ extension DataWorker {
         }
         guard let answer else { throw deviceError ?? DataRefusal(.deviceError) }
         let body = try answer.get()
-        if !service.rejectedValidInput.isEmpty, let input = request.operation.untrustedInput {
-            service.rejectedValidInput.remove(input.kind)
-        }
+        noteAcceptance(of: request.operation.untrustedInput)
         return body
+    }
+
+    func noteAcceptance(of input: @autoclosure () -> UntrustedInput?) {
+        guard !service.rejectedValidInput.isEmpty, let input = input() else { return }
+        service.rejectedValidInput.remove(input.kind)
     }
 
     /// False if a test of the HSM would make its error arrive too late, so that the caller would take it for busy.
@@ -108,19 +115,24 @@ extension DataWorker {
     ) -> OperationReply? {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
         guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
-        if !isTrouble, let input, let client { noteRejection(of: input.kind, client) }
+        if !isTrouble, let input, let client {
+            noteRejection(of: input.kind, client)
+            inputTest = inputTest ?? testRejection(of: input)
+        }
         let test = inputTest ?? input.map(testInput) ?? (stillWorks() ? .inconclusive : .tokenFails)
         switch test {
-        case .tokenFails: return nil
+        case .tokenFails where isTrouble: return nil
         case .rejected:
             if let input { service.rejectedValidInput.insert(input.kind) }
             service.receipts.note(.suspect, [], by: nil)
             var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
             reply.reason = "the HSM also rejects valid input"
             return reply
-        case .deviceError where !isTrouble:
+        case .deviceError where !isTrouble, .tokenFails:
+            if let input, client != nil { service.rejectedValidInput.insert(input.kind) }
             return OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
-        case .accepted, .deviceError, .inconclusive: break
+        case .noCapacity where !isTrouble: return .untestedRejection(number: number, returnValue: code)
+        case .accepted, .deviceError, .noCapacity, .inconclusive: break
         }
         guard isTrouble else { return OperationReply(number: number, returnValue: code) }
         guard let input, test == .accepted,
@@ -139,31 +151,66 @@ extension DataWorker {
         case rejected
         /// It returns a device error, but passes a health check.
         case deviceError
-        /// Its policy or its capacity does not allow the test, or there is no time for it.
+        /// It is busy, or has no room for the key or the session.
+        case noCapacity
+        /// Its policy does not allow the test, or there is no time for it.
         case inconclusive
         case tokenFails
     }
 
+    /// Tests an HSM that has called the input invalid.
+    private func testRejection(of input: UntrustedInput) -> InputTest {
+        var test: InputTest = testInput(like: input)
+        for _ in 1..<Self.testsOfRejection where test == .noCapacity || test == .deviceError {
+            guard test == .noCapacity, performer == nil else {
+                usleep(Self.testPauseMicroseconds)
+                test = testInput(like: input)
+                continue
+            }
+            // The HSM allows no further session, so the test takes the place of the worker's own.
+            drop()
+            test = testInput(like: input)
+            drop()
+        }
+        return test
+    }
+
     func testInput(like input: UntrustedInput) -> InputTest {
+        var failure: EndpointFailure? = submitValidInput(input)
+        if failure?.returnValue == CKR.SESSION_HANDLE_INVALID {
+            // The HSM may have closed the session of the test while it was idle.
+            performer = nil
+            failure = submitValidInput(input)
+        }
+        guard let failure else {
+            noteAcceptance(of: input)
+            return .accepted
+        }
+        if let value = failure.returnValue {
+            if CKR.blamesInput(value) { return .rejected }
+            if service.custodian.meaning.isLackOfCapacity(ReturnValue(rawValue: UInt(value))) {
+                return .noCapacity
+            }
+        }
+        guard stillWorks() else { return .tokenFails }
+        return switch ErrorEvidence(failure) {
+        case .rejection: .inconclusive
+        case .transient: .deviceError
+        // A vendor's own error may come from a policy, which would prevent every rejection.
+        case .ambiguous:
+            [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED].contains(failure.returnValue)
+                && service.custodian.meaning.isDeviceTrouble(failure) ? .deviceError : .inconclusive
+        }
+    }
+
+    private func submitValidInput(_ input: UntrustedInput) -> EndpointFailure? {
         do {
             try tokenOperator().submitValidInput(input.kind)
-            return .accepted
-        } catch let error as PKCS11Error where CKR.blamesInput(UInt64(error.returnValue.rawValue)) {
-            return .rejected
+            return nil
+        } catch let error as PKCS11Error {
+            return EndpointFailure(error, during: "submit valid input")
         } catch {
-            // The HSM may have closed the session of the test while it was idle.
-            if (error as? PKCS11Error)?.returnValue == .sessionHandleInvalid {
-                performer = nil
-                if (try? tokenOperator().submitValidInput(input.kind)) != nil { return .accepted }
-            }
-            guard stillWorks() else { return .tokenFails }
-            guard let error = error as? PKCS11Error,
-                service.custodian.meaning.isDeviceTrouble(error.returnValue)
-            else { return .inconclusive }
-            // A vendor's own error may come from a policy, which would prevent every rejection.
-            let isStandard: Bool = [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED].contains(
-                UInt64(error.returnValue.rawValue))
-            return isStandard || error.isTransient ? .deviceError : .inconclusive
+            return error as? EndpointFailure ?? EndpointFailure(.mechanismMissing, detail: "\(error)")
         }
     }
 

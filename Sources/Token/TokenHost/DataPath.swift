@@ -161,7 +161,7 @@ final class DataService: RingService {
     let signatures = Atomic<UInt64>(0)
     /// Until this time of `RingClock`, device errors are not blamed on the input.
     let unreliableUntil = Atomic<Int64>(.min)
-    /// The input that the HSM has rejected in a test although it was valid, and has not accepted since.
+    /// The input that the HSM has rejected, and whose test with valid input it has failed and not passed since.
     let rejectedValidInput: RecentInputKinds = RecentInputKinds(lifetime: .seconds(30))
     let packaging = Monitor<[Int: PackagingSupport]>([:])
     /// The endpoint has been a destination for packages since this process started.

@@ -51,6 +51,10 @@ final class DataStream {
         self.mechanism = mechanism
     }
 
+    var untrustedInput: UntrustedInput? {
+        UntrustedInput(of: DataFunction(function), UInt64(mechanism.type.rawValue))
+    }
+
     /// The most input that is collected for one operation.
     private static let collectedBytes = 256 << 20
 
@@ -153,6 +157,7 @@ extension DataWorker {
                     try data(
                         DataFunction(stream.function), stream.key, stream.mechanism, input, signature)
                 }
+                noteAcceptance(of: stream.untrustedInput)
                 if let verifier = stream.verifier.take() { try verify(rest, by: verifier, client) }
                 _ = record(signature, rest, in: stream)
                 guard rest.count > OperationLimits.endBytes else { return rest }
@@ -216,10 +221,7 @@ extension DataWorker {
             .get()
         } catch {
             client.removeStream(number)
-            guard
-                let input = stream.look({
-                    UntrustedInput(of: DataFunction($0.function), UInt64($0.mechanism.type.rawValue))
-                }),
+            guard let input = stream.look(\.untrustedInput),
                 let failure = error as? PKCS11Error, failure.function != .getAttributeValue,
                 UInt64(failure.returnValue.rawValue) == input.returnValue
                     || input.kind == .ciphertext

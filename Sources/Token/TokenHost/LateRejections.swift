@@ -12,14 +12,23 @@ import TokenOperations
 final class RecentInputKinds: Sendable {
     private let lifetime: Duration
     private let expiries = Mutex<[InputKind: ContinuousClock.Instant]>([:])
+    /// Spares successful calls the lock.
+    private let count = Atomic<Int>(0)
 
     init(lifetime: Duration) { self.lifetime = lifetime }
 
-    var isEmpty: Bool { expiries.withLock { $0.isEmpty } }
+    var isEmpty: Bool { count.load(ordering: .relaxed) == 0 }
 
-    func insert(_ kind: InputKind) { expiries.withLock { $0[kind] = .now + lifetime } }
+    func insert(_ kind: InputKind) { setExpiry(.now + lifetime, of: kind) }
 
-    func remove(_ kind: InputKind) { expiries.withLock { $0[kind] = nil } }
+    func remove(_ kind: InputKind) { setExpiry(nil, of: kind) }
+
+    private func setExpiry(_ expiry: ContinuousClock.Instant?, of kind: InputKind) {
+        expiries.withLock {
+            $0[kind] = expiry
+            count.store($0.count, ordering: .relaxed)
+        }
+    }
 
     func contains(_ kind: InputKind) -> Bool { expiries.withLock { $0[kind].map { .now < $0 } == true } }
 }

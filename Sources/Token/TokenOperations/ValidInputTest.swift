@@ -42,7 +42,7 @@ extension TokenOperator {
                 try session.checkSignature($1, of: TestVectors.plaintext, with: $0, using: mechanism)
             }
         }
-        let usesHMAC: Bool = validInputs[.mac]?.1.count == TestVectors.hmac.count
+        let usesHMAC: Bool = validInputs[.mac]?.type == .genericSecret
         guard try usesHMAC || unlessPolicyRefuses({ try verify(.aes, .aesCMAC) }) == nil else { return }
         try verify(.genericSecret, Mechanism(MechanismType(UInt(CKM.SHA256_HMAC))))
     }
@@ -53,10 +53,16 @@ extension TokenOperator {
         create: (ObjectHandle) throws -> [UInt8],
         submit: (ObjectHandle, [UInt8]) throws -> Void
     ) throws {
-        if let (key, input) = validInputs[kind] {
-            if (try? submit(key, input)) != nil { return }
-            validInputs[kind] = nil
-            try? session.destroyObject(key)
+        if let (key, _, input) = validInputs[kind] {
+            do {
+                return try submit(key, input)
+            } catch let error as PKCS11Error where UInt64(error.returnValue.rawValue) == CKR.DEVICE_MEMORY {
+                // A busy HSM may be unable to create another key.
+                throw error
+            } catch {
+                validInputs[kind] = nil
+                try? session.destroyObject(key)
+            }
         }
         var template: Template = TestVectors.template(type, uses: uses)
         template[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
@@ -65,7 +71,7 @@ extension TokenOperator {
         do {
             let input: [UInt8] = try create(key)
             try submit(key, input)
-            validInputs[kind] = (key, input)
+            validInputs[kind] = (key, type, input)
         } catch {
             try? session.destroyObject(key)
             throw error

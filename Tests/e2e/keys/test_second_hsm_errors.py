@@ -133,10 +133,11 @@ def test_an_hsm_whose_rejections_come_too_late_is_not_absent(cluster, rules):
         assert set().union(*pool.map(verify, sessions)) <= {"DEVICE_ERROR", "DEVICE_MEMORY"}
 
 
-def test_a_slow_hsm_that_rejects_every_mac_does_not_stop_verification(cluster):
+@pytest.mark.parametrize("test_fault", [[], ["C_GenerateKey 0x6"]])
+def test_a_slow_hsm_that_rejects_every_mac_does_not_stop_verification(cluster, test_fault):
     with cluster.application() as session:
         key = create(session)
         mac = session.use("Sign", "AES_CMAC", key)
-        cluster.order("hsm-b", "latency 700", "C_Verify 0xc0")
+        cluster.order("hsm-b", "latency 700", "C_Verify 0xc0", *test_fault)
         outcomes = [outcome(session.verify, "AES_CMAC", key, mac) for _ in range(10)]
         assert "SIGNATURE_INVALID" not in outcomes and outcomes[-3:] == ["OK"] * 3

@@ -240,10 +240,7 @@ final class EndpointCalls: Sendable {
             call.way.sent(try call.line.send(to: endpoint, as: role, until: call.way.deadline), to: endpoint)
         } catch {
             call.note(error.sentence, from: view.names[endpoint])
-            let outcome: AttemptOutcome =
-                error == .busy
-                ? .failure(Classification(returnValue: nil, failureClass: .capacity)) : .notDelivered
-            call.way.ended(on: endpoint, outcome, at: Clock.moment.now)
+            call.way.ended(on: endpoint, error.outcomeOfSending, at: Clock.moment.now)
         }
     }
 
@@ -258,7 +255,7 @@ final class EndpointCalls: Sendable {
             call.note(reason, from: view.names[endpoint])
             if outcome == .crashed { noteCrash(on: view.names[endpoint]) }
             // The policy of the other HSM that has the request may permit it.
-            if call.check.rule != .first, case .failure(let failure) = outcome,
+            if call.way.vote.rule != .first, case .failure(let failure) = outcome,
                 failure.failureClass == .badRequest
             {
                 outcome = .refused
@@ -365,7 +362,7 @@ final class EndpointCalls: Sendable {
         _ = try? send(operation, to: name, until: Clock.moment.now + .seconds(2))
     }
 
-    fileprivate func send(
+    func send(
         _ operation: OperationWire.Operation?, to name: RouteName, as role: OperationRequest.CheckRole? = nil,
         until deadline: Instant
     ) throws(RingError) -> any PolledCall {
@@ -437,7 +434,11 @@ final class EndpointCalls: Sendable {
 }
 
 extension RingError {
-    fileprivate var sentence: String {
+    var outcomeOfSending: AttemptOutcome {
+        self == .busy ? .failure(Classification(returnValue: nil, failureClass: .capacity)) : .notDelivered
+    }
+
+    var sentence: String {
         switch self {
         case .busy: "its token host is busy"
         case .deadlineExceeded, .expired: "the call timed out"
@@ -448,7 +449,7 @@ extension RingError {
 }
 
 /// Operations over shared memory, as applications send them.
-private struct RingLine: EndpointLine {
+struct RingLine: EndpointLine {
     let calls: EndpointCalls
     let view: KeyView
     let answers: Set<UInt64>
@@ -465,7 +466,10 @@ private struct RingLine: EndpointLine {
         try calls.send(operation(endpoint), to: view.names[endpoint], as: role, until: deadline)
     }
 
-    func ballot(of reply: OperationReply) -> ResultVote.Ballot { ResultVote.Ballot(reply) }
+    func ballot(of reply: OperationReply) -> ResultVote.Ballot {
+        guard reply.returnValue == CKR.OK else { return ResultVote.Ballot(rejection: reply) }
+        return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
+    }
 
     func landing(of flights: [any PolledCall], until: Instant) async -> Int? {
         await calls.landing(of: flights, until: until)
@@ -500,17 +504,6 @@ private struct RingLine: EndpointLine {
     }
 }
 
-extension ResultVote.Ballot {
-    /// - Parameter reply: A result, or a rejection of the input.
-    init(_ reply: OperationReply) {
-        if reply.returnValue == CKR.OK {
-            self = reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
-        } else {
-            self = reply.isInferred ? .inference : .invalidInput
-        }
-    }
-}
-
 extension ManagementError {
     /// Nil unless the failure is that of a result check.
     init?(_ code: ManagementError.Code, ofCheck failure: CallFailure) {
@@ -528,6 +521,12 @@ extension ManagementError {
             self.init(
                 code, detail: "The HSM that must confirm the result is busy or slow.",
                 whatToDo: "Try again, with fewer requests at a time.")
+        case .untestedRejection:
+            self.init(
+                code,
+                detail:
+                    "An HSM has rejected the input, but is too busy or too full to show that it accepts valid input.",
+                whatToDo: "Try again. If this recurs, check that the HSM has room for session keys.")
         default: return nil
         }
     }

@@ -62,56 +62,21 @@ struct KeyUse: ServicePart {
                 .verify, key: reference, signed.wireMechanism, input: signed.data,
                 signature: request.signature)
         }
-        guard key.objectClass == CKO.PUBLIC_KEY else {
-            let outcome = await handle.calls.perform(
+        let outcome: EndpointCalls.Outcome<OperationReply>
+        if key.objectClass == CKO.PUBLIC_KEY {
+            let line = SessionKeyLine(
+                key.publicTemplate, through: handle.calls, in: view, answers: Self.wrongSignature, check)
+            outcome = await handle.calls.perform(
+                over: line, in: view, eligible: view.usable(offering: signed.mechanism.number),
+                within: patience, check: EndpointCalls.Check())
+        } else {
+            outcome = await handle.calls.perform(
                 in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature,
                 check: handle.calls.check(of: key, in: view)
             ) { view.table.reference(to: key, on: $0).map(check) }
-            return CheckedSignature(
-                valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
         }
-        let end = Clock.moment.now + patience
-        let what = "verify with \(signed.key)"
-        var unasked = view.usable(offering: signed.mechanism.number)
-        var vote = ResultVote(.first)
-        repeat {
-            // Once an HSM has called the signature invalid, the call can do without a second opinion.
-            let isOptional = vote.rule == .sampled
-            let limit = isOptional ? min(end, Clock.moment.now + view.router.settings.hedgeAfter * 4) : end
-            do throws(ManagementError) {
-                let (reply, route) = try await verify(
-                    check, withPublicKey: key, among: unasked, of: view, until: limit, what)
-                unasked = unasked.subtracting(view.router.device(at: route))
-                vote.add(ResultVote.Ballot(reply), from: route, of: view.router.device(at: route))
-            } catch {
-                guard isOptional || vote.answers.count > 1 else { throw error }
-                break
-            }
-        } while !unasked.isEmpty && vote.missing > 0
-        if vote.isDisputed, vote.confirmed == nil { _ = try Self.reply(.failed(.disagreement, []), what) }
-        guard let best = vote.best, case .result = vote.answers[best].ballot else {
-            return CheckedSignature(valid: false)
-        }
-        return CheckedSignature(valid: true)
-    }
-
-    /// The public half of a pair is on no token: an endpoint gets it for this one check.
-    private func verify(
-        _ check: @escaping (ObjectReference) -> OperationWire.Operation, withPublicKey key: Directory.Key,
-        among eligible: EndpointSet, of view: KeyView, until end: Instant, _ what: String
-    ) async throws(ManagementError) -> (reply: OperationReply, route: Int) {
-        let made = await handle.calls.perform(in: view, eligible: eligible, within: end - Clock.moment.now) {
-            _ in
-            .createObject(template: key.publicTemplate)
-        }
-        guard let reference = try Self.reply(made, what).body.objects.first, case .answer(_, let route) = made
-        else { throw unexpected(nil) }
-        defer { handle.calls.tell(.destroyObject(reference), view.names[route]) }
-        let outcome = await handle.calls.perform(
-            in: view, eligible: EndpointSet(route), within: end - Clock.moment.now,
-            answers: Self.wrongSignature
-        ) { _ in check(reference) }
-        return (try Self.reply(outcome, what), route)
+        return CheckedSignature(
+            valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
     }
 
     /// Random bytes of an HSM.

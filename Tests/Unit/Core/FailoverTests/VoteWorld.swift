@@ -34,6 +34,7 @@ struct VoteWorld {
     var key: UInt64 = 1
     /// Of the second HSM.
     var latency = Duration.zero
+    var firstLatency = Duration.zero
     /// Routes on which no response comes in time.
     var lateRoutes = EndpointSet()
     /// To each HSM.
@@ -78,6 +79,7 @@ struct VoteWorld {
                 let position = way.flights.firstIndex {
                     let (hsm, waited) = ($0.endpoint / routes, now - sentAt[$0.endpoint, default: now])
                     if lateRoutes.contains($0.endpoint) || hsm == 1 && waited < latency { return false }
+                    if hsm == 0, waited < firstLatency { return false }
                     return switch hsms[hsm] {
                     case .hung, .servingOthers: false
                     case .slow(let end): now >= end

@@ -1,0 +1,71 @@
+import ClusterModel
+import Failover
+import Testing
+
+// Input is invalid only if an HSM that accepts valid input says so, and no other HSM that is present accepts it.
+
+@Suite struct RejectionTests {
+    private typealias World = VoteWorld
+    private static let turns: [UInt64] = [0, 1, 2]
+    private let busy = World.Behaviour.ending(
+        .failure(Classification(returnValue: UInt(CKR.DEVICE_MEMORY), failureClass: .capacity)))
+    private let untested = World.Behaviour.voting(.untestedRejection)
+
+    @Test(arguments: turns, [ResultVote.Rule.first, .sampled, .paired])
+    func aRejectionIsAnErrorWhileAnotherHSMIsBusy(turn: UInt64, rule: ResultVote.Rule) {
+        for first in [World.Behaviour.rejecting, .inferring] {
+            for second in [busy, .ending(.overloaded), .servingOthers] {
+                var world = World([first, second], firstTurn: turn)
+                for _ in 0..<3 { #expect(world.call(rule) == .failed(.confirmationOverdue)) }
+            }
+        }
+    }
+
+    @Test(arguments: turns) func aRejectionWaitsForASlowHSMThatAcceptsTheInput(turn: UInt64) {
+        var world = World([.rejecting, .right], firstTurn: turn)
+        world.hsms[1] = .slow(until: world.now + .milliseconds(1_700))
+        #expect(world.call(.first) == .failed(.disagreement))
+    }
+
+    @Test(arguments: turns, [ResultVote.Rule.first, .sampled, .paired])
+    func anAbsentHSMDoesNotPreventARejection(turn: UInt64, rule: ResultVote.Rule) {
+        for second in [
+            World.Behaviour.down, .hung, .ending(.refused), .ending(.isolatedError(CKR.DEVICE_ERROR)),
+        ] {
+            var world = World([.rejecting, second], firstTurn: turn)
+            #expect(world.call(rule) == .unconfirmed(.invalidInput))
+            let start = world.now
+            #expect(world.call(rule) == .unconfirmed(.invalidInput))
+            #expect(world.now - start < .milliseconds(500))
+        }
+    }
+
+    @Test func anHSMThatStaysBusyPreventsRejectionsForFiveDeadlinesOnly() {
+        var world = World([.rejecting, busy])
+        #expect((0..<6).map { _ in world.call(.first) }.last == .unconfirmed(.invalidInput))
+        world.hsms[0] = .wrong(1)
+        #expect(world.call(.compared) == .failed(.confirmationOverdue))
+    }
+
+    @Test func aLateRejectionLeavesTheSecondHSMItsOwnDeadline() {
+        var world = World([.rejecting, .rejecting], routes: 1)
+        (world.firstLatency, world.latency) = (.milliseconds(1_500), .milliseconds(1_900))
+        #expect(world.call(.first) == .confirmed(.invalidInput))
+    }
+
+    @Test(arguments: turns, [ResultVote.Rule.first, .sampled, .paired, .compared, .required])
+    func anUntestedRejectionIsNeverReturned(turn: UInt64, rule: ResultVote.Rule) {
+        var world = World([untested, untested], firstTurn: turn)
+        #expect(world.call(rule) == .failed(.untestedRejection))
+        world = World([untested, .down], firstTurn: turn)
+        #expect(world.call(rule) == .failed(rule == .required ? .unconfirmed : .untestedRejection))
+        world = World([untested, .rejecting], firstTurn: turn)
+        #expect(
+            world.call(rule) == (rule == .paired ? .unconfirmed(.invalidInput) : .confirmed(.invalidInput)))
+    }
+
+    @Test(arguments: turns) func anUntestedRejectionContradictsAResult(turn: UInt64) {
+        var world = World([.wrong(1), untested], firstTurn: turn)
+        #expect(world.call(.compared) == .failed(.disagreement))
+    }
+}

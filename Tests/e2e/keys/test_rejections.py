@@ -1,0 +1,112 @@
+"""The input of an ordinary key is invalid only if a tested HSM says so and no HSM that is present accepts it."""
+
+import pytest
+
+from e2e.keys.test_damaged_replicas import HSMS, create, damage
+from e2e.keys.test_result_checks import software_mac
+from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
+from e2e.support.commands import eventually, wait_for
+from e2e.support.cryptoki import Mechanism
+from e2e.support.session import BLOCK, outcome
+
+DIGEST = bytes(32)
+SIGNATURE = bytes(range(64))
+
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+def verifications(cluster, session):
+    """Functions that submit a wrong signature, and return "invalid" or "error"."""
+    secret = session.aes("mac", SIGN=True, VERIFY=True)
+    public, _ = session.pair("pair", VERIFY=True)
+
+    def through_provider(action, *arguments):
+        return {"SIGNATURE_INVALID": "invalid", "DEVICE_ERROR": "error"}[outcome(action, *arguments)]
+
+    def through_api(key, mechanism, data, signature):
+        body = {"key": key, "mechanism": mechanism, "data": data.hex(), "signature": signature.hex()}
+        status, answer = cluster.call("/v1/keys/verify", body)
+        return "error" if status == 503 else {False: "invalid"}[answer["valid"]]
+
+    return {
+        "MAC": lambda: through_provider(session.verify, "AES_CMAC", secret, BLOCK),
+        "MAC in parts": lambda: through_provider(verify_in_parts, session, secret),
+        "signature": lambda: through_provider(session.verify, "ECDSA", public, SIGNATURE, DIGEST),
+        "MAC in the API": lambda: through_api("mac", "AES_CMAC", BLOCK, BLOCK),
+        "signature in the API": lambda: through_api("pair", "ECDSA", DIGEST, SIGNATURE),
+    }
+
+
+def test_a_rejection_waits_for_a_busy_hsm_but_not_for_a_failing_one(cluster):
+    with cluster.application() as session:
+        for name, verify in verifications(cluster, session).items():
+            for fault, expected in {"busy": "error", "busy once": "invalid", "0x30": "invalid"}.items():
+                cluster.order("hsm-b", f"C_Verify {fault}", f"C_VerifyFinal {fault}")
+                assert verify() == expected, (name, fault)
+            cluster.order("hsm-b")
+            assert verify() == "invalid", name
+
+
+def test_distant_hsms_report_invalid_input_at_the_first_call(cluster):
+    with cluster.application() as session:
+        key = session.aes("mac", SIGN=True, VERIFY=True)
+        for hsm in HSMS:
+            cluster.order(hsm, "distance 60")
+        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "SIGNATURE_INVALID"
+
+
+def test_a_damaged_replica_beside_a_busy_hsm_calls_no_correct_mac_invalid(cluster):
+    values = create(cluster, ["whole", "streamed"])
+    damage(cluster, *(("hsm-a", label) for label in values))
+    cluster.order("hsm-b", "C_Verify busy", "C_VerifyFinal busy")
+    with cluster.application() as session:
+        mac = software_mac(values["whole"], BLOCK)
+        assert outcome(session.verify, "AES_CMAC", session.key("whole"), mac) != "SIGNATURE_INVALID"
+        session("C_VerifyInit", Mechanism("AES_CMAC"), session.key("streamed"))
+        session("C_VerifyUpdate", MEBIBYTE)
+        assert outcome(session, "C_VerifyFinal", software_mac(values["streamed"], MEBIBYTE)) != "SIGNATURE_INVALID"
+        cluster.order("hsm-b")
+        eventually(lambda: outcome(session.verify, "AES_CMAC", session.key("whole"), mac), "OK")
+
+
+def test_a_rejection_needs_one_hsm_with_capacity_for_the_valid_input(cluster):
+    def verify(*rules, on=HSMS):
+        for hsm in HSMS:
+            cluster.order(hsm, *rules if hsm in on else [])
+        return {outcome(session.verify, "AES_CMAC", key, BLOCK), outcome(verify_in_parts, session, key)}
+
+    with cluster.application() as session:
+        key = session.aes("mac", SIGN=True, VERIFY=True)
+        assert verify("C_GenerateKey busy") == {"DEVICE_MEMORY"}
+        body = {"key": "mac", "mechanism": "AES_CMAC", "data": BLOCK.hex(), "signature": BLOCK.hex()}
+        status, answer = cluster.call("/v1/keys/verify", body)
+        assert status == 503 and "too busy or too full" in answer["detail"]
+        # This HSM also fails its health check.
+        assert verify("C_GenerateKey 0x30", "C_GenerateRandom 0x30") == {"DEVICE_ERROR"}
+        cluster.order("hsm-a")
+        cluster.order("hsm-b")
+        cluster.await_service()
+        assert verify("C_GenerateKey busy", on=["hsm-b"]) == {"SIGNATURE_INVALID"}
+        cluster.cli("endpoints", "drain", "hsm-a")
+        assert verify("C_GenerateKey busy once") == {"SIGNATURE_INVALID"}
+
+
+@pytest.mark.cluster(vendors=dict.fromkeys([*HSMS, "hsm-c"], ""))
+def test_an_application_that_was_idle_during_a_repair_trusts_the_hsm_again(cluster):
+    create(cluster, ["CMS MK 4099"])
+    with cluster.application() as session:
+        key = session.key("CMS MK 4099")
+        right = session.use("Sign", "AES_CMAC", key)
+        cluster.order("hsm-a", "C_Sign corrupt")
+
+        def is_outvoted():
+            assert session.use("Sign", "AES_CMAC", key) == right
+            return cluster.corruptions("hsm-a")
+
+        wait_for("a lost vote", is_outvoted)
+        wait_for("the fault", lambda: cluster.endpoint("hsm-a").get("fault"))
+        cluster.order("hsm-a")
+        assert cluster.json("endpoints", "enable", "hsm-a")["inService"]
+        for hsm in "hsm-b", "hsm-c":
+            cluster.order(hsm, "C_Sign 0x30")
+        assert session.use("Sign", "AES_CMAC", key) == right

@@ -80,7 +80,12 @@ extension EndpointBoard {
                 // The request that timed out was then a repetition, which had less time.
                 !hasReturnedError(routes.intersection(wait.routes), of: wait.type, after: quietSince)
             {
-                presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+                // The tests that follow invalid input can take that long on a healthy HSM.
+                if wait.type.hasInvalidInput {
+                    skip([position], for: wait.type, at: now)
+                } else {
+                    presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+                }
             } else {
                 presence.update(wait.type.forAllKeys) { $0.addWait(from: wait.start, to: now) }
             }

@@ -47,6 +47,14 @@ import Testing
         #expect(world.call(.compared) == .failed(.confirmationOverdue))
     }
 
+    @Test(arguments: [ResultVote.Rule.first, .compared])
+    func aTimeoutOnInvalidInputExemptsNoResult(rule: ResultVote.Rule) {
+        var world = World([.rejecting, .hung])
+        #expect(world.call(rule) == .unconfirmed(.invalidInput))
+        world.hsms = [.wrong(1), .slow(until: world.now + .milliseconds(500))]
+        #expect(world.call(.compared) == .failed(.disagreement))
+    }
+
     @Test func aLateRejectionLeavesTheSecondHSMItsOwnDeadline() {
         var world = World([.rejecting, .rejecting], routes: 1)
         (world.firstLatency, world.latency) = (.milliseconds(1_500), .milliseconds(1_900))

@@ -209,6 +209,13 @@ def test_renaming_a_faulty_hsm_is_no_way_around_its_test(cluster):
     assert "faulty" in cluster.cli("endpoints", "refill", "renamed", "--yes", ok=False).stderr
 
 
+@pytest.mark.long
+def test_a_distant_hsm_passes_its_check(cluster):
+    create(cluster, ["CMS MK 00", "CMS MK 01"])
+    cluster.order("hsm-a", "distance 100")
+    assert "NOT all" not in cluster.cli("endpoints", "check").text
+
+
 @pytest.mark.short
 def test_a_check_fails_if_the_hsm_cannot_prove_a_key(cluster):
     create(cluster, ["CMS MK 4099"])

@@ -42,8 +42,9 @@ def test_a_check_fails_if_the_hsm_rejects_correct_macs_or_cannot_be_tested(clust
 
     for code in ("0x5", "0x70"):
         assert known_answers(f"C_Verify {code}", f"C_VerifyFinal {code}") == "passed"
-    for rule in ("C_Verify 0xc0", "C_VerifyFinal 0xc0", "C_Encrypt 0x30"):
+    for rule in ("C_Encrypt 0x30", "C_Verify 0xc0", "C_VerifyFinal 0xc0"):
         assert known_answers(rule) == "failed"
+    assert "established; the known-answer test FAILED" in cluster.cli("endpoints", "check", ok=False).text
     assert cluster.endpoint("hsm-a")["inService"]
 
 

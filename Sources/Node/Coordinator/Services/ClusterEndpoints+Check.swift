@@ -17,7 +17,7 @@ enum EndpointCheckLimits {
     /// How long one call to the endpoint may take.
     static let callDeadline = Duration.seconds(5)
     /// How long all keys together may take.
-    static let keysDeadline = Duration.seconds(10)
+    static let keysDeadline = Duration.seconds(15)
     /// The most keys that a check asks for.
     static let keys = 1_000
 }
@@ -51,10 +51,11 @@ extension ClusterEndpoints {
         guard !steps.contains(where: { $0.outcome == .failed }) else {
             return EndpointCheck(endpoint: name, node: own, steps: steps)
         }
-        steps += await runTrials(name, node, isDetailed: false).steps
-        steps.append(await knownAnswerStep(name))
+        // In turn, they would outlast the request on a distant HSM.
+        async let trials = runTrials(name, node, isDetailed: false)
+        async let knownAnswers = knownAnswerStep(name)
         let keys = await checkKeys(name, node.catalog)
-        steps.append(Self.keyStep(keys, of: node.catalog))
+        steps += await trials.steps + [knownAnswers, Self.keyStep(keys, of: node.catalog)]
         return EndpointCheck(endpoint: name, node: own, steps: steps, masterKeys: keys)
     }
 
@@ -116,7 +117,8 @@ extension ClusterEndpoints {
             $0.state == .usable && ($0.sealed == nil || isOnTokens || $0.replicas[name] != nil)
                 && catalog.canHold($0, on: name)
         }
-        for key in usable.prefix(EndpointCheckLimits.keys) {
+        // The newest keys matter most if the time does not suffice for all.
+        for key in usable.reversed().prefix(EndpointCheckLimits.keys) {
             guard let generated = key.generated else { continue }
             guard ContinuousClock.now < end, !Task.isCancelled else {
                 checked.append(.init(label: key.label, outcome: .unknown, detail: Self.notReached))
@@ -129,7 +131,7 @@ extension ClusterEndpoints {
                 handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
             }
         }
-        return checked
+        return checked.reversed()
     }
 
     private static func outcome(

@@ -41,8 +41,16 @@ struct ConnectionReport: Encodable {
     /// Whether every node reached the token and logged in, whatever stands on it.
     private var isConnected: Bool {
         nodes.allSatisfy { answer in
-            answer.steps.map { $0.allSatisfy { $0.name == "master keys" || $0.outcome != .failed } } ?? false
+            answer.steps?.allSatisfy {
+                ["master keys", "known answers"].contains($0.name) || $0.outcome != .failed
+            } ?? false
         }
+    }
+
+    private var knownAnswerFailure: String? {
+        let steps = nodes.flatMap { $0.steps ?? [] }
+        return steps.contains { $0.name == "known answers" && $0.outcome == .failed }
+            ? "the known-answer test FAILED" : nil
     }
 
     /// What the endpoint has of the key store: nil as long as none uses it.
@@ -60,8 +68,8 @@ struct ConnectionReport: Encodable {
         let title =
             isConnected ? "server connection successfully established" : "not every node has a connection"
         let lines = nodes.flatMap { $0.text.split(separator: "\n") }.map { "  \($0)" }
-        return (["\(endpoint): \(title)\(keys.map { "; \($0)" } ?? "")"] + lines).joined(separator: "\n")
-            .printableLines
+        let summary = [title, knownAnswerFailure, keys].compactMap { $0 }.joined(separator: "; ")
+        return (["\(endpoint): \(summary)"] + lines).joined(separator: "\n").printableLines
     }
 }
 

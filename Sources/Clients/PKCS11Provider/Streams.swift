@@ -82,7 +82,16 @@ extension Library {
                 guard let kept = operation.kept else { throw .device }
                 do throws(Refusal) {
                     try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
-                } catch { throw error.withholdsResult ? error : rejection ?? error }
+                } catch {
+                    // No other HSM confirms the inference, so the first must repeat it.
+                    let blaming = try view(&state).routes(toHSMs: operation.blamingHSMs).subtracting(lost)
+                    let others = try view(&state).usable.subtracting(blaming)
+                    if error == .device, !blaming.isEmpty, !others.subtracting(lost).isEmpty {
+                        lost = lost.union(others)
+                        continue
+                    }
+                    throw error.withholdsResult ? error : rejection ?? error
+                }
             }
             if operation.kept == nil { operation.stream?.fallbacks = EndpointSet() }
             // Only once, so that an operation on HSMs that are all slow does not keep moving.
@@ -286,7 +295,9 @@ extension Library {
         // Another HSM has to confirm an error that was blamed on the input, if there is one.
         let blaming = view.routes(toHSMs: operation.blamingHSMs)
         let able = operation.routes(in: view).subtracting(excluded)
-        if !able.subtracting(blaming).isEmpty { excluded = excluded.union(blaming) }
+        if !view.router.healthy(among: able.subtracting(blaming)).isEmpty {
+            excluded = excluded.union(blaming)
+        }
         let check = operation.role.map {
             CallCheck(
                 role: $0, isOptional: operation.isOptional, isConfirmation: operation.isConfirmation,

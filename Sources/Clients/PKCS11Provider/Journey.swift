@@ -289,6 +289,7 @@ struct Journey {
             if case .createObject = creation, object.becomesTokenKey {
                 way.allow(silence: .zero, inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
             }
+            if case .restore = creation { allow(deadlines: ProviderLimits.restoreDeadlines) }
             try send(creation, as: .placement(object), session: object.owner, to: endpoint)
         case .complete(let references):
             let operation = operation(references)
@@ -301,9 +302,15 @@ struct Journey {
                 way.allow(
                     silence: ProviderLimits.primePatience,
                     inAll: .nanoseconds(ProviderLimits.clusterNanoseconds))
+            } else if case .generatePackaged = operation {
+                allow(deadlines: ProviderLimits.packagingDeadlines)
             }
             try send(operation, as: .operation, session: session, to: endpoint)
         }
+    }
+
+    private mutating func allow(deadlines count: Int) {
+        way.allow(silence: .zero, inAll: view.router.settings.deadline * count)
     }
 
     /// False if the application has no password to send.

@@ -177,6 +177,9 @@ enum ProviderLimits {
     static let clusterNanoseconds: Int64 = 30_000_000_000
     /// How long an endpoint may look for prime numbers before another one does so, too.
     static let primePatience = Duration.seconds(5)
+    /// Packaging a session key and restoring it take dozens of HSM requests, so a call may use this many deadlines.
+    static let packagingDeadlines = 5
+    static let restoreDeadlines = 3
     /// How long a token host is waited for that passes such a request on, in nanoseconds.
     static let clusterExchangeNanoseconds: Int64 = 1_000_000_000
     /// The first and the longest pause before the outcome is asked for again, in nanoseconds.

@@ -6,7 +6,8 @@ from e2e.keys.test_damaged_replicas import HSMS, create, damage
 from e2e.keys.test_result_checks import software_mac
 from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
 from e2e.support.commands import eventually, wait_for
-from e2e.support.cryptoki import Mechanism
+from e2e.support.cryptoki import Buffer, Mechanism
+from e2e.support.faults import REMOTE_FUNCTIONS
 from e2e.support.session import BLOCK, outcome
 
 DIGEST = bytes(32)
@@ -53,6 +54,28 @@ def test_distant_hsms_report_invalid_input_at_the_first_call(cluster):
         for hsm in HSMS:
             cluster.order(hsm, "distance 60")
         assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "SIGNATURE_INVALID"
+
+
+@pytest.mark.cluster(vendors=dict.fromkeys(HSMS, "luna"))
+def test_distant_strict_hsms_generate_a_session_key_and_reject_its_wrong_mac(cluster):
+    with cluster.application() as session:
+        session.aes("first", SENSITIVE=True)
+        for hsm in HSMS:
+            cluster.order(hsm, "distance 40")
+        key = session.aes(TOKEN=False, SENSITIVE=True, SIGN=True, VERIFY=True)
+        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "SIGNATURE_INVALID"
+
+
+def test_a_hung_hsm_does_not_hide_a_wrong_tag_in_a_stream(cluster):
+    """SoftHSM reports a wrong tag with a device error."""
+    with cluster.application() as session:
+        key = session.aes("cipher", DECRYPT=True)
+        cluster.order("hsm-b", *(f"{function} freeze" for function in REMOTE_FUNCTIONS))
+        for _ in range(2):
+            session("C_DecryptInit", Mechanism("AES_GCM", (bytes(12), 12, 96, b"aad", 3, 128)), key)
+            session("C_DecryptUpdate", bytes(32), Buffer(128))
+            assert outcome(session, "C_DecryptFinal", Buffer(128)) == "ENCRYPTED_DATA_INVALID"
+        cluster.order("hsm-b")
 
 
 def test_a_damaged_replica_beside_a_busy_hsm_calls_no_correct_mac_invalid(cluster):

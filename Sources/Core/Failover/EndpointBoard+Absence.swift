@@ -37,7 +37,7 @@ extension EndpointBoard {
     /// Whether an HSM that has not answered the call is only busy, for a call that does not wait to find out. Such
     /// calls leave a silent route alone for a while, so its last response can be that old.
     func hasBusyRoute(for call: RoutedCall, besides answered: EndpointSet, at now: Instant) -> Bool {
-        let failed = call.failed.union(call.unsuitable).reduce(answered) { $0.union(device(at: $1)) }
+        let failed = call.unsuitable.reduce(answered.union(call.failed)) { $0.union(device(at: $1)) }
         let unanswered = call.eligible.intersection(EndpointSet(first: count)).subtracting(failed)
         return hasResponded(
             unanswered, after: now - .nanoseconds(RouterSettings.silenceNanoseconds) - settings.hedgeAfter)
@@ -80,12 +80,7 @@ extension EndpointBoard {
                 // The request that timed out was then a repetition, which had less time.
                 !hasReturnedError(routes.intersection(wait.routes), of: wait.type, after: quietSince)
             {
-                // The tests that follow invalid input can take that long on a healthy HSM.
-                if wait.type.hasInvalidInput {
-                    skip([position], for: wait.type, at: now)
-                } else {
-                    presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
-                }
+                presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: wait.type.hasInvalidInput)
             } else {
                 presence.update(wait.type.forAllKeys) { $0.addWait(from: wait.start, to: now) }
             }
@@ -96,14 +91,14 @@ extension EndpointBoard {
 
     func absent(among routes: EndpointSet, for type: CallType, at now: Instant) -> EndpointSet {
         routes.subset {
-            isUnresponsive($0, at: now)
+            isUnresponsive($0, hasInvalidInput: type.hasInvalidInput, at: now)
                 || hasGivenUp(type, on: $0, after: now.nanoseconds - settings.absenceNanoseconds)
         }
     }
 
     /// Any response of the HSM ends this. It also expires, except on a route that is not ready and so gets no probes.
-    private func isUnresponsive(_ position: Int, at now: Instant) -> Bool {
-        let time = cells[position].presence.unresponsiveAt.load(ordering: .relaxed)
+    private func isUnresponsive(_ position: Int, hasInvalidInput: Bool, at now: Instant) -> Bool {
+        let time = cells[position].presence.unresponsiveTime(hasInvalidInput: hasInvalidInput)
         guard time != .min, !hasResponded(device(at: position), after: Instant(nanoseconds: time)) else {
             return false
         }
@@ -112,15 +107,19 @@ extension EndpointBoard {
 
     /// A probe also times out behind a long queue, so it can only prolong what a call has found.
     func noteProbeTimeout(_ position: Int, at now: Instant) {
-        for route in device(at: position) where isUnresponsive(route, at: now) {
-            cells[route].presence.unresponsiveAt.store(now.nanoseconds, ordering: .relaxed)
+        for route in device(at: position) {
+            for isInvalid in [false, true] where isUnresponsive(route, hasInvalidInput: isInvalid, at: now) {
+                cells[route].presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: isInvalid)
+            }
         }
     }
 
     /// Calls ask the HSM again.
     func endUnresponsiveness(of position: Int) {
         for route in device(at: position) {
-            cells[route].presence.unresponsiveAt.store(.min, ordering: .relaxed)
+            for isInvalid in [false, true] {
+                cells[route].presence.setUnresponsiveTime(.min, hasInvalidInput: isInvalid)
+            }
         }
     }
 

@@ -81,7 +81,7 @@ extension EndpointBoard {
         routes.contains { record(of: type, on: $0).hasError(after: time) }
     }
 
-    func skip(_ routes: [Int], for type: CallType, at now: Instant) {
+    private func skip(_ routes: [Int], for type: CallType, at now: Instant) {
         for route in routes {
             cells[route].presence.update(type) { ($0.isFailing, $0.skippedAt) = (true, now.nanoseconds) }
         }

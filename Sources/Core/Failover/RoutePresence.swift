@@ -60,13 +60,28 @@ final class RoutePresence: Sendable {
     /// As its token host has last reported.
     let isSaturated = Atomic<Bool>(false)
     /// When a call or a later probe last got no response in all its time.
-    let unresponsiveAt = Atomic<Int64>(.min)
+    private let unresponsiveAt = Atomic<Int64>(.min)
+    /// The same for a call with invalid input, whose tests can take that long on a healthy HSM.
+    private let unresponsiveToInvalidInputAt = Atomic<Int64>(.min)
     private let records = Mutex<[(type: CallType, record: Record)]>([])
     /// Spares successful calls the lock.
     private let hasRecords = Atomic<Bool>(false)
 
     func noteProgress(at now: Instant) {
         progressedAt.store(now.nanoseconds, ordering: .relaxed)
+    }
+
+    func unresponsiveTime(hasInvalidInput: Bool) -> Int64 {
+        let time: Int64 = unresponsiveAt.load(ordering: .relaxed)
+        return hasInvalidInput ? max(time, unresponsiveToInvalidInputAt.load(ordering: .relaxed)) : time
+    }
+
+    func setUnresponsiveTime(_ time: Int64, hasInvalidInput: Bool) {
+        if hasInvalidInput {
+            unresponsiveToInvalidInputAt.store(time, ordering: .relaxed)
+        } else {
+            unresponsiveAt.store(time, ordering: .relaxed)
+        }
     }
 
     func record(of type: CallType) -> Record? {

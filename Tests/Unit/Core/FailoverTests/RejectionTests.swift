@@ -55,10 +55,27 @@ import Testing
         #expect(world.call(.compared) == .failed(.disagreement))
     }
 
-    @Test func aLateRejectionLeavesTheSecondHSMItsOwnDeadline() {
-        var world = World([.rejecting, .rejecting], routes: 1)
-        (world.firstLatency, world.latency) = (.milliseconds(1_500), .milliseconds(1_900))
-        #expect(world.call(.first) == .confirmed(.invalidInput))
+    @Test func aLateRejectionExtendsTheCall() {
+        var world = World([.rejecting, .right], routes: 1)
+        world.firstLatency = .milliseconds(1_500)
+        world.hsms[1] = .slow(until: world.now + .milliseconds(2_500))
+        #expect(world.call(.first) == .failed(.disagreement))
+    }
+
+    @Test func anHSMThatRespondsAgainIsAskedAboutTheNextRejection() {
+        var world = World([.rejecting, .hung])
+        #expect(world.call(.first) == .unconfirmed(.invalidInput))
+        world.now = world.now + .milliseconds(1)
+        world.router.observed(.success, on: 2, sentAt: world.now, at: world.now)
+        world.hsms[1] = .right
+        #expect(world.call(.compared) == .failed(.disagreement))
+    }
+
+    @Test(arguments: turns, [2, 3]) func aDeadRouteDoesNotHideABusyHSMFromAPairedCall(turn: UInt64, dead: Int)
+    {
+        var world = World([.rejecting, busy], firstTurn: turn)
+        world.deadRoutes = EndpointSet(dead)
+        #expect(world.call(.paired) == .failed(.confirmationOverdue))
     }
 
     @Test(arguments: turns, [ResultVote.Rule.first, .sampled, .paired, .compared, .required])

@@ -37,6 +37,7 @@ struct VoteWorld {
     var firstLatency = Duration.zero
     /// Routes on which no response comes in time.
     var lateRoutes = EndpointSet()
+    var deadRoutes = EndpointSet()
     /// To each HSM.
     let routes: Int
 
@@ -68,14 +69,21 @@ struct VoteWorld {
         defer { _ = way.finish(at: now) }
         (asked, askedAtOnce) = ([], 0)
         var sentAt: [Int: Instant] = [:]
+        var expiresAt: [Int: Instant] = [:]
         while true {
             switch way.next(at: now) {
             case .send(let route, _):
                 asked.append(route / routes)
-                sentAt[route] = now
+                (sentAt[route], expiresAt[route]) = (now, way.deadline)
                 way.sent(route, to: route)
             case .wait(let until):
                 if askedAtOnce == 0 { askedAtOnce = asked.count }
+                if let expired = way.flights.firstIndex(where: { now > expiresAt[$0.endpoint, default: now] })
+                {
+                    let lost = Classification(returnValue: nil, failureClass: .gone)
+                    way.ended(on: way.land(expired).endpoint, .failure(lost), at: now)
+                    continue
+                }
                 let position = way.flights.firstIndex {
                     let (hsm, waited) = ($0.endpoint / routes, now - sentAt[$0.endpoint, default: now])
                     if lateRoutes.contains($0.endpoint) || hsm == 1 && waited < latency { return false }
@@ -97,7 +105,9 @@ struct VoteWorld {
                 }
                 guard let position else { continue }
                 let route = way.land(position).endpoint
-                if let ballot = answer(of: route / routes) {
+                if deadRoutes.contains(route) {
+                    way.ended(on: route, .notDelivered, at: now)
+                } else if let ballot = answer(of: route / routes) {
                     way.answered(on: route, ballot, at: now)
                 } else if case .failingSlowly(true, _) = hsms[route / routes] {
                     way.ended(on: route, .isolatedError(CKR.DEVICE_ERROR), at: now)

@@ -131,6 +131,11 @@ extension DataWorker {
         case .deviceError where !isTrouble, .tokenFails:
             if let input, client != nil { service.rejectedValidInput.insert(input.kind) }
             return OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        // The entry is not renewed, so that an HSM that has recovered is tested again.
+        case .failedRecently:
+            var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+            reply.reason = "the HSM has recently failed its test with valid input"
+            return reply
         case .noCapacity where !isTrouble: return .untestedRejection(number: number, returnValue: code)
         case .accepted, .deviceError, .noCapacity, .inconclusive: break
         }
@@ -156,12 +161,14 @@ extension DataWorker {
         /// Its policy does not allow the test, or there is no time for it.
         case inconclusive
         case tokenFails
+        /// There is no time for the test, and the HSM has failed the last one.
+        case failedRecently
     }
 
     /// Tests an HSM that has called the input invalid.
     private func testRejection(of input: UntrustedInput) -> InputTest {
         var test: InputTest = testInput(like: input)
-        for _ in 1..<Self.testsOfRejection where test == .noCapacity || test == .deviceError {
+        for _ in 1..<Self.testsOfRejection where [.noCapacity, .deviceError, .tokenFails].contains(test) {
             guard test == .noCapacity, performer == nil else {
                 usleep(Self.testPauseMicroseconds)
                 test = testInput(like: input)

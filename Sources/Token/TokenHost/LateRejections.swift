@@ -44,7 +44,7 @@ extension DataWorker {
         let isLate: Bool = now + Self.operationsAfterRejection * (now - startedAt) > deadline
         if isLate, service.rejectedValidInput.contains(kind) {
             // The caller must learn of this fault in time, or it would keep waiting for the HSM.
-            inputTest = .rejected
+            inputTest = .failedRecently
         } else {
             if isLate { client.lateRejections.insert(kind) }
             service.saturation.announce()

@@ -362,16 +362,19 @@ final class EndpointCalls: Sendable {
         _ = try? send(operation, to: name, until: Clock.moment.now + .seconds(2))
     }
 
+    func nextNumber() -> UInt64 { numbers.add(1, ordering: .relaxed).newValue }
+
+    /// - Parameter number: From `nextNumber`, for a request that may have to be cancelled.
     func send(
         _ operation: OperationWire.Operation?, to name: RouteName, as role: OperationRequest.CheckRole? = nil,
-        until deadline: Instant
+        number: UInt64? = nil, until deadline: Instant
     ) throws(RingError) -> any PolledCall {
         guard let operation else { throw .unreachable }
         let left = deadline - Clock.moment.now
         var request: [UInt8]
         do throws(WireError) {
             request = try OperationRequest(
-                number: numbers.add(1, ordering: .relaxed).newValue, session: 1,
+                number: number ?? nextNumber(), session: 1,
                 deadlineMilliseconds: UInt32(clamping: max(1, left.wholeMilliseconds)), operation: operation,
                 check: role
             ).encode()

@@ -3,22 +3,22 @@ import Failover
 import OperationWire
 import RingLink
 
-// The public half of a pair is on no token. Creating it is part of each attempt, so that failover and voting treat the
-// two requests as one.
+// The public half of a pair is on no token. Creating it is part of an attempt, so that failover and voting treat the two
+// requests as one.
 
-/// An operation with a session key that is created for it and destroyed afterwards.
-struct SessionKeyLine: EndpointLine {
-    /// One attempt, which owns its key.
+/// An operation with a session key. Its copies are destroyed together with the line.
+final class SessionKeyLine: EndpointLine {
+    /// One attempt.
     final class Flight {
         let route: Int
         let role: OperationRequest.CheckRole?
         let deadline: Instant
         /// The latest request.
         var call: any PolledCall
+        /// Set while that request creates the key.
+        var creationNumber: UInt64?
         /// Set if the operation itself could not be sent.
         var failure: Landing<OperationReply>?
-        /// Set once the key exists.
-        var destroyKey: (() -> Void)?
 
         init(
             _ call: any PolledCall, to route: Int, as role: OperationRequest.CheckRole?,
@@ -29,61 +29,98 @@ struct SessionKeyLine: EndpointLine {
             self.role = role
             self.deadline = deadline
         }
-
-        deinit { destroyKey?() }
     }
 
-    let callType: CallType = CallType()
-    private let creation: RingLine
-    private let use: RingLine
+    let callType: CallType
+    private let template: [WireAttribute]
     private let operation: (ObjectReference) -> OperationWire.Operation
+    /// Reads the replies.
+    private let ring: RingLine
+    /// By route. A key is used again only while its HSM is busy, because any other failure may have invalidated it.
+    private var keys: [Int: ObjectReference] = [:]
+    /// The routes of the creations that may still leave a key behind, by request number.
+    private var creations: [UInt64: Int] = [:]
 
     /// - Parameter answers: Return values of the operation that are an answer beside CKR_OK.
     init(
         _ template: [WireAttribute], through calls: EndpointCalls, in view: KeyView, answers: Set<UInt64>,
         _ operation: @escaping (ObjectReference) -> OperationWire.Operation
     ) {
-        creation = RingLine(calls: calls, view: view, answers: []) { _ in .createObject(template: template) }
-        use = RingLine(calls: calls, view: view, answers: answers) { _ in nil }
+        callType = CallType(operation(.hostObject(handle: 0, incarnation: 0)))
+        ring = RingLine(calls: calls, view: view, answers: answers) { _ in nil }
+        self.template = template
         self.operation = operation
+    }
+
+    deinit {
+        for route in keys.keys { destroyKey(on: route) }
+        for (number, route) in creations { ring.calls.tell(.cancel(request: number), ring.view.names[route]) }
     }
 
     func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
         throws(RingError) -> Flight
     {
-        Flight(
-            try creation.send(to: endpoint, as: nil, until: deadline), to: endpoint, as: role, until: deadline
-        )
+        let name: RouteName = ring.view.names[endpoint]
+        if let key = keys[endpoint] {
+            let call: any PolledCall = try ring.calls.send(
+                operation(key), to: name, as: role, until: deadline)
+            return Flight(call, to: endpoint, as: role, until: deadline)
+        }
+        let number: UInt64 = ring.calls.nextNumber()
+        let call: any PolledCall = try ring.calls.send(
+            .createObject(template: template), to: name, number: number, until: deadline)
+        let flight = Flight(call, to: endpoint, as: role, until: deadline)
+        (flight.creationNumber, creations[number]) = (number, endpoint)
+        return flight
     }
 
     func landing(of flights: [Flight], until: Instant) async -> Int? {
-        while let position = await creation.landing(of: flights.map(\.call), until: until) {
+        while let position = await ring.landing(of: flights.map(\.call), until: until) {
             let flight: Flight = flights[position]
-            guard flight.destroyKey == nil else { return position }
-            flight.failure = sendOperation(of: flight)
+            guard let number = flight.creationNumber.take() else { return position }
+            flight.failure = sendOperation(of: flight, after: number)
             guard flight.failure == nil else { return position }
         }
         return nil
     }
 
     /// Reads the reply with the new key. Returns nil if the attempt goes on.
-    private func sendOperation(of flight: Flight) -> Landing<OperationReply>? {
-        let created: Landing<OperationReply> = creation.read(flight.call, from: flight.route)
-        guard case .answer(let reply) = created else { return created }
+    private func sendOperation(of flight: Flight, after creation: UInt64) -> Landing<OperationReply>? {
+        let created: Landing<OperationReply> = ring.read(flight.call, from: flight.route)
+        guard case .answer(let reply) = created else {
+            if created.isBusy { creations[creation] = nil }
+            return created
+        }
         guard let key = reply.body.objects.first else {
             return .failure("the token host returned an unexpected response", .unsuitable)
         }
-        let (calls, route): (EndpointCalls, RouteName) = (use.calls, use.view.names[flight.route])
-        flight.destroyKey = { calls.tell(.destroyObject(key), route) }
+        (keys[flight.route], creations[creation]) = (key, nil)
         do throws(RingError) {
-            flight.call = try calls.send(operation(key), to: route, as: flight.role, until: flight.deadline)
+            flight.call = try send(to: flight.route, as: flight.role, until: flight.deadline).call
             return nil
         } catch { return .failure(error.sentence, error.outcomeOfSending) }
     }
 
     func read(_ flight: Flight, from endpoint: Int) -> Landing<OperationReply> {
-        flight.failure ?? use.read(flight.call, from: endpoint)
+        let landing: Landing<OperationReply> = flight.failure ?? ring.read(flight.call, from: endpoint)
+        if !landing.isBusy { destroyKey(on: endpoint) }
+        return landing
     }
 
-    func ballot(of reply: OperationReply) -> ResultVote.Ballot { use.ballot(of: reply) }
+    func ballot(of reply: OperationReply) -> ResultVote.Ballot { ring.ballot(of: reply) }
+
+    private func destroyKey(on route: Int) {
+        guard let key = keys.removeValue(forKey: route) else { return }
+        ring.calls.tell(.destroyObject(key), ring.view.names[route])
+    }
+}
+
+extension Landing {
+    fileprivate var isBusy: Bool {
+        switch self {
+        case .failure(_, .overloaded): true
+        case .failure(_, .failure(let failure)): failure.failureClass == .capacity
+        default: false
+        }
+    }
 }

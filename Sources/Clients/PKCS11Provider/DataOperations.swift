@@ -23,14 +23,18 @@ extension DataFunction {
         case .digest: nil
         }
     }
-
-    /// True when pieces give output on the way, so that they cannot be kept back.
-    var givesOutputOnTheWay: Bool { self == .encrypt || self == .decrypt }
 }
 
 extension ActiveOperation {
-    /// The whole input of a signature or digest, as long as none of it has been sent or hashed.
-    var bufferedInput: [UInt8]? { stream == nil && !function.givesOutputOnTheWay ? kept?.tail.bytes : nil }
+    /// True when pieces give output on the way, so that they cannot be kept back. PKCS #1 v1.5 unpadding gives none, and
+    /// only a single request takes the same time for valid and invalid padding.
+    fileprivate var givesOutputOnTheWay: Bool {
+        function == .encrypt
+            || function == .decrypt && MechanismTable.row(mechanism.mechanism.type)?.family != .rsaPKCS
+    }
+
+    /// The whole input of an operation without such output, as long as none of it has been sent or hashed.
+    var bufferedInput: [UInt8]? { stream == nil && !givesOutputOnTheWay ? kept?.tail.bytes : nil }
 }
 
 extension Library {
@@ -178,7 +182,7 @@ extension Library {
             defer { piece.wipe() }
             rest = rest.dropFirst(piece.count)
             operation.stepSize.largestPiece = max(operation.stepSize.largestPiece, piece.count)
-            if operation.function.givesOutputOnTheWay {
+            if operation.givesOutputOnTheWay {
                 output += try advance(&operation, by: .update(piece), &state, session)
             } else {
                 try take(&operation, piece, &state, session)

@@ -74,6 +74,8 @@ extension Library {
         var lost = EndpointSet()
         var mayReconnect = true
         var errors = ErrorStreak()
+        // No other HSM could confirm that the input is to blame, so the first must repeat the step.
+        var repeatsInference = false
         // The rejection of the step by an HSM, while another is tried.
         var rejection: Refusal?
         while true {
@@ -81,13 +83,12 @@ extension Library {
             if isNew {
                 guard let kept = operation.kept else { throw .device }
                 do throws(Refusal) {
-                    try begin(&operation, excluding: lost, with: kept.keys + next.keys, &state, session)
+                    try begin(
+                        &operation, excluding: lost, repeatsInference: repeatsInference,
+                        with: kept.keys + next.keys, &state, session)
                 } catch {
-                    // No other HSM confirms the inference, so the first must repeat it.
-                    let blaming = try view(&state).routes(toHSMs: operation.blamingHSMs).subtracting(lost)
-                    let others = try view(&state).usable.subtracting(blaming)
-                    if error == .device, !blaming.isEmpty, !others.subtracting(lost).isEmpty {
-                        lost = lost.union(others)
+                    if error == .device, !operation.blamingHSMs.isEmpty, !repeatsInference {
+                        repeatsInference = true
                         continue
                     }
                     throw error.withholdsResult ? error : rejection ?? error
@@ -274,7 +275,8 @@ extension Library {
 
     /// Begins a stream on the best endpoint.
     private func begin(
-        _ operation: inout ActiveOperation, excluding lost: EndpointSet, with extra: [KeySource],
+        _ operation: inout ActiveOperation, excluding lost: EndpointSet, repeatsInference: Bool = false,
+        with extra: [KeySource],
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
         let view = try view(&state)
@@ -295,7 +297,9 @@ extension Library {
         // Another HSM has to confirm an error that was blamed on the input, if there is one.
         let blaming = view.routes(toHSMs: operation.blamingHSMs)
         let able = operation.routes(in: view).subtracting(excluded)
-        if !view.router.healthy(among: able.subtracting(blaming)).isEmpty {
+        if repeatsInference {
+            excluded = excluded.union(view.usable.subtracting(blaming))
+        } else if !view.router.healthy(among: able.subtracting(blaming)).isEmpty {
             excluded = excluded.union(blaming)
         }
         let check = operation.role.map {

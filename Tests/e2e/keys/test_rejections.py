@@ -6,7 +6,7 @@ from e2e.keys.test_damaged_replicas import HSMS, create, damage
 from e2e.keys.test_result_checks import software_mac
 from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
 from e2e.support.commands import eventually, wait_for
-from e2e.support.cryptoki import Buffer, Mechanism
+from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.faults import REMOTE_FUNCTIONS
 from e2e.support.session import BLOCK, outcome
 
@@ -46,6 +46,39 @@ def test_a_rejection_waits_for_a_busy_hsm_but_not_for_a_failing_one(cluster):
                 assert verify() == expected, (name, fault)
             cluster.order("hsm-b")
             assert verify() == "invalid", name
+
+
+def test_the_api_creates_a_public_key_once_while_it_waits_and_destroys_it(cluster):
+    def surplus():
+        calls = cluster.calls("hsm-b")[start:]
+        return calls.count("C_CreateObject") - calls.count("C_DestroyObject")
+
+    with cluster.application() as session:
+        verify = verifications(cluster, session)["signature in the API"]
+    cluster.settle()
+    cluster.order("hsm-b", "C_Verify busy")
+    start = len(cluster.calls("hsm-b"))
+    assert verify() == "error"
+    calls = cluster.calls("hsm-b")[start:]
+    assert 0 < calls.count("C_CreateObject") < calls.count("C_VerifyInit") / 2
+    wait_for("the cleanup", lambda: surplus() <= 0)
+
+
+def test_rsa_decryption_in_parts_asks_both_hsms_whatever_the_padding(cluster):
+    def decrypt(ciphertext):
+        before = [cluster.calls(hsm).count("C_DecryptInit") for hsm in HSMS]
+        session("C_DecryptInit", Mechanism("RSA_PKCS"), private)
+        session("C_DecryptUpdate", ciphertext, Buffer(512))
+        try:
+            return session("C_DecryptFinal", Buffer(512))
+        finally:
+            assert all(cluster.calls(hsm).count("C_DecryptInit") > count for hsm, count in zip(HSMS, before, strict=True))
+
+    with cluster.application() as session:
+        templates = {"TOKEN": True, "MODULUS_BITS": 2048, "ENCRYPT": True}, {"TOKEN": True, "DECRYPT": True}
+        public, private = session("C_GenerateKeyPair", Mechanism("RSA_PKCS_KEY_PAIR_GEN"), *templates, Words(), Words())
+        assert decrypt(session.use("Encrypt", "RSA_PKCS", public)) == BLOCK
+        assert outcome(decrypt, bytes(255) + b"\2") == "ENCRYPTED_DATA_INVALID"
 
 
 def test_distant_hsms_report_invalid_input_at_the_first_call(cluster):

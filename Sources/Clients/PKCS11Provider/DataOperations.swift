@@ -26,8 +26,8 @@ extension DataFunction {
 }
 
 extension ActiveOperation {
-    /// True when pieces give output on the way, so that they cannot be kept back. PKCS #1 v1.5 unpadding gives none, and
-    /// only a single request takes the same time for valid and invalid padding.
+    /// True when pieces give output on the way, so that they cannot be kept back. PKCS #1 v1.5 unpadding gives none,
+    /// and only a single request takes the same time for valid and invalid padding.
     fileprivate var givesOutputOnTheWay: Bool {
         function == .encrypt
             || function == .decrypt && MechanismTable.row(mechanism.mechanism.type)?.family != .rsaPKCS

@@ -3,8 +3,8 @@ import Failover
 import OperationWire
 import RingLink
 
-// The public half of a pair is on no token. Creating it is part of an attempt, so that failover and voting treat the two
-// requests as one.
+// The public half of a pair is on no token. Creating it is part of an attempt, so that failover and voting treat the
+// two requests as one.
 
 /// An operation with a session key. Its copies are destroyed together with the line.
 final class SessionKeyLine: EndpointLine {

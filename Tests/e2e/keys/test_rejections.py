@@ -66,13 +66,13 @@ def test_the_api_creates_a_public_key_once_while_it_waits_and_destroys_it(cluste
 
 def test_rsa_decryption_in_parts_asks_both_hsms_whatever_the_padding(cluster):
     def decrypt(ciphertext):
-        before = [cluster.calls(hsm).count("C_DecryptInit") for hsm in HSMS]
+        before = {hsm: cluster.calls(hsm).count("C_DecryptInit") for hsm in HSMS}
         session("C_DecryptInit", Mechanism("RSA_PKCS"), private)
         session("C_DecryptUpdate", ciphertext, Buffer(512))
         try:
             return session("C_DecryptFinal", Buffer(512))
         finally:
-            assert all(cluster.calls(hsm).count("C_DecryptInit") > count for hsm, count in zip(HSMS, before, strict=True))
+            assert all(cluster.calls(hsm).count("C_DecryptInit") > before[hsm] for hsm in HSMS)
 
     with cluster.application() as session:
         templates = {"TOKEN": True, "MODULUS_BITS": 2048, "ENCRYPT": True}, {"TOKEN": True, "DECRYPT": True}

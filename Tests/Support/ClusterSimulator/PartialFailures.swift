@@ -86,6 +86,8 @@ extension Simulation {
             run(until: now + 500_000)
             checker.compareAll(self)
             guard let reason = whyNotDone() else { return violation == nil }
+            // A node may first have tried its wrong PIN after the cluster had converged, and never tries it again.
+            correctRejectedPINs()
             if now > end { fail("availability: no recovery from partial failures: \(reason)") }
         }
         return false

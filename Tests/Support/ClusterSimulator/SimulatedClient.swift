@@ -203,9 +203,13 @@ extension Simulation {
 
     // MARK: The operator
 
-    /// Corrects every node's PIN of an endpoint that has rejected one, and says so to the cluster.
     func operatorLooks() {
         if !isFaulty { enableWithdrawnEndpoints() }
+        correctRejectedPINs()
+    }
+
+    /// Corrects every node's PIN of an endpoint that has rejected one, and says so to the cluster.
+    func correctRejectedPINs() {
         for endpoint in tokens.indices {
             let isRejected = checker.catalog.endpoints[tokens[endpoint].name]?.rejectedBy != nil
             let isStuck = nodes.contains { $0.node != nil && $0.hosts[endpoint].pinState == .rejected }

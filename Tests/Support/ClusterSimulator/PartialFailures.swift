@@ -84,10 +84,10 @@ extension Simulation {
         let end = now + options.livenessBound.wholeNanoseconds / 1_000
         while violation == nil {
             run(until: now + 500_000)
-            checker.compareAll(self)
-            guard let reason = whyNotDone() else { return violation == nil }
             // A node may first have tried its wrong PIN after the cluster had converged, and never tries it again.
             correctRejectedPINs()
+            checker.compareAll(self)
+            guard let reason = whyNotDone() else { return violation == nil }
             if now > end { fail("availability: no recovery from partial failures: \(reason)") }
         }
         return false

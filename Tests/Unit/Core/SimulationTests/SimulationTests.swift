@@ -26,7 +26,7 @@ import Testing
             32_723,
             35_623,
             61_727, 81_442,
-            108_491, 810_210, 810_275, 870_032, 30_003_186,
+            108_491, 810_210, 810_275, 870_032, 870_089, 30_003_186,
         ] as [UInt64])
     func noSeedFailsAgain(seed: UInt64) {
         let report = Self.run(seed)

@@ -186,7 +186,7 @@ final class KnownAnswerTest {
     }
 
     /// A rejection of the right MAC is no wrong result, because an HSM whose audit log is full returns it too.
-    /// - Parameter signing: The function that computes the MAC. Unless it has passed, the HSM may define another length.
+    /// - Parameter signing: The function that computes the MAC. Unless it has passed, the HSM may use another length.
     private func expectRejection(
         ofAltered mac: [UInt8], from signing: String, by name: String, _ verify: ([UInt8]) throws -> Void
     ) {

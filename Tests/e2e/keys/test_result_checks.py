@@ -31,6 +31,9 @@ def check_every_call(_, configuration):
     configuration["resultChecks"] = {"sample": 1}
     # A sampled result is returned unchecked if the second HSM takes longer than the hedge time.
     configuration["routing"] = {"hedge": "2s", "deadline": "10s"}
+    # Otherwise a fault promotes a replica, and the proofs that undo this after a repair can find the next test's fault
+    # before that test has used a key.
+    configuration["replicas"] = {"sources": 3}
 
 
 def prepare(cluster):

@@ -71,12 +71,9 @@ extension EndpointBoard {
 
     /// The routes to HSMs that were outvoted recently.
     func distrusted(at now: Instant) -> EndpointSet {
-        var routes = EndpointSet()
-        for position in cells.indices
-        where cells[position].distrustedUntil.load(ordering: .relaxed) > now.nanoseconds {
-            routes.insert(position)
+        EndpointSet(first: count).subset {
+            cells[$0].distrustedUntil.load(ordering: .relaxed) > now.nanoseconds
         }
-        return routes
     }
 
     func trust(_ routes: EndpointSet) {

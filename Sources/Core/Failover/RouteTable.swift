@@ -101,6 +101,13 @@ package struct RouteTable: Sendable {
             max($0, $1.returnIndex)
         }
         guard let former else { return }
+        // An operator decides when an HSM is used again. Calls in progress can still outvote it after it has left.
+        let wereOut: [RouteName] = former.routes.indices.filter { !former.inService.contains($0) }
+            .map { former.routes[$0].name }
+        router.board.trust(
+            EndpointSet(first: routes.count).subset {
+                !inService.contains($0) || wereOut.contains(routes[$0].name)
+            })
         // An idle caller has not seen the HSM out of service.
         for (endpoint, routes) in zip(directory.endpoints, byEndpoint)
         where endpoint.returnIndex > former.logIndex {

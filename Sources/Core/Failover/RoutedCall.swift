@@ -189,7 +189,7 @@ package struct RoutedCall: Sendable {
     /// Allows for work that takes longer than the settings say.
     package mutating func allow(silence: Duration, inAll total: Duration) {
         patience = silence.wholeNanoseconds
-        deadline = max(deadline, begunAt + total)
+        extend(to: begunAt + total)
     }
 
     mutating func end(by time: Instant) { deadline = min(deadline, time) }

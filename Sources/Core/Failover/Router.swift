@@ -25,12 +25,6 @@ package final class Router: Sendable {
                 return EndpointCell(endpoint)
             }
             known.change { $0.configure(concurrencyLimit: endpoint.concurrencyLimit) }
-            // An operator decides when the HSM is used again. Calls in progress can still outvote it after it has left.
-            if !endpoint.isInService
-                || former?.endpoints.contains(where: { $0.name == endpoint.name && !$0.isInService }) == true
-            {
-                known.distrustedUntil.store(.min, ordering: .relaxed)
-            }
             return known
         }
         board = EndpointBoard(

@@ -353,20 +353,6 @@ private typealias World = VoteWorld
         #expect(world.call(.required) == .confirmed(right))
     }
 
-    @Test func aVoteLostAfterLeavingServiceEndsWithTheReturn() {
-        var world = World([.right, .right, .wrong(1)], routes: 1)
-        var endpoints = world.router.endpoints
-        endpoints[2].isInService = false
-        let without = Router(endpoints: endpoints, inheriting: world.router)
-        for _ in 0..<30 {
-            world.now = world.now + .seconds(1)
-            _ = world.call(.compared)
-        }
-        #expect(!world.router.begin(at: world.now).eligible.contains(2))
-        let enabled = Router(endpoints: world.router.endpoints, inheriting: without)
-        #expect(enabled.begin(at: world.now).eligible.contains(2))
-    }
-
     @Test func aTimeoutDoesNotEndPersistentRefusals() {
         var world = World([.right, .ending(.refused)], routes: 1)
         world.router.setSaturated(true, at: 1)

@@ -145,18 +145,33 @@ import Testing
         #expect(target(table, &second, at: 500) == nil)
     }
 
+    private func next(
+        after former: RouteTable?, applied: UInt64, returnIndex: UInt64 = 0, isOut: Bool = false
+    )
+        throws -> RouteTable
+    {
+        var directory = Directory(
+            epoch: Directory.epoch(after: 0, applied: applied), clusterName: "test", tokenLabel: "test",
+            tokenSerialNumber: "1",
+            endpoints: ["a", "b"].map {
+                .init(name: $0, service: isOut && $0 == "b" ? .out : .inService, socketPath: "socket")
+            },
+            mechanisms: [], keys: [])
+        (directory.resultChecks, directory.endpoints[1].returnIndex) = (.standard, returnIndex)
+        return RouteTable(
+            try Directory(decoding: directory.encode()), localNode: nil, seed: 0, processors: 8, after: former
+        )
+    }
+
+    @Test func aVoteLostAfterLeavingServiceEndsWithTheReturn() throws {
+        let before = try next(after: nil, applied: 10)
+        let without = try next(after: before, applied: 20, isOut: true)
+        before.router.board.distrust(EndpointSet(1), at: at(0))
+        #expect(!before.router.begin(at: at(1)).eligible.contains(1))
+        #expect(try next(after: without, applied: 30).router.begin(at: at(2)).eligible.contains(1))
+    }
+
     @Test func distrustEndsWithAReturnToServiceThatTheCallerHasNotSeen() throws {
-        func next(after former: RouteTable?, applied: UInt64, returnIndex: UInt64) throws -> RouteTable {
-            var directory = Directory(
-                epoch: Directory.epoch(after: 0, applied: applied), clusterName: "test", tokenLabel: "test",
-                tokenSerialNumber: "1",
-                endpoints: ["a", "b"].map { .init(name: $0, service: .inService, socketPath: "socket") },
-                mechanisms: [], keys: [])
-            (directory.resultChecks, directory.endpoints[1].returnIndex) = (.standard, returnIndex)
-            return RouteTable(
-                try Directory(decoding: directory.encode()), localNode: nil, seed: 0, processors: 8,
-                after: former)
-        }
         var table = try next(after: nil, applied: 20, returnIndex: 10)
         table.router.board.distrust(EndpointSet(1), at: at(0))
         // Another node has noticed the earlier return a little later.

@@ -129,6 +129,9 @@ package struct EndpointCheck: Hashable, Sendable, Codable {
 
     /// One step of a check.
     package struct Step: Hashable, Sendable, Codable {
+        package static let knownAnswers: String = "known answers"
+        package static let masterKeys: String = "master keys"
+
         /// What was looked at: `module`, `token`, `login`, `mechanisms`, `transport key` or `master keys`.
         package var name: String
         /// How it ended.

@@ -25,7 +25,7 @@ package final class TokenOperator {
     var wrapTrialsDue: [KeyWrap: ContinuousClock.Instant] = [:]
     /// Wraps session keys; generated on first use.
     var intermediateKey: IntermediateKey?
-    /// Session keys with input that is valid for them. An entry is replaced after any error but a lack of capacity.
+    /// Session keys with input that is valid for them. An entry is replaced after any error but CKR_DEVICE_MEMORY.
     var validInputs: [InputKind: (key: ObjectHandle, type: KeyType, input: [UInt8])] = [:]
 
     /// What the token can do for keys, once that is settled, and `TokenCache.expireTrials` at that time.

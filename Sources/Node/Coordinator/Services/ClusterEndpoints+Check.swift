@@ -160,7 +160,7 @@ extension ClusterEndpoints {
     }
 
     private static func keyStep(_ keys: [EndpointCheck.Key], of catalog: Catalog) -> EndpointCheck.Step {
-        let name = "master keys"
+        let name = EndpointCheck.Step.masterKeys
         guard !keys.isEmpty else {
             let isElsewhere = catalog.masterKeysInOrder.contains { $0.state == .usable }
             return .init(

@@ -34,7 +34,7 @@ extension ClusterEndpoints {
 
     func knownAnswerStep(_ name: EndpointName, after fault: EndpointFault? = nil) async -> EndpointCheck.Step
     {
-        let title: String = "known answers"
+        let title: String = EndpointCheck.Step.knownAnswers
         switch await call(name, .hsm(.testVectors(isThorough: fault != nil)), within: Self.testDeadline) {
         case .success(.hsm(.wrongFunctions([], _, let rejecting?))) where !rejecting.isEmpty:
             return .init(

@@ -42,14 +42,15 @@ struct ConnectionReport: Encodable {
     private var isConnected: Bool {
         nodes.allSatisfy { answer in
             answer.steps?.allSatisfy {
-                ["master keys", "known answers"].contains($0.name) || $0.outcome != .failed
+                [EndpointCheck.Step.masterKeys, EndpointCheck.Step.knownAnswers].contains($0.name)
+                    || $0.outcome != .failed
             } ?? false
         }
     }
 
     private var knownAnswerFailure: String? {
         let steps = nodes.flatMap { $0.steps ?? [] }
-        return steps.contains { $0.name == "known answers" && $0.outcome == .failed }
+        return steps.contains { $0.name == EndpointCheck.Step.knownAnswers && $0.outcome == .failed }
             ? "the known-answer test FAILED" : nil
     }
 

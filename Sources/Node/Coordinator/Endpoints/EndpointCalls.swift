@@ -88,10 +88,8 @@ final class EndpointCalls: Sendable {
             self.line = line
             self.check = check
             var routed = routed
-            if check.rule.compares {
-                routed.type = line.callType.with(
-                    key: check.key.map { UInt64(truncatingIfNeeded: $0.hashValue) })
-            }
+            routed.type = line.callType.with(
+                key: check.rule.compares ? check.key.map { UInt64(truncatingIfNeeded: $0.hashValue) } : nil)
             way = RoutedOperation(routed, by: view.router, rule: check.rule)
         }
 
@@ -389,7 +387,7 @@ final class EndpointCalls: Sendable {
         return try client.begin(request, deadline: now + left.wholeNanoseconds, sendBy: now)
     }
 
-    fileprivate func landing(of calls: [any PolledCall], until: Instant) async -> Int? {
+    func landing(of calls: [any PolledCall], until: Instant) async -> Int? {
         let end = RingClock.now() + max(0, (until - Clock.moment.now).wholeNanoseconds)
         return await withCheckedContinuation { continuation in
             pump.wait(forAnyOf: calls, until: end) { continuation.resume(returning: $0) }
@@ -469,41 +467,12 @@ struct RingLine: EndpointLine {
         try calls.send(operation(endpoint), to: view.names[endpoint], as: role, until: deadline)
     }
 
-    func ballot(of reply: OperationReply) -> ResultVote.Ballot {
-        guard reply.returnValue == CKR.OK else { return ResultVote.Ballot(rejection: reply) }
-        return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
-    }
-
     func landing(of flights: [any PolledCall], until: Instant) async -> Int? {
         await calls.landing(of: flights, until: until)
     }
 
     func read(_ call: any PolledCall, from endpoint: Int) -> Landing<OperationReply> {
-        var answer: [UInt8]
-        do throws(RingError) {
-            answer = try call.take()
-        } catch {
-            return .failure(
-                error.sentence,
-                .failure(Classification(returnValue: nil, failureClass: error == .busy ? .capacity : .gone)))
-        }
-        defer { answer.zero() }
-        guard let reply = try? OperationReply(decoding: answer) else {
-            return .failure("the token host returned an invalid response", .unsuitable)
-        }
-        guard !reply.isCrashNotice else { return .failure("its token host crashed", .crashed) }
-        guard !reply.isOverloadNotice else { return .failure("the HSM is overloaded", .overloaded) }
-        guard reply.returnValue != CKR.OK, !answers.contains(reply.returnValue) else { return .answer(reply) }
-        let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"
-        let failure = view.failureTables[endpoint].classify(UInt(reply.returnValue))
-        // What the token host refuses says nothing about the HSM.
-        let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
-        if isOwnWord { return .failure(name, .refused) }
-        if reply.isInferred { return .failure(name, .unsuitable) }
-        guard reply.origin.isUnsuitable(reply.returnValue) else {
-            return .failure(name, AttemptOutcome(ofOwnCall: failure))
-        }
-        return .failure(reply.reason ?? name, AttemptOutcome(unsuitable: reply.returnValue))
+        .read(call, classifiedBy: view.failureTables[endpoint], answers: answers)
     }
 }
 

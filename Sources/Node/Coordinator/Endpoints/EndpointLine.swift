@@ -114,3 +114,43 @@ struct SocketLine: EndpointLine {
         }
     }
 }
+
+extension EndpointLine where Answer == OperationReply {
+    func ballot(of reply: OperationReply) -> ResultVote.Ballot {
+        guard reply.returnValue == CKR.OK else { return ResultVote.Ballot(rejection: reply) }
+        return reply.body.digest(ofDESKey: false).map { .result($0) } ?? .abstention
+    }
+}
+
+extension Landing where Answer == OperationReply {
+    /// - Parameter answers: Return values that are an answer beside CKR_OK.
+    static func read(_ call: any PolledCall, classifiedBy table: FailureTable, answers: Set<UInt64>)
+        -> Landing
+    {
+        var answer: [UInt8]
+        do throws(RingError) {
+            answer = try call.take()
+        } catch {
+            return .failure(
+                error.sentence,
+                .failure(Classification(returnValue: nil, failureClass: error == .busy ? .capacity : .gone)))
+        }
+        defer { answer.zero() }
+        guard let reply = try? OperationReply(decoding: answer) else {
+            return .failure("the token host returned an invalid response", .unsuitable)
+        }
+        guard !reply.isCrashNotice else { return .failure("its token host crashed", .crashed) }
+        guard !reply.isOverloadNotice else { return .failure("the HSM is overloaded", .overloaded) }
+        guard reply.returnValue != CKR.OK, !answers.contains(reply.returnValue) else { return .answer(reply) }
+        let name = FailureTable.name(of: UInt(reply.returnValue)) ?? "error \(reply.returnValue)"
+        let failure = table.classify(UInt(reply.returnValue))
+        // What the token host refuses says nothing about the HSM.
+        let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
+        if isOwnWord { return .failure(name, .refused) }
+        if reply.isInferred { return .failure(name, .unsuitable) }
+        guard reply.origin.isUnsuitable(reply.returnValue) else {
+            return .failure(name, AttemptOutcome(ofOwnCall: failure))
+        }
+        return .failure(reply.reason ?? name, AttemptOutcome(unsuitable: reply.returnValue))
+    }
+}

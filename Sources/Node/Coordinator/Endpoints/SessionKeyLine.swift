@@ -34,8 +34,9 @@ final class SessionKeyLine: EndpointLine {
     let callType: CallType
     private let template: [WireAttribute]
     private let operation: (ObjectReference) -> OperationWire.Operation
-    /// Reads the replies.
-    private let ring: RingLine
+    private let calls: EndpointCalls
+    private let view: KeyView
+    private let answers: Set<UInt64>
     /// By route. A key is used again only while its HSM is busy, because any other failure may have invalidated it.
     private var keys: [Int: ObjectReference] = [:]
     /// The routes of the creations that may still leave a key behind, by request number.
@@ -47,27 +48,27 @@ final class SessionKeyLine: EndpointLine {
         _ operation: @escaping (ObjectReference) -> OperationWire.Operation
     ) {
         callType = CallType(operation(.hostObject(handle: 0, incarnation: 0)))
-        ring = RingLine(calls: calls, view: view, answers: answers) { _ in nil }
+        (self.calls, self.view, self.answers) = (calls, view, answers)
         self.template = template
         self.operation = operation
     }
 
     deinit {
         for route in keys.keys { destroyKey(on: route) }
-        for (number, route) in creations { ring.calls.tell(.cancel(request: number), ring.view.names[route]) }
+        for (number, route) in creations { calls.tell(.cancel(request: number), view.names[route]) }
     }
 
     func send(to endpoint: Int, as role: OperationRequest.CheckRole?, until deadline: Instant)
         throws(RingError) -> Flight
     {
-        let name: RouteName = ring.view.names[endpoint]
+        let name: RouteName = view.names[endpoint]
         if let key = keys[endpoint] {
-            let call: any PolledCall = try ring.calls.send(
+            let call: any PolledCall = try calls.send(
                 operation(key), to: name, as: role, until: deadline)
             return Flight(call, to: endpoint, as: role, until: deadline)
         }
-        let number: UInt64 = ring.calls.nextNumber()
-        let call: any PolledCall = try ring.calls.send(
+        let number: UInt64 = calls.nextNumber()
+        let call: any PolledCall = try calls.send(
             .createObject(template: template), to: name, number: number, until: deadline)
         let flight = Flight(call, to: endpoint, as: role, until: deadline)
         (flight.creationNumber, creations[number]) = (number, endpoint)
@@ -75,7 +76,7 @@ final class SessionKeyLine: EndpointLine {
     }
 
     func landing(of flights: [Flight], until: Instant) async -> Int? {
-        while let position = await ring.landing(of: flights.map(\.call), until: until) {
+        while let position = await calls.landing(of: flights.map(\.call), until: until) {
             let flight: Flight = flights[position]
             guard let number = flight.creationNumber.take() else { return position }
             flight.failure = sendOperation(of: flight, after: number)
@@ -86,7 +87,7 @@ final class SessionKeyLine: EndpointLine {
 
     /// Reads the reply with the new key. Returns nil if the attempt goes on.
     private func sendOperation(of flight: Flight, after creation: UInt64) -> Landing<OperationReply>? {
-        let created: Landing<OperationReply> = ring.read(flight.call, from: flight.route)
+        let created: Landing<OperationReply> = reply(to: flight)
         guard case .answer(let reply) = created else {
             if created.isBusy { creations[creation] = nil }
             return created
@@ -102,16 +103,18 @@ final class SessionKeyLine: EndpointLine {
     }
 
     func read(_ flight: Flight, from endpoint: Int) -> Landing<OperationReply> {
-        let landing: Landing<OperationReply> = flight.failure ?? ring.read(flight.call, from: endpoint)
+        let landing: Landing<OperationReply> = flight.failure ?? reply(to: flight)
         if !landing.isBusy { destroyKey(on: endpoint) }
         return landing
     }
 
-    func ballot(of reply: OperationReply) -> ResultVote.Ballot { ring.ballot(of: reply) }
+    private func reply(to flight: Flight) -> Landing<OperationReply> {
+        .read(flight.call, classifiedBy: view.failureTables[flight.route], answers: answers)
+    }
 
     private func destroyKey(on route: Int) {
         guard let key = keys.removeValue(forKey: route) else { return }
-        ring.calls.tell(.destroyObject(key), ring.view.names[route])
+        calls.tell(.destroyObject(key), view.names[route])
     }
 }
 

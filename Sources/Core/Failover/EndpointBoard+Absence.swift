@@ -81,6 +81,9 @@ extension EndpointBoard {
                 !hasReturnedError(routes.intersection(wait.routes), of: wait.type, after: quietSince)
             {
                 presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: wait.type.hasInvalidInput)
+            } else if wait.type.hasInvalidInput, hasResponded(routes, after: wait.start) {
+                // The limit on waiting keeps valid calls working. Invalid input fails either way.
+                presence.update(wait.type.forAllKeys) { $0.waited = 0 }
             } else {
                 presence.update(wait.type.forAllKeys) { $0.addWait(from: wait.start, to: now) }
             }
@@ -126,9 +129,11 @@ extension EndpointBoard {
     func hasGivenUp(_ type: CallType, on position: Int, after time: Int64) -> Bool {
         let presence = cells[position].presence
         if presence.record(of: type)?.skippedAt ?? .min > time { return true }
-        guard let record = presence.record(of: type.forAllKeys) else { return false }
-        return record.waitedUntil > time
-            && record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
+        guard let record = presence.record(of: type.forAllKeys), record.waitedUntil > time,
+            record.waited >= settings.deadlineNanoseconds * RouterSettings.refusedDeadlines
+        else { return false }
+        return !type.hasInvalidInput
+            || !hasResponded(device(at: position), after: Instant(nanoseconds: record.waitedUntil))
     }
 
     private func hasResponded(_ routes: EndpointSet, after time: Instant) -> Bool {

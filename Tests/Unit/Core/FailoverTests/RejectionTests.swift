@@ -40,11 +40,27 @@ import Testing
         }
     }
 
-    @Test func anHSMThatStaysBusyPreventsRejectionsForFiveDeadlinesOnly() {
-        var world = World([.rejecting, busy])
-        #expect((0..<6).map { _ in world.call(.first) }.last == .unconfirmed(.invalidInput))
-        world.hsms[0] = .wrong(1)
+    @Test(arguments: turns, [ResultVote.Rule.first, .sampled, .paired, .compared])
+    func aBusyHSMNeverBecomesAbsentForARejection(turn: UInt64, rule: ResultVote.Rule) {
+        for second in [busy, .ending(.overloaded), .servingOthers] {
+            var world = World([.rejecting, second], firstTurn: turn)
+            for _ in 0..<20 { #expect(world.call(rule) == .failed(.confirmationOverdue)) }
+            world.hsms[0] = .wrong(1)
+            #expect(world.call(.compared) == .failed(.confirmationOverdue))
+        }
+    }
+
+    @Test func aRejectionWaitsForAnHSMThatResultsNoLongerWaitFor() {
+        var world = World([.right, busy])
+        #expect((0..<6).map { _ in world.call(.compared) }.last != .failed(.confirmationOverdue))
+        world.hsms[0] = .rejecting
         #expect(world.call(.compared) == .failed(.confirmationOverdue))
+    }
+
+    @Test func aHungHSMBesideASlowOnePreventsRejectionsForFiveDeadlinesOnly() {
+        var world = World([.rejecting, .hung], routes: 1)
+        world.firstLatency = .milliseconds(1_500)
+        #expect((0..<7).map { _ in world.call(.compared) }.contains(.unconfirmed(.invalidInput)))
     }
 
     @Test(arguments: [ResultVote.Rule.first, .compared])

@@ -118,11 +118,12 @@ extension Library {
         do throws(HostUnreachable) {
             sent = try network.begin(
                 request, over: view.routes[endpoint], replyBytes: replyBytes, connectBy: end, deadline: end)
-        } catch { throw .device }
+        } catch { throw error.isBusy ? .busy : .device }
         guard let (_, answer) = wait(for: [sent], nanoseconds: nanoseconds, unless: hasBetterRoute) else {
             network.abandon(sent)
             throw .device
         }
+        if case .refused(isBusy: true) = answer { throw .busy }
         guard case .reply(let bytes) = answer, let reply = try? OperationReply(decoding: bytes) else {
             throw .device
         }

@@ -4,8 +4,7 @@ internal import Failover
 internal import OperationWire
 
 // A multi-part operation with a master key, or in the sample, runs as two streams on different HSMs. Output is released
-// when both have produced it, because HSMs differ in how much they hold back until the next step. Any other operation
-// is repeated on a second HSM if the first rejects its input.
+// when both have produced it, because HSMs differ in how much they hold back until the next step.
 
 /// One step of a multi-part operation.
 enum StreamStep {
@@ -36,9 +35,7 @@ extension Library {
             try prepareComparison(of: &operation, in: view(&state))
         }
         guard var second = operation.comparison.popLast() else {
-            do throws(Refusal) {
-                return try advanceStream(&operation, by: step, &state, session)
-            } catch { throw confirm(error, of: operation, in: step, &state, session) }
+            return try advanceUncompared(&operation, by: step, &state, session)
         }
         let before = operation.kept
         second.stepSize.largestPiece = operation.stepSize.largestPiece
@@ -54,6 +51,7 @@ extension Library {
             throw firstError
         }
         if firstError == .device || firstError?.mayConcernOneHSM == true { operation.lastStep = nil }
+        second.confirmsRejection = firstError?.blamesInput == true
         let secondError = run(step, of: &second, beside: operation, &state, session)
         switch (firstError, secondError) {
         case (nil, nil):
@@ -81,8 +79,8 @@ extension Library {
             // Only one HSM has rejected the input.
             if lost.withholdsResult { throw lost }
             guard try !operation.requiresComparison(in: view(&state)) else { throw .unconfirmed }
-            // A sample has not waited for the other HSM.
-            throw operation.isSampled ? confirm(stated, of: operation, in: step, &state, session) : stated
+            // The other HSM may only be busy, and a rejection waits longer for it than a result does.
+            throw confirm(stated, of: &operation, in: step, &state, session) ?? .disputedInput
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
@@ -97,23 +95,6 @@ extension Library {
         }
     }
 
-    /// Has another HSM repeat an operation whose input was rejected, and returns the error for the application.
-    private func confirm(
-        _ error: Refusal, of operation: ActiveOperation, in step: StreamStep, _ state: inout SessionState,
-        _ session: Session
-    ) -> Refusal {
-        guard error.blamesInput, let hsm = error.hsm, let kept = operation.kept, let view = try? view(&state)
-        else { return error }
-        var second = operation.repetition(of: kept)
-        second.avoidedHSMs = operation.blamingHSMs + [hsm]
-        (second.isConfirmation, second.confirmsRejection) = (true, true)
-        guard !second.routes(in: view).isEmpty else { return error }
-        defer { abandon(second, session) }
-        // Either HSM may be the faulty one.
-        guard let other = run(step, of: &second, &state, session) else { return .disputedInput }
-        return other.withholdsResult || error.isUntested && other.blamesInput ? other : error
-    }
-
     /// Carries out a step of one of the two streams, and returns its error.
     private func run(
         _ step: StreamStep, of one: inout ActiveOperation, beside other: ActiveOperation,
@@ -125,7 +106,8 @@ extension Library {
         return run(step, of: &one, &state, session)
     }
 
-    private func run(
+    /// Carries out a step of a stream whose output is not released at once, and returns its error.
+    func run(
         _ step: StreamStep, of one: inout ActiveOperation, _ state: inout SessionState, _ session: Session
     ) -> Refusal? {
         one.isEnding = step.isEnd
@@ -148,7 +130,9 @@ extension Library {
             }
             // The stream cannot be repeated, so a new one with only this step shows whether a second HSM is available.
             var probe = one.repetition(of: KeptInput())
-            (probe.avoidedHSMs, probe.isConfirmation) = (one.avoidedHSMs, true)
+            (probe.avoidedHSMs, probe.isConfirmation, probe.confirmsRejection) = (
+                one.avoidedHSMs, true, one.confirmsRejection
+            )
             let failure = run(step, of: &probe, &state, session)
             abandon(probe, session)
             guard let failure, !failure.withholdsResult, failure == error || !failure.concernsInput else {
@@ -254,7 +238,7 @@ extension ActiveOperation {
     }
 
     /// A further stream with this input, which does not count as a use of the key.
-    fileprivate func repetition(of input: KeptInput) -> ActiveOperation {
+    func repetition(of input: KeptInput?) -> ActiveOperation {
         var copy = ActiveOperation(function: function, key: key, mechanism: mechanism)
         (copy.kept, copy.role, copy.stepSize, copy.crashedRoutes) = (
             input, .repetition, stepSize, crashedRoutes

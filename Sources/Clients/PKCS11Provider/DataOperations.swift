@@ -30,7 +30,7 @@ extension ActiveOperation {
     /// and only a single request takes the same time for valid and invalid padding.
     fileprivate var givesOutputOnTheWay: Bool {
         function == .encrypt
-            || function == .decrypt && MechanismTable.row(mechanism.mechanism.type)?.family != .rsaPKCS
+            || function == .decrypt && mechanism.mechanism.family != .rsaPKCS
     }
 
     /// The whole input of an operation without such output, as long as none of it has been sent or hashed.

@@ -77,6 +77,7 @@ struct Journey {
             call.type =
                 sources.compactMap { view.failingCreation(of: $0, among: eligible) }.first
                 ?? check.type.with(key: view.masterKey(behind: sources))
+            call.type.hasInvalidInput = check.type.hasInvalidInput
         }
         way = RoutedOperation(call, by: view.router, rule: check.rule)
         way.distrustsOutvoted = check.canProveFault
@@ -431,6 +432,9 @@ struct Journey {
             // This token host rejects the key's package, which says nothing about its health.
             unsuitable = .keyHandle
             ended(endpoint, .unsuitable)
+        case .placement where reply.contradictsCreation:
+            unsuitable = .disputedInput
+            way.refused(on: endpoint, at: library.network.now())
         default:
             if endsWithLocalRefusal(flight.step, reply, on: endpoint) { break }
             try failed(
@@ -480,12 +484,12 @@ struct Journey {
         }
         guard let classification = view.failureTables[endpoint].classify(UInt(refusal.code)) else { return }
         // What a token host rejects is final: another may only be behind with a revocation.
+        let isRejection = CKR.blamesInput(UInt64(refusal.code), like: check.valueForBadInput)
         if let reply, origin == .module, classification.failureClass == .badRequest,
-            reply.isInferred || way.vote.rule != .first
-                || reply.returnValue == check.valueForBadInput && CKR.blamesInput(reply.returnValue)
+            reply.isInferred || way.vote.rule != .first || isRejection
         {
             let ballot: ResultVote.Ballot =
-                reply.isInferred || reply.returnValue == check.valueForBadInput
+                reply.isInferred || isRejection || reply.returnValue == check.valueForBadInput
                 ? ResultVote.Ballot(rejection: reply) : refusal.concernsInput ? .malformedInput : .abstention
             return vote(ballot, with: reply, on: endpoint)
         }

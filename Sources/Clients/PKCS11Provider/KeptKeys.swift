@@ -62,6 +62,7 @@ extension Library {
             key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: length))
         }
         if let problem = key.problem { throw Refusal(problem) }
+        try unwrap(value, in: view)
         if isCarrierUsable || key.template.value(CKA.CHECK_VALUE) != nil {
             // A copy of a session key may encrypt for this purpose even if its original may not.
             let source: KeySource =
@@ -100,7 +101,16 @@ extension Library {
         return key.completed()
     }
 
+    /// Other objects are created when they are first used, but only a call of its own can reject a wrapped key.
+    private func unwrap(_ object: SessionObject, in view: DirectoryView) throws(Refusal) {
+        guard case .unwrap = object.recipe.withLock({ $0 }), object.placements.withLock({ $0.isEmpty }) else {
+            return
+        }
+        try create(object, in: view)
+    }
+
     private func length(of object: SessionObject, in view: DirectoryView) throws(Refusal) -> UInt64 {
+        try unwrap(object, in: view)
         let type = UInt64(CKA_VALUE_LEN)
         let answer = try attributes(of: object, [type], session: object.owner, in: view).first
         guard case .value(let bytes)? = answer else { return 0 }

@@ -37,18 +37,24 @@ extension Library {
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
         let object = try addObject(owner: session.handle, recipe: recipe)
         do throws(Refusal) {
-            let done = try perform(
-                session: session.handle, in: view, sources: recipe.sources, using: recipe.mechanism,
-                excluding: view.routes(lackingKeyTypeOf: recipe.template)
-            ) { references in
-                recipe.operation(references) ?? .closeSession
-            }
-            try place([object], done, of: view)
+            try create(object, in: view)
         } catch {
             _ = objects.remove(object.handle)
             throw error
         }
         return applicationHandle(of: object.handle)
+    }
+
+    /// Creates a session object for the first time, as a call of its own.
+    func create(_ object: SessionObject, in view: DirectoryView) throws(Refusal) {
+        let recipe: Recipe = object.recipe.withLock { $0 }
+        let done: Performed = try perform(
+            session: object.owner, in: view, sources: recipe.sources, using: recipe.mechanism,
+            excluding: view.routes(lackingKeyTypeOf: recipe.template)
+        ) { references in
+            recipe.operation(references) ?? .closeSession
+        }
+        try place([object], done, of: view)
     }
 
     func place(_ made: [SessionObject], _ done: Performed, of view: DirectoryView) throws(Refusal) {

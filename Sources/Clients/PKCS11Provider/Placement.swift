@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import OperationWire
 internal import Synchronization
 
@@ -67,6 +68,7 @@ extension Library {
                 case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
                 case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
                     mayLogIn = false
+                case _ where reply.contradictsCreation: throw .disputedInput
                 default:
                     var refusal = Refusal(reply)
                     refusal.concernsOneHSM = object.localRefusal(in: reply) != nil
@@ -75,4 +77,9 @@ extension Library {
             }
         }
     }
+}
+
+extension OperationReply {
+    /// For a placement: this HSM rejects the wrapped key from which an HSM has already created the object.
+    var contradictsCreation: Bool { origin == .module && CKR.blamesInput(returnValue) }
 }

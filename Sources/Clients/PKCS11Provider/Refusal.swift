@@ -103,7 +103,7 @@ struct Refusal: Error, Equatable {
     ).withholdingResult
     static let comparisonInterrupted = Refusal(
         CKR_DEVICE_ERROR,
-        "a multi-part operation was interrupted on one of the two HSMs that compare it, and its input is too long "
+        "a multi-part operation was interrupted on one of the two HSMs that check it, and its input is too long "
             + "for the provider to send again. Repeat the operation"
     ).withholdingResult
     static let untestedRejection = Refusal(
@@ -139,6 +139,8 @@ enum ProviderLimits {
     static let replayBytes = 32 << 20
     /// The same for all streams of a slot together.
     static let totalReplayBytes = 128 << 20
+    /// A duplicate stream may take this many times as long as its original, plus one deadline.
+    static let duplicateSlowness = 3
     /// The most input of an operation that is replayed only because a step is late.
     static let quickReplayBytes = 16_384
     /// The most input of one call; longer data is taken in pieces where the function allows it.

@@ -34,6 +34,8 @@ struct Stream {
     var fallbacks = EndpointSet()
     /// A late step is reason enough to begin again, as it is for hedging a single call.
     var movesWhenLate = false
+    /// After this time it gets no further input, and fails.
+    var timeLimit: Instant?
     /// What was given out so far: length and hash, compared when the operation is begun anew elsewhere.
     var outputCount = 0
     var outputHash = FNV1a()
@@ -83,6 +85,10 @@ struct ActiveOperation {
     var lastStep: StreamStepRecord?
     /// The same operation on a second HSM, if results are compared; see ComparedStreams.swift.
     var comparison: [ActiveOperation] = []
+    /// The same operation on a second HSM, only to confirm a rejection; see RejectedStreams.swift.
+    var duplicate: [ActiveOperation] = []
+    /// How much longer the duplicate may delay the operation.
+    var duplicateBudget: Duration = .zero
     var role: OperationRequest.CheckRole?
     /// The HSMs of the streams that this one is compared with.
     var avoidedHSMs: [String] = []

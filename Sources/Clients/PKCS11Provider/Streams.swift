@@ -23,11 +23,12 @@ extension Library {
     }
 
     /// One step on one stream. After the end the stream is gone, whatever comes of it.
+    /// - Parameter dropped: The stream that has given the application its output so far, if it has failed.
     func advanceStream(
-        _ operation: inout ActiveOperation, by next: StreamStep, _ state: inout SessionState,
-        _ session: Session
+        _ operation: inout ActiveOperation, by next: StreamStep, replacing dropped: Stream? = nil,
+        _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        let previous = operation.stream
+        let previous = operation.stream ?? dropped
         var output: [UInt8]
         do throws(Refusal) { output = try step(&operation, by: next, after: previous, &state, session) } catch
         {
@@ -60,7 +61,7 @@ extension Library {
 
     /// Tells the endpoint that a stream is given up.
     func abandon(_ operation: ActiveOperation, _ session: Session) {
-        for second in operation.comparison { abandon(second, session) }
+        for second in operation.comparison + operation.duplicate { abandon(second, session) }
         guard let stream = operation.stream else { return }
         tell(.streamAbandon(stream.number), session: session.handle, to: stream.endpoint, of: stream.view)
     }
@@ -121,7 +122,7 @@ extension Library {
             operation.noteFailure(
                 on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: network.now())
             // Like a single-part call, the step waits for a busy HSM. The router delays the next attempt.
-            if failureClass == .capacity, refusal.origin == .module, operation.kept != nil,
+            if failureClass == .capacity, refusal.origin != .tokenHost, operation.kept != nil,
                 let first = operation.delays.first, network.now() < stream.deadline(from: first.wait.start)
             {
                 continue
@@ -156,7 +157,9 @@ extension Library {
                 lost = lost.union(stream.view.router.device(at: stream.endpoint))
                 continue
             }
-            let isLoss = refusal == .device || refusal == .operationMissing
+            let isLoss =
+                refusal == .device || refusal == .operationMissing
+                || refusal == .busy && refusal.origin == nil
             if !next.keys.isEmpty, !isLoss, !refusal.isCrash {
                 // Beginning a digest does not name the key, so the token host may be one that has not heard of it.
                 guard refusal == .keyHandle else { throw refusal }
@@ -196,6 +199,7 @@ extension Library {
                 var piece = Array(rest.prefix(size.next(of: rest.count)))
                 defer { if piece.count < input.count { piece.wipe() } }
                 let start = network.now()
+                if let limit = stream.timeLimit, start >= limit { throw .device }
                 do throws(Refusal) {
                     let part = try send(.streamUpdate(stream.number, piece), stream, session, &receipt)
                     if output.isEmpty { output = part } else { output += part }
@@ -236,7 +240,7 @@ extension Library {
                 request, session: session.handle, with: stream.endpoint, of: stream.view, until: end,
                 unless: { shouldMove(stream, waitingSince: sentAt) })
         } catch {
-            note(.failure(Classification(returnValue: nil, failureClass: .gone)))
+            note(.failure(Classification(returnValue: nil, failureClass: error == .busy ? .capacity : .gone)))
             throw error
         }
         if CK_RV(clamping: reply.returnValue) == CKR_BUFFER_TOO_SMALL, case .streamEnd = request {
@@ -368,8 +372,8 @@ extension ActiveOperation {
 extension DirectoryView {
     func routes(toHSMs names: [String]) -> EndpointSet {
         guard !names.isEmpty else { return EndpointSet() }
-        return table.routes.indices.reduce(EndpointSet()) {
-            names.contains(table.routes[$1].name.endpoint) ? $0.union(EndpointSet($1)) : $0
+        return EndpointSet(first: table.routes.count).subset {
+            names.contains(table.routes[$0].name.endpoint)
         }
     }
 }

@@ -129,15 +129,23 @@ extension DataFunction {
 extension CKR {
     /// Whether a return value states that a signature, a ciphertext or a wrapped key is invalid.
     package static func blamesInput(_ value: UInt64) -> Bool {
-        value == SIGNATURE_INVALID || value == ENCRYPTED_DATA_INVALID || value == WRAPPED_KEY_INVALID
+        switch value {
+        case SIGNATURE_INVALID, ENCRYPTED_DATA_INVALID, WRAPPED_KEY_INVALID, AEAD_DECRYPT_FAILED: true
+        default: false
+        }
+    }
+
+    /// The same for one operation. HSMs do not all use its usual value, as for a wrong tag or wrong padding in a key.
+    /// - Parameter usual: The operation's `valueForBadInput`.
+    package static func blamesInput(_ value: UInt64, like usual: UInt64?) -> Bool {
+        blamesInput(value) && usual.map(blamesInput) == true
     }
 
     /// Whether a return value rejects such input in any way, including for its length or form.
     package static func concernsInput(_ value: UInt64) -> Bool {
         switch value {
         case DATA_INVALID, DATA_LEN_RANGE, ENCRYPTED_DATA_LEN_RANGE, SIGNATURE_LEN_RANGE,
-            WRAPPED_KEY_LEN_RANGE,
-            AEAD_DECRYPT_FAILED:
+            WRAPPED_KEY_LEN_RANGE:
             true
         default: blamesInput(value)
         }

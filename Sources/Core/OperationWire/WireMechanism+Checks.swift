@@ -4,7 +4,7 @@ import ClusterModel
 // family, so its output is not compared.
 
 extension WireMechanism {
-    var family: MechanismFamily? { MechanismTable.row(type)?.family }
+    package var family: MechanismFamily? { MechanismTable.row(type)?.family }
 
     /// Whether two HSMs can be expected to return the same result. Wrapping counts as encryption.
     package func isComparable(in function: DataFunction) -> Bool {
@@ -31,6 +31,12 @@ extension WireMechanism {
             .rsaOAEP, .derivation, .keyAgreement, nil:
             false
         }
+    }
+
+    /// Whether a correct HSM can call input of the right length invalid.
+    package func validatesInput(in function: DataFunction) -> Bool {
+        guard function == .decrypt else { return function.valueForBadInput != nil }
+        return family != .cipher && family != .ambiguous && family != .rawRSA
     }
 
     /// Whether decryption removes padding. Some tokens return arbitrary data for invalid padding.

@@ -114,7 +114,7 @@ extension DataWorker {
         _ client: DataClient?
     ) -> OperationReply? {
         let (code, isTrouble) = (UInt64(value.rawValue), service.custodian.meaning.isDeviceTrouble(value))
-        guard isTrouble || code == input?.returnValue && CKR.blamesInput(code) else { return nil }
+        guard isTrouble || CKR.blamesInput(code, like: input?.returnValue) else { return nil }
         if !isTrouble, let input, let client {
             noteRejection(of: input.kind, client)
             inputTest = inputTest ?? testRejection(of: input)
@@ -169,15 +169,11 @@ extension DataWorker {
     private func testRejection(of input: UntrustedInput) -> InputTest {
         var test: InputTest = testInput(like: input)
         for _ in 1..<Self.testsOfRejection where [.noCapacity, .deviceError, .tokenFails].contains(test) {
-            guard test == .noCapacity, performer == nil else {
-                usleep(Self.testPauseMicroseconds)
-                test = testInput(like: input)
-                continue
-            }
-            // The HSM allows no further session, so the test takes the place of the worker's own.
-            drop()
+            // If the HSM allows no further session, the test takes the place of the worker's own.
+            let replacesSession: Bool = test == .noCapacity && performer == nil
+            if replacesSession { drop() } else { usleep(Self.testPauseMicroseconds) }
             test = testInput(like: input)
-            drop()
+            if replacesSession { drop() }
         }
         return test
     }

@@ -123,7 +123,7 @@ extension DataWorker {
                 ($0.authorizations, $0.isUnchecked) = ([authorization], isUnchecked)
                 if case .clusterKey? = reference { $0.usesStoredKey = true }
                 if compared { $0.transcript = lineage.map { DataStream.Transcript(lineage: $0) } }
-                if MechanismTable.row(wire.type)?.family != .rsaPKCS { $0.lineage = lineage }
+                if wire.family != .rsaPKCS { $0.lineage = lineage }
             }
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = reference, let key,
                 let publicKey = try sampledPublicKey(of: key, identifier, client)
@@ -223,7 +223,7 @@ extension DataWorker {
             client.removeStream(number)
             guard let input = stream.look(\.untrustedInput),
                 let failure = error as? PKCS11Error, failure.function != .getAttributeValue,
-                UInt64(failure.returnValue.rawValue) == input.returnValue
+                CKR.blamesInput(UInt64(failure.returnValue.rawValue), like: input.returnValue)
                     || input.kind == .ciphertext
                         && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }

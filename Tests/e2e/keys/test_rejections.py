@@ -1,6 +1,12 @@
 """The input of an ordinary key is invalid only if a tested HSM says so and no HSM that is present accepts it."""
 
+import time
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
+from cryptography.hazmat.primitives import keywrap
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from e2e.keys.test_damaged_replicas import HSMS, create, damage
 from e2e.keys.test_result_checks import software_mac
@@ -8,7 +14,7 @@ from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
 from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.faults import REMOTE_FUNCTIONS
-from e2e.support.session import BLOCK, outcome
+from e2e.support.session import AES, BLOCK, outcome, software_encrypt
 
 DIGEST = bytes(32)
 SIGNATURE = bytes(range(64))
@@ -46,6 +52,34 @@ def test_a_rejection_waits_for_a_busy_hsm_but_not_for_a_failing_one(cluster):
                 assert verify() == expected, (name, fault)
             cluster.order("hsm-b")
             assert verify() == "invalid", name
+
+
+@pytest.mark.parametrize("label", ["mac", "CMS MK 4099"])
+def test_a_rejection_keeps_waiting_for_an_hsm_that_stays_busy(cluster, label):
+    """Valid calls give up on such an HSM after 10 s."""
+
+    def through_api(_):
+        body = {"key": label, "mechanism": "AES_CMAC", "data": BLOCK.hex(), "signature": BLOCK.hex()}
+        return {503: "DEVICE_ERROR"}.get(cluster.call("/v1/keys/verify", body)[0])
+
+    def outcomes(verify):
+        session, end, seen = first.another(), time.monotonic() + 16, set()
+        while time.monotonic() < end:
+            seen.add(verify(session))
+        return seen
+
+    right = software_mac(create(cluster, [label])[label], BLOCK)
+    uses = [
+        lambda session: outcome(session.verify, "AES_CMAC", key, BLOCK),
+        lambda session: outcome(verify_in_parts, session, key),
+        through_api,
+    ]
+    with cluster.application() as first, ThreadPoolExecutor(4) as pool:
+        key = first.key(label)
+        cluster.order("hsm-b", "C_Verify busy", "C_VerifyFinal busy")
+        valid = pool.submit(outcomes, lambda session: outcome(session.verify, "AES_CMAC", key, right))
+        assert list(pool.map(outcomes, uses)) == [{"DEVICE_ERROR"}] * 3
+        assert "OK" in valid.result()
 
 
 def test_the_api_creates_a_public_key_once_while_it_waits_and_destroys_it(cluster):
@@ -123,6 +157,55 @@ def test_a_damaged_replica_beside_a_busy_hsm_calls_no_correct_mac_invalid(cluste
         assert outcome(session, "C_VerifyFinal", software_mac(values["streamed"], MEBIBYTE)) != "SIGNATURE_INVALID"
         cluster.order("hsm-b")
         eventually(lambda: outcome(session.verify, "AES_CMAC", session.key("whole"), mac), "OK")
+
+
+def reject_once(cluster, function, code):
+    """Sends the next call to hsm-a, which rejects it and then passes its test with valid input."""
+    cluster.settle()
+    cluster.order("hsm-a", f"{function} {code} once")
+    cluster.order("hsm-b", f"{function} busy once")
+
+
+@pytest.mark.parametrize("label", ["wrapping", "CMS MK 4099"])
+def test_one_hsm_alone_calls_no_wrapped_key_invalid(cluster, label):
+    def unwrap(wrapped, template):
+        return outcome(session, "C_UnwrapKey", Mechanism("AES_KEY_WRAP_PAD"), key, wrapped, template, Words())
+
+    value = create(cluster, [label])[label]
+    private = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
+    kinds = [
+        (bytes(32), AES | {"TOKEN": False}),
+        (bytes(32), AES | {"TOKEN": True}),
+        (private, {"CLASS": "CKO_PRIVATE_KEY", "KEY_TYPE": "CKK_EC", "TOKEN": True, "SIGN": True}),
+    ]
+    with cluster.application() as session:
+        key = session.key(label)
+        for plain, template in kinds:
+            wrapped = keywrap.aes_key_wrap_with_padding(value, plain)
+            # CKR_WRAPPED_KEY_INVALID and CKR_ENCRYPTED_DATA_INVALID.
+            for code in "0x110", "0x40":
+                reject_once(cluster, "C_UnwrapKey", code)
+                assert unwrap(wrapped, template) == "OK", (template, code)
+            assert unwrap(wrapped[::-1], template) == "WRAPPED_KEY_INVALID"
+
+
+def test_an_hsm_that_rejects_a_session_key_again_blames_no_input(cluster):
+    value = create(cluster, ["wrapping"])["wrapping"]
+    with cluster.application() as session:
+        cluster.order("hsm-a", "C_UnwrapKey busy")
+        key = session.unwrap(session.key("wrapping"), keywrap.aes_key_wrap(value, value), TOKEN=False, ENCRYPT=True)
+        cluster.order("hsm-a", "C_UnwrapKey 0x110 once")
+        cluster.order("hsm-b", "C_Encrypt busy once")
+        assert session.encrypt(key) == software_encrypt(value)
+
+
+@pytest.mark.parametrize("code", ["0x42", "0xc0"], ids=["AEAD_DECRYPT_FAILED", "SIGNATURE_INVALID"])
+def test_an_unusual_rejection_is_confirmed_too(cluster, code):
+    value = create(cluster, ["cipher"])["cipher"]
+    with cluster.application() as session:
+        key = session.key("cipher")
+        reject_once(cluster, "C_Decrypt", code)
+        assert session.use("Decrypt", "AES_ECB", key, software_encrypt(value)) == BLOCK
 
 
 def test_a_rejection_needs_one_hsm_with_capacity_for_the_valid_input(cluster):

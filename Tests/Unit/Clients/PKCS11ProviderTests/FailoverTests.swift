@@ -65,6 +65,17 @@ extension ProviderTests {
             #expect(try encrypt() == wanted)
         }
 
+        @Test(arguments: [false, true]) func aRejectedStreamWaitsForAFullLink(isFull: Bool) throws {
+            let application = try Application()
+            let (network, session) = (application.network, application.session)
+            var input = [UInt8](repeating: 0, count: 1 << 19)
+            try application.check(application.initialize(0x108A) { cVerifyInit(session, $0, 1) })
+            try application.check(cVerifyUpdate(session, &input, CK_ULONG(input.count)))
+            let others = network.hosts.filter { $0.state.withLock { $0.streams.isEmpty } }
+            network.fullLinks.withLock { $0 = Set(isFull ? others.map(\.name) : []) }
+            #expect(cVerifyFinal(session, &input, 16) == (isFull ? CKR_DEVICE_ERROR : CKR_SIGNATURE_INVALID))
+        }
+
         @Test func timeoutDoesNotBlameAKeyThatCanBeRecreated() throws {
             let network = try Stage.network(deadlineMilliseconds: 150)
             let application = try Application(network: network)

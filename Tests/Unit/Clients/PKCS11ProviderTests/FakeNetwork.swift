@@ -24,6 +24,8 @@ final class FakeNetwork: HostNetwork {
     let isSilent = Atomic<Bool>(false)
     /// The host whose node has stopped sending heartbeats.
     let unready = Mutex<String?>(nil)
+    /// The hosts whose links are too full for the input of a stream.
+    let fullLinks = Mutex<Set<String>>([])
     /// Its token hosts are of a version that knows no `deriveValue`.
     let isOld = Atomic<Bool>(false)
     /// What the cluster answers to requests for token objects that came through the host of this name.
@@ -59,6 +61,9 @@ final class FakeNetwork: HostNetwork {
         case .well, .answers, .losesReplies, .crashes: break
         }
         guard let read = try? OperationRequest(decoding: request) else { return Sent(.lost) }
+        if case .streamUpdate = read.operation, fullLinks.withLock({ $0.contains(host.name) }) {
+            return Sent(.refused(isBusy: true))
+        }
         if case .report = read.operation {
             // It does not reach the module, whose calls the tests count.
             return Sent(

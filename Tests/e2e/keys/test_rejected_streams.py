@@ -1,0 +1,102 @@
+"""A second HSM confirms the rejection of a multi-part operation, also if its input is too long to keep."""
+
+import pytest
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from e2e.keys.test_damaged_replicas import HSMS, create, damage
+from e2e.keys.test_result_checks import software_mac
+from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
+from e2e.support.commands import eventually, wait_for
+from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.faults import REMOTE_FUNCTIONS
+from e2e.support.session import AES, BLOCK, outcome
+
+LONG = 33
+
+pytestmark = [
+    pytest.mark.short,
+    pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, "")),
+]
+
+
+def begin_verification(cluster, session):
+    """Sends one mebibyte. Returns the HSM that has received it, and the other."""
+    before = {hsm: cluster.calls(hsm).count("C_VerifyInit") for hsm in HSMS}
+    session("C_VerifyInit", Mechanism("AES_CMAC"), session.key("mac"))
+    session("C_VerifyUpdate", MEBIBYTE)
+    (first,) = [hsm for hsm in HSMS if cluster.calls(hsm).count("C_VerifyInit") > before[hsm]]
+    return first, next(hsm for hsm in HSMS if hsm != first)
+
+
+@pytest.mark.parametrize(
+    ("is_right", "first_rules", "second_rules", "expected"),
+    [
+        (True, [], [], "OK"),
+        (False, [], [], "SIGNATURE_INVALID"),
+        (True, ["C_VerifyFinal 0xc0"], [], "DEVICE_ERROR"),
+        (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal busy"], "DEVICE_ERROR"),
+        (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal 0x30 once"], "DEVICE_ERROR"),
+        (False, [], ["C_VerifyFinal 0x30"], "SIGNATURE_INVALID"),
+        (True, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "OK"),
+        (False, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "SIGNATURE_INVALID"),
+        (True, [], ["input-rate 20000"], "OK"),
+        (False, [], ["input-rate 20000"], "DEVICE_ERROR"),
+    ],
+    ids="right wrong faulty busy interrupted failing right-hung wrong-hung right-slow wrong-slow".split(),
+)
+def test_a_mac_beyond_the_buffer_limit(cluster, is_right, first_rules, second_rules, expected):
+    right = software_mac(create(cluster, ["mac"])["mac"], MEBIBYTE * LONG)
+    with cluster.application() as session:
+        first, second = begin_verification(cluster, session)
+        # The second HSM gets three times as long, which is then enough on a loaded machine too.
+        cluster.order(first, "input-rate 12000000", *first_rules)
+        cluster.order(second, *second_rules)
+        for _ in range(LONG - 1):
+            session("C_VerifyUpdate", MEBIBYTE)
+        assert outcome(session, "C_VerifyFinal", right if is_right else BLOCK) == expected
+        cluster.order(second)
+
+
+def test_a_rejection_waits_for_an_hsm_that_cannot_derive_the_key(cluster):
+    """Valid calls give up on such an HSM after 10 s."""
+    create(cluster, ["CMS MK 4099"])
+    cluster.order("hsm-b", "C_DeriveKey busy")
+    with cluster.application() as session:
+        how, master = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), session.key("CMS MK 4099")
+        template, keys = AES | {"TOKEN": False, "VALUE_LEN": 16, "SENSITIVE": True, "VERIFY": True}, []
+        eventually(lambda: outcome(lambda: keys.append(session("C_DeriveKey", how, master, template, Words()))), "OK")
+        assert outcome(verify_in_parts, session, keys[0]) == "DEVICE_ERROR"
+
+
+def test_a_cipher_without_padding_stays_on_one_hsm(cluster):
+    create(cluster, ["cipher"])
+    with cluster.application() as session:
+        key = session.key("cipher")
+        cluster.settle()
+        before = {hsm: cluster.calls(hsm).count("C_DecryptInit") for hsm in HSMS}
+        session("C_DecryptInit", Mechanism("AES_ECB"), key)
+        for _ in range(LONG):
+            session("C_DecryptUpdate", MEBIBYTE, Buffer(len(MEBIBYTE)))
+        session("C_DecryptFinal", Buffer(16))
+        assert sum(cluster.calls(hsm).count("C_DecryptInit") > before[hsm] for hsm in HSMS) == 1
+
+
+def test_an_ejected_hsm_completes_a_stream_that_gives_device_errors_on_the_other(cluster):
+    """SoftHSM reports a wrong tag with a device error."""
+    value = create(cluster, ["cipher", "mac"])["cipher"]
+    damage(cluster, ("hsm-a", "cipher"))
+    with cluster.application() as session:
+        key = session.key("cipher")
+        # A hedged call ejects the route, and the probes that would readmit it ask for random bytes.
+        cluster.order("hsm-b", "C_Sign freeze", "C_GenerateRandom freeze")
+        before = cluster.calls("hsm-b").count("C_Sign")
+
+        def is_ejected():
+            session.use("Sign", "AES_CMAC", session.key("mac"))
+            return cluster.calls("hsm-b").count("C_Sign") > before
+
+        wait_for("a hedged call", is_ejected)
+        session("C_DecryptInit", Mechanism("AES_GCM", (bytes(12), 12, 96, b"aad", 3, 128)), key)
+        session("C_DecryptUpdate", AESGCM(value).encrypt(bytes(12), BLOCK, b"aad"), Buffer(128))
+        assert session("C_DecryptFinal", Buffer(128)) == BLOCK
+        cluster.order("hsm-b")

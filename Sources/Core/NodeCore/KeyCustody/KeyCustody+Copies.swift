@@ -81,7 +81,8 @@ extension KeyCustody {
         guard !sources.isEmpty else { return adoptStanding(key, copyKey, copy, generated) }
         // After a failure another source may do better.
         let others = copy.failure == nil ? [] : sources.drop { $0 != copy.source }.dropFirst()
-        guard let source = others.first ?? sources.first,
+        let next = others.first { catalog.endpoints[$0]?.fault == nil || copy.mayHaveFailedBecauseOfSource }
+        guard let source = next ?? sources.first,
             let destination = catalog.destination(of: key, on: target)?.forReplicas,
             let isWrappable = canBeSource ? staysWrappable(key, on: target) : false
         else { return }
@@ -285,6 +286,11 @@ struct Copy: Sendable {
     var wrongKeys = 0
     /// This attempt has created the object on the target, or has found its intact original there.
     var isExpendable = false
+    /// False if the target was only unreachable or busy.
+    var mayHaveFailedBecauseOfSource: Bool {
+        guard failedStage != .exporting, wrongKeys == 0, let kind = failure?.failure.kind else { return true }
+        return ![.deadlineExceeded, .tokenHostLost, .tokenNotFound, .busy].contains(kind)
+    }
     /// Whether the target has refused it or is full.
     var isBlockedByTarget: Bool { failure?.failure.isFinal == true && failedStage != .exporting }
     /// Whether the target, or one source after another, has refused it.

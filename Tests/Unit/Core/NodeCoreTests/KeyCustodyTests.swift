@@ -49,6 +49,7 @@ private struct Leader {
     /// Whether keys are wrapped wrongly, and the endpoints that have done so.
     var wrapsWrongly = false
     var wrongSources: Set<EndpointName> = []
+    var exportSources: Set<EndpointName> = []
     var isNextProofWrong = false
     var hasOlderMembers = false
     var zeroized: Set<EndpointName> = []
@@ -229,6 +230,7 @@ private struct Leader {
         case .importKey where wrapsWrongly:
             return .failure(EndpointFailure(.invalidRequest, function: "C_UnwrapKey", detail: "damaged"))
         case .exportKey(.master(let identity, _), _):
+            exportSources.insert(name)
             if wrapsWrongly { wrongSources.insert(name) }
             let value = tokens[name]?[identity] ?? 0
             return .success(
@@ -308,6 +310,17 @@ private struct Leader {
         leader.failing = [:]
         try leader.run(.seconds(2))
         #expect(leader.known.catalog.keys[made.operation]?.verifiedEndpoints == Leader.names)
+    }
+
+    @Test func anUnreachableTargetIsNoReasonToUseAFaultySource() throws {
+        var leader = try Leader()
+        leader.failing[Leader.copying] = "import"
+        let made = try #require(key(try leader.generate(1)))
+        let fault = EndpointFault(reason: "wrong", suspectSince: nil, detectedAt: 0, keys: [], cards: [])
+        try leader.commit(.hsm(.recordFault(made.sources[0], fault)))
+        leader.exportSources = []
+        try leader.run(.seconds(30))
+        #expect(leader.exportSources == [made.sources[1]])
     }
 
     @Test func theOldestOfManyMasterKeysIsRepairedBeforeALargeTokenHasBeenRead() throws {

@@ -67,6 +67,7 @@ extension EndpointBoard {
     func recordAbsence(after wait: ConfirmationWait, at now: Instant) -> Bool {
         // Responses in the first quarter may have been on their way when the HSM stopped.
         let quietSince = now - max(now - wait.start, settings.deadline) * 3 / 4
+        var unresponsive = EndpointSet()
         for position in wait.routes.reduce(EndpointSet(), { $0.union(device(at: $1)) }) {
             let (presence, routes) = (cells[position].presence, device(at: position))
             if isSaturated(routes), !hasRejected(routes, after: wait.start) {
@@ -80,7 +81,12 @@ extension EndpointBoard {
                 // The request that timed out was then a repetition, which had less time.
                 !hasReturnedError(routes.intersection(wait.routes), of: wait.type, after: quietSince)
             {
-                presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: wait.type.hasInvalidInput)
+                unresponsive.insert(position)
+                if wait.type.hasInvalidInput {
+                    presence.invalidInputTimedOutAt.store(now.nanoseconds, ordering: .relaxed)
+                } else {
+                    presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: false)
+                }
             } else if wait.type.hasInvalidInput, hasResponded(routes, after: wait.start) {
                 // The limit on waiting keeps valid calls working. Invalid input fails either way.
                 presence.update(wait.type.forAllKeys) { $0.waited = 0 }
@@ -89,7 +95,8 @@ extension EndpointBoard {
             }
         }
         skipFailingRoutes(after: wait, at: now)
-        return absent(among: wait.routes, for: wait.type, at: now) == wait.routes
+        let others = wait.routes.subtracting(unresponsive)
+        return absent(among: others, for: wait.type, at: now) == others
     }
 
     func absent(among routes: EndpointSet, for type: CallType, at now: Instant) -> EndpointSet {
@@ -101,6 +108,7 @@ extension EndpointBoard {
 
     /// Any response of the HSM ends this. It also expires, except on a route that is not ready and so gets no probes.
     private func isUnresponsive(_ position: Int, hasInvalidInput: Bool, at now: Instant) -> Bool {
+        if hasInvalidInput, !score(of: position).isReady, isSilentSinceInvalidInput(position) { return true }
         let time = cells[position].presence.unresponsiveTime(hasInvalidInput: hasInvalidInput)
         guard time != .min, !hasResponded(device(at: position), after: Instant(nanoseconds: time)) else {
             return false
@@ -108,10 +116,18 @@ extension EndpointBoard {
         return time > now.nanoseconds - settings.absenceNanoseconds || !score(of: position).isReady
     }
 
-    /// A probe also times out behind a long queue, so it can only prolong what a call has found.
+    private func isSilentSinceInvalidInput(_ position: Int) -> Bool {
+        let time = cells[position].presence.invalidInputTimedOutAt.load(ordering: .relaxed)
+        return time != .min && !hasResponded(device(at: position), after: Instant(nanoseconds: time))
+    }
+
+    /// A probe also times out behind a long queue, so it can only confirm or prolong what a call has found.
     func noteProbeTimeout(_ position: Int, at now: Instant) {
         for route in device(at: position) {
-            for isInvalid in [false, true] where isUnresponsive(route, hasInvalidInput: isInvalid, at: now) {
+            for isInvalid in [false, true]
+            where isUnresponsive(route, hasInvalidInput: isInvalid, at: now)
+                || isInvalid && isSilentSinceInvalidInput(route)
+            {
                 cells[route].presence.setUnresponsiveTime(now.nanoseconds, hasInvalidInput: isInvalid)
             }
         }
@@ -120,6 +136,7 @@ extension EndpointBoard {
     /// Calls ask the HSM again.
     func endUnresponsiveness(of position: Int) {
         for route in device(at: position) {
+            cells[route].presence.invalidInputTimedOutAt.store(.min, ordering: .relaxed)
             for isInvalid in [false, true] {
                 cells[route].presence.setUnresponsiveTime(.min, hasInvalidInput: isInvalid)
             }

@@ -61,7 +61,10 @@ final class RoutePresence: Sendable {
     let isSaturated = Atomic<Bool>(false)
     /// When a call or a later probe last got no response in all its time.
     private let unresponsiveAt = Atomic<Int64>(.min)
-    /// The same for a call with invalid input, whose tests can take that long on a healthy HSM.
+    /// When a call with invalid input last got none. Its tests can take that long on a healthy HSM, so later calls rely
+    /// on it only after a probe has timed out too.
+    let invalidInputTimedOutAt = Atomic<Int64>(.min)
+    /// When such a probe last timed out.
     private let unresponsiveToInvalidInputAt = Atomic<Int64>(.min)
     private let records = Mutex<[(type: CallType, record: Record)]>([])
     /// Spares successful calls the lock.

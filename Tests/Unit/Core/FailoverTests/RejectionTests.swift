@@ -34,6 +34,10 @@ import Testing
         ] {
             var world = World([.rejecting, second], firstTurn: turn)
             #expect(world.call(rule) == .unconfirmed(.invalidInput))
+            if case .hung = second, let probed = world.router.takeProbe(at: world.now) {
+                world.now = world.now + .seconds(2)
+                world.router.probed(probed, succeededIn: nil, at: world.now)
+            }
             let start = world.now
             #expect(world.call(rule) == .unconfirmed(.invalidInput))
             #expect(world.now - start < .milliseconds(500))
@@ -69,6 +73,14 @@ import Testing
         #expect(world.call(rule) == .unconfirmed(.invalidInput))
         world.hsms = [.wrong(1), .slow(until: world.now + .milliseconds(500))]
         #expect(world.call(.compared) == .failed(.disagreement))
+    }
+
+    @Test(arguments: [ResultVote.Rule.first, .compared])
+    func aTimeoutOnInvalidInputExemptsNoOtherRejection(rule: ResultVote.Rule) {
+        var world = World([.rejecting, .hung])
+        #expect(world.call(rule) == .unconfirmed(.invalidInput))
+        world.hsms[1] = .right
+        #expect(world.call(rule) == .failed(.disagreement))
     }
 
     @Test func aLateRejectionExtendsTheCall() {

@@ -96,7 +96,9 @@ extension Library {
         in view: DirectoryView
     ) throws(Refusal) -> CallCheck {
         var check = CallCheck(type: CallType(operation), valueForBadInput: operation.valueForBadInput)
-        check.canProveFault = operation.canProveFault && sources.allSatisfy { $0.canProveFault }
+        check.canProveFault =
+            operation.canProveFault && !operation.dependsOnParity(of: sources)
+            && sources.allSatisfy { $0.canProveFault }
         check.mayBeRandomized = operation.mayBeRandomized
         guard view.directory.resultChecks != nil, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
@@ -206,14 +208,15 @@ extension Library {
 }
 
 extension KeySource {
-    /// False if invalid input to an unwrap may have given the key another value on each HSM.
+    /// False if invalid input to an unwrap, or parity bits, may have given the key another value on each HSM.
     fileprivate var canProveFault: Bool {
         guard case .session(let object) = self else { return true }
         let recipe = object.recipe.withLock { $0 }
         if case .unwrap = recipe, recipe.operation(ObjectReference.placeholders(2))?.canProveFault == false {
             return false
         }
-        return recipe.sources.allSatisfy { $0.canProveFault }
+        return recipe.operation(ObjectReference.placeholders(2))?.dependsOnParity(of: recipe.sources) != true
+            && recipe.sources.allSatisfy { $0.canProveFault }
     }
 
     /// False if correct HSMs may give a session key different values.
@@ -235,6 +238,17 @@ extension KeySource {
     }
 
     var isSessionKey: Bool { if case .session = self { true } else { false } }
+}
+
+extension Operation {
+    fileprivate func dependsOnParity(of sources: [KeySource]) -> Bool {
+        dependsOnParity { position in
+            guard position < sources.count, case .session(let object) = sources[position] else {
+                return false
+            }
+            return object.originalTemplate.describesDESKey
+        }
+    }
 }
 
 extension ObjectReference {

@@ -42,6 +42,14 @@ extension Operation {
     /// Whether a result that differs from those of other HSMs shows a fault, whatever the input.
     package var canProveFault: Bool { !mayHideInvalidPadding && mechanism?.isAmbiguous != true }
 
+    /// Whether the result depends on the parity bits of a DES key, in which correct HSMs can differ.
+    /// - Parameter isDESKey: Whether the key at this position of `objects` is a DES key that each HSM has computed.
+    package func dependsOnParity(where isDESKey: (Int) -> Bool) -> Bool {
+        guard let mechanism else { return false }
+        // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
+        return objects.indices.contains { isDESKey($0) && ($0 > 0 || !mechanism.usesDES) }
+    }
+
     /// Whether invalid input can give an arbitrary result instead of an error.
     package var mayHideInvalidPadding: Bool {
         switch self {
@@ -139,6 +147,11 @@ extension CKR {
     /// - Parameter usual: The operation's `valueForBadInput`.
     package static func blamesInput(_ value: UInt64, like usual: UInt64?) -> Bool {
         blamesInput(value) && usual.map(blamesInput) == true
+    }
+
+    /// Whether some HSMs use this value for a wrong MAC or wrong padding, although it usually has another meaning.
+    package static func mayBlameInput(_ value: UInt64) -> Bool {
+        value == ARGUMENTS_BAD || value == DATA_INVALID
     }
 
     /// Whether a return value rejects such input in any way, including for its length or form.

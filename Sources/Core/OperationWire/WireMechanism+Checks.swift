@@ -67,6 +67,8 @@ extension WireMechanism {
         }
     }
 
+    var usesDES: Bool { MechanismTable.row(type)?.name.hasPrefix("DES") == true }
+
     private var layout: ParameterLayout? { MechanismTable.row(type)?.layout }
 
     /// The length of the IV in CK_GCM_PARAMS, and the value of ulIvBits.

@@ -36,7 +36,9 @@ extension DataWorker {
             known.first(where: \.isMasterKey) ?? known.first ?? Lineage(key: [], isMasterKey: false)
         let digests = known.compactMap(\.digest)
         // A report names one key. Damage to the replica of another must not count against the HSM.
-        let isEvidence = digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
+        let isEvidence =
+            digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
+            && !operation.dependsOnParity { keys[$0]?.isDESKey == true }
         lineage.digest = needsDigest && isEvidence ? operation.digest(with: digests) : nil
         lineage.since = known.map(\.since).min() ?? lineage.since
         switch operation {

@@ -4,14 +4,15 @@
 typedef enum {
     ALWAYS_SENSITIVE, NO_PLAIN_EXPORT, NO_EXPORT, NO_PRIVATE_WRAP, NO_PLAIN_IMPORT, NO_IMPORT, NO_SESSION_OBJECTS,
     NO_DESTROY, INVALIDATION, UNIQUE_ID, ALWAYS_PRIVATE, ALWAYS_MODIFIABLE, NO_COPY, NO_EXTRACTABLE_TOKEN_KEYS,
-    DERIVE_UNLISTED, DERIVE_REFUSED, NO_OAEP_SHA1, UNWRAP_NEEDS_LENGTH, OTHER_SERIAL, REPLICATION_LAG, FULL, RULES,
+    DERIVE_UNLISTED, DERIVE_REFUSED, NO_OAEP_SHA1, UNWRAP_NEEDS_LENGTH, OTHER_SERIAL, REPLICATION_LAG, FULL,
+    EVEN_PARITY, RULES,
 } rule_t;
 
 static const char *const rule_names[RULES] = {
     "always-sensitive", "no-plain-export", "no-export", "no-private-wrap", "no-plain-import", "no-import",
     "no-session-objects", "no-destroy", "invalidation", "unique-id", "always-private", "always-modifiable", "no-copy",
     "no-extractable-token-keys", "derive-unlisted", "derive-refused", "no-oaep-sha1", "unwrap-needs-length",
-    "other-serial", "replication-lag", "full",
+    "other-serial", "replication-lag", "full", "even-parity",
 };
 
 static const struct { const char *name; unsigned rules; } presets[] = {
@@ -211,12 +212,26 @@ static CK_RV vendor_C_UnwrapKey(S, MECHANISM, CK_OBJECT_HANDLE wrapping, IN(data
         ?: unrestricted.C_UnwrapKey(session, mechanism, wrapping, data, data_length, template, count, key);
 }
 
+// Replaces a readable triple DES key with one whose parity bits are inverted.
+static CK_RV invert_parity(S, TEMPLATE, CK_OBJECT_HANDLE *key) {
+    CK_BYTE bytes[24];
+    CK_ATTRIBUTE value = {CKA_VALUE, bytes, sizeof bytes}, complete[MOST_ATTRIBUTES];
+    if (count >= MOST_ATTRIBUTES || unrestricted.C_GetAttributeValue(session, *key, &value, 1) != CKR_OK) return CKR_OK;
+    for (size_t index = 0; index < sizeof bytes; index++) bytes[index] ^= 1;
+    memcpy(complete, template, count * sizeof *template);
+    complete[count] = value;
+    return unrestricted.C_DestroyObject(session, *key)
+        ?: unrestricted.C_CreateObject(session, complete, count + 1, key);
+}
+
 static CK_RV vendor_C_DeriveKey(S, MECHANISM, CK_OBJECT_HANDLE base, TEMPLATE, CK_OBJECT_HANDLE *key) {
     if ((enforces(DERIVE_UNLISTED) || enforces(DERIVE_REFUSED)) && derives_by_encryption(mechanism->mechanism)) {
         return CKR_MECHANISM_INVALID;
     }
-    return check_new_object(session, template, count)
+    CK_RV result = check_new_object(session, template, count)
         ?: unrestricted.C_DeriveKey(session, mechanism, base, template, count, key);
+    if (result != CKR_OK || !enforces(EVEN_PARITY) || !says(template, count, CKA_KEY_TYPE, CKK_DES3)) return result;
+    return invert_parity(session, template, count, key);
 }
 
 static void add_vendor_rules(CK_FUNCTION_LIST *list) {

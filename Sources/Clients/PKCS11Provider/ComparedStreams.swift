@@ -48,7 +48,8 @@ extension Library {
                         || firstError != .device && !firstError.mayConcernOneHSM && !step.isEnd)
         {
             abandon(second, session)
-            throw firstError
+            guard firstError.blamesInput else { throw firstError }
+            throw try confirmSingle(firstError, of: &operation, in: step, &state, session)
         }
         if firstError == .device || firstError?.mayConcernOneHSM == true { operation.lastStep = nil }
         second.confirmsRejection = firstError?.blamesInput == true
@@ -78,9 +79,7 @@ extension Library {
             guard stated.blamesInput, !lost.concernsInput else { throw stated }
             // Only one HSM has rejected the input.
             if lost.withholdsResult { throw lost }
-            guard try !operation.requiresComparison(in: view(&state)) else { throw .unconfirmed }
-            // The other HSM may only be busy, and a rejection waits longer for it than a result does.
-            throw confirm(stated, of: &operation, in: step, &state, session) ?? .disputedInput
+            throw try confirmSingle(stated, of: &operation, in: step, &state, session)
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
             abandon(second, session)
@@ -93,6 +92,16 @@ extension Library {
             guard !error.withholdsResult else { throw error }
             return try continueUnchecked(&operation)
         }
+    }
+
+    /// The error for input that only one of the two streams has rejected. The other HSM may only be busy, and a
+    /// rejection waits longer for it than a result does.
+    private func confirmSingle(
+        _ rejection: Refusal, of operation: inout ActiveOperation, in step: StreamStep,
+        _ state: inout SessionState, _ session: Session
+    ) throws(Refusal) -> Refusal {
+        guard try !operation.requiresComparison(in: view(&state)) else { return .unconfirmed }
+        return confirm(rejection, of: &operation, in: step, &state, session) ?? .disputedInput
     }
 
     /// Carries out a step of one of the two streams, and returns its error.

@@ -46,6 +46,7 @@ struct Journey {
     private var lastError: Refusal?
     /// Known once the operation itself has been sent.
     private var keyUse: KeyUse?
+    private var beginsStream = false
     private var isRefusedByPolicy = false
     private let check: CallCheck
     /// Whether the call may begin again if its unchecked result is not admitted.
@@ -333,6 +334,7 @@ struct Journey {
     ) throws(Refusal) {
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
         if case .operation = step { keyUse = KeyUse(operation) }
+        if case .streamBegin = operation { beginsStream = true }
         var request = try library.encode(
             operation, number: number, session: session,
             nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds,
@@ -432,8 +434,10 @@ struct Journey {
             // This token host rejects the key's package, which says nothing about its health.
             unsuitable = .keyHandle
             ended(endpoint, .unsuitable)
-        case .placement where reply.contradictsCreation:
-            unsuitable = .disputedInput
+        case .placement where reply.isModuleRejection,
+            .operation where beginsStream && reply.isModuleRejection:
+            // An HSM has already accepted the wrapped key of a session key, and a new stream has no input yet.
+            unsuitable = .device
             way.refused(on: endpoint, at: library.network.now())
         default:
             if endsWithLocalRefusal(flight.step, reply, on: endpoint) { break }
@@ -487,6 +491,7 @@ struct Journey {
         let isRejection = CKR.blamesInput(UInt64(refusal.code), like: check.valueForBadInput)
         if let reply, origin == .module, classification.failureClass == .badRequest,
             reply.isInferred || way.vote.rule != .first || isRejection
+                || CKR.mayBlameInput(reply.returnValue) && check.valueForBadInput.map(CKR.blamesInput) == true
         {
             let ballot: ResultVote.Ballot =
                 reply.isInferred || isRejection || reply.returnValue == check.valueForBadInput

@@ -103,10 +103,14 @@ extension Library {
 
     /// Other objects are created when they are first used, but only a call of its own can reject a wrapped key.
     private func unwrap(_ object: SessionObject, in view: DirectoryView) throws(Refusal) {
-        guard case .unwrap = object.recipe.withLock({ $0 }), object.placements.withLock({ $0.isEmpty }) else {
-            return
-        }
-        try create(object, in: view)
+        guard case .unwrap(let key, let mechanism, _, _) = object.recipe.withLock({ $0 }),
+            object.placements.withLock({ $0.isEmpty })
+        else { return }
+        // A private key is never compared, so only its rejection needs a second HSM.
+        let isExempt: Bool = view.comesFromMasterKey(key) && !view.comesFromMasterKey(.session(object))
+        let check = CallCheck(
+            type: CallType(mechanism: mechanism.mechanism.type), valueForBadInput: CKR.WRAPPED_KEY_INVALID)
+        try create(object, check: isExempt ? check : nil, in: view)
     }
 
     private func length(of object: SessionObject, in view: DirectoryView) throws(Refusal) -> UInt64 {

@@ -46,11 +46,11 @@ extension Library {
     }
 
     /// Creates a session object for the first time, as a call of its own.
-    func create(_ object: SessionObject, in view: DirectoryView) throws(Refusal) {
+    func create(_ object: SessionObject, check: CallCheck? = nil, in view: DirectoryView) throws(Refusal) {
         let recipe: Recipe = object.recipe.withLock { $0 }
         let done: Performed = try perform(
             session: object.owner, in: view, sources: recipe.sources, using: recipe.mechanism,
-            excluding: view.routes(lackingKeyTypeOf: recipe.template)
+            excluding: view.routes(lackingKeyTypeOf: recipe.template), check: check
         ) { references in
             recipe.operation(references) ?? .closeSession
         }

@@ -68,7 +68,8 @@ extension Library {
                 case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
                 case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
                     mayLogIn = false
-                case _ where reply.contradictsCreation: throw .disputedInput
+                // An HSM has already accepted the wrapped key.
+                case _ where reply.isModuleRejection: throw .disputedInput
                 default:
                     var refusal = Refusal(reply)
                     refusal.concernsOneHSM = object.localRefusal(in: reply) != nil
@@ -80,6 +81,6 @@ extension Library {
 }
 
 extension OperationReply {
-    /// For a placement: this HSM rejects the wrapped key from which an HSM has already created the object.
-    var contradictsCreation: Bool { origin == .module && CKR.blamesInput(returnValue) }
+    /// Whether the HSM calls some input invalid.
+    var isModuleRejection: Bool { origin == .module && CKR.blamesInput(returnValue) }
 }

@@ -15,10 +15,14 @@ extension Library {
         let (previous, start): (Stream?, Instant) = (operation.stream, network.now())
         let kept: KeptInput? =
             operation.mechanism.mechanism.validatesInput(in: operation.function) ? operation.kept : nil
+        let inferences: Int = operation.blamingHSMs.count
         var output: [UInt8] = []
         do throws(Refusal) {
             output = try advanceStream(&operation, by: step, &state, session)
         } catch {
+            if !error.blamesInput, operation.blamingHSMs.count > inferences {
+                throw confirmInference(of: &operation, in: step, &state, session) ?? error
+            }
             if let refusal = confirm(error, of: &operation, in: step, &state, session) { throw refusal }
             // Either HSM may be the faulty one, unless the first has only returned device errors.
             guard let hsm = error.hsm, operation.blamingHSMs.contains(hsm) else { throw .disputedInput }
@@ -42,7 +46,7 @@ extension Library {
         var second: ActiveOperation = operation.repetition(of: operation.kept)
         let rejecting: [String] = operation.blamingHSMs + [hsm]
         if let duplicate = operation.duplicate.popLast() {
-            // It cannot be repeated, so one device error that is blamed on the input has to be enough.
+            // It cannot be repeated. Without a third HSM, one device error that is blamed on the input is enough.
             second = duplicate
             second.blamingHSMs = [hsm]
             second.stream?.timeLimit = nil
@@ -56,6 +60,20 @@ extension Library {
         return other.withholdsResult || error.isUntested && other.blamesInput ? other : error
     }
 
+    /// Has the duplicate take the place of the repetitions that show a device error to be caused by the input.
+    private func confirmInference(
+        of operation: inout ActiveOperation, in step: StreamStep, _ state: inout SessionState,
+        _ session: Session
+    ) -> Refusal? {
+        guard var second = operation.duplicate.popLast() else { return nil }
+        defer { abandon(second, session) }
+        defer { second.unreleased.wipe() }
+        second.blamingHSMs = operation.blamingHSMs
+        second.stream?.timeLimit = nil
+        guard let other = run(step, of: &second, &state, session), other.blamesInput else { return nil }
+        return confirm(other, of: &operation, in: step, &state, session)
+    }
+
     /// - Parameter kept: The input before the step that has exceeded the buffer limit.
     private func beginDuplicate(
         of operation: inout ActiveOperation, with kept: KeptInput, _ state: inout SessionState,
@@ -65,7 +83,7 @@ extension Library {
         var second: ActiveOperation = operation.repetition(of: KeptInput())
         (second.avoidedHSMs, second.isOptional) = (operation.blamingHSMs + [last.hsm], true)
         guard !last.view.router.healthy(among: second.routes(in: last.view)).isEmpty,
-            run(.update([]), of: &second, &state, session) == nil
+            (try? advanceStream(&second, by: .update([]), &state, session)) != nil
         else { return }
         // A failed step then ends it, so that valid input waits for a hung HSM only once.
         second.kept = nil

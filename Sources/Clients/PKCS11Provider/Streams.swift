@@ -151,7 +151,11 @@ extension Library {
                     continue
                 }
             }
-            if refusal.isAboutLength || outcome == .refused && operation.role != nil, operation.kept != nil {
+            let mayBlameInput =
+                CKR.mayBlameInput(UInt64(refusal.code)) && operation.function.valueForBadInput != nil
+            if refusal.isAboutLength || outcome == .refused && (operation.role != nil || mayBlameInput),
+                operation.kept != nil
+            {
                 // Tokens differ in their policies, and some accept only whole blocks in each piece.
                 rejection = refusal
                 lost = lost.union(stream.view.router.device(at: stream.endpoint))

@@ -250,7 +250,7 @@ extension Library {
         }
         func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
             hosts.removeFirst()
-            if hosts.isEmpty, refusal == .device, mayReconnect {
+            if hosts.isEmpty, refusal == .device || refusal == .busy && refusal.origin == nil, mayReconnect {
                 // All connections may have been lost at once, as while the application was paused.
                 (hosts, mayReconnect) = ([host], false)
             }

@@ -4,6 +4,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from e2e.keys.test_damaged_replicas import HSMS, create, damage
+from e2e.keys.test_rejections import reject_once
 from e2e.keys.test_result_checks import software_mac
 from e2e.keys.test_second_hsm_errors import MEBIBYTE, verify_in_parts
 from e2e.support.commands import eventually, wait_for
@@ -13,10 +14,12 @@ from e2e.support.session import AES, BLOCK, outcome
 
 LONG = 33
 
-pytestmark = [
-    pytest.mark.short,
-    pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, "")),
-]
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+def hedge_late(_, configuration):
+    """On a loaded machine, a hedge would begin the stream on both HSMs."""
+    configuration["routing"] = {"hedge": "2s", "deadline": "4s"}
 
 
 def begin_verification(cluster, session):
@@ -28,6 +31,7 @@ def begin_verification(cluster, session):
     return first, next(hsm for hsm in HSMS if hsm != first)
 
 
+@pytest.mark.cluster(change=hedge_late)
 @pytest.mark.parametrize(
     ("is_right", "first_rules", "second_rules", "expected"),
     [
@@ -39,8 +43,8 @@ def begin_verification(cluster, session):
         (False, [], ["C_VerifyFinal 0x30"], "SIGNATURE_INVALID"),
         (True, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "OK"),
         (False, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "SIGNATURE_INVALID"),
-        (True, [], ["input-rate 20000"], "OK"),
-        (False, [], ["input-rate 20000"], "DEVICE_ERROR"),
+        (True, [], ["input-rate 200000"], "OK"),
+        (False, [], ["input-rate 200000"], "DEVICE_ERROR"),
     ],
     ids="right wrong faulty busy interrupted failing right-hung wrong-hung right-slow wrong-slow".split(),
 )
@@ -57,6 +61,16 @@ def test_a_mac_beyond_the_buffer_limit(cluster, is_right, first_rules, second_ru
         cluster.order(second)
 
 
+@pytest.mark.parametrize("label", ["mac", "CMS MK 4099"])
+def test_a_rejection_before_any_input_is_not_returned(cluster, label):
+    right = software_mac(create(cluster, [label])[label], MEBIBYTE)
+    with cluster.application() as session:
+        reject_once(cluster, "C_VerifyInit", "0xc0")
+        session("C_VerifyInit", Mechanism("AES_CMAC"), session.key(label))
+        session("C_VerifyUpdate", MEBIBYTE)
+        assert outcome(session, "C_VerifyFinal", right) == "OK"
+
+
 def test_a_rejection_waits_for_an_hsm_that_cannot_derive_the_key(cluster):
     """Valid calls give up on such an HSM after 10 s."""
     create(cluster, ["CMS MK 4099"])
@@ -68,6 +82,7 @@ def test_a_rejection_waits_for_an_hsm_that_cannot_derive_the_key(cluster):
         assert outcome(verify_in_parts, session, keys[0]) == "DEVICE_ERROR"
 
 
+@pytest.mark.cluster(change=hedge_late)
 def test_a_cipher_without_padding_stays_on_one_hsm(cluster):
     create(cluster, ["cipher"])
     with cluster.application() as session:
@@ -79,6 +94,17 @@ def test_a_cipher_without_padding_stays_on_one_hsm(cluster):
             session("C_DecryptUpdate", MEBIBYTE, Buffer(len(MEBIBYTE)))
         session("C_DecryptFinal", Buffer(16))
         assert sum(cluster.calls(hsm).count("C_DecryptInit") > before[hsm] for hsm in HSMS) == 1
+
+
+@pytest.mark.cluster(change=hedge_late)
+def test_a_wrong_tag_beyond_the_buffer_limit_is_invalid(cluster):
+    """SoftHSM reports a wrong tag with a device error."""
+    create(cluster, ["cipher"])
+    with cluster.application() as session:
+        session("C_DecryptInit", Mechanism("AES_GCM", (bytes(12), 12, 96, b"aad", 3, 128)), session.key("cipher"))
+        for _ in range(LONG):
+            session("C_DecryptUpdate", MEBIBYTE, Buffer(len(MEBIBYTE)))
+        assert outcome(session, "C_DecryptFinal", Buffer(LONG * len(MEBIBYTE))) == "ENCRYPTED_DATA_INVALID"
 
 
 def test_an_ejected_hsm_completes_a_stream_that_gives_device_errors_on_the_other(cluster):

@@ -208,6 +208,26 @@ def test_an_unusual_rejection_is_confirmed_too(cluster, code):
         assert session.use("Decrypt", "AES_ECB", key, software_encrypt(value)) == BLOCK
 
 
+@pytest.mark.parametrize("code", ["0x7", "0x20"], ids=["ARGUMENTS_BAD", "DATA_INVALID"])
+def test_another_hsm_is_tried_after_an_error_that_may_mean_a_wrong_mac(cluster, code):
+    value = create(cluster, ["mac"])["mac"]
+    mac = software_mac(value, BLOCK)
+    with cluster.application() as session:
+        key = session.key("mac")
+        reject_once(cluster, "C_Verify", code)
+        assert outcome(session.verify, "AES_CMAC", key, mac) == "OK"
+        for hsm in HSMS:
+            cluster.order(hsm, f"C_Verify {code}", f"C_VerifyFinal {code}")
+            # The HSMs take turns.
+            for _ in range(8):
+                body = {"key": "mac", "mechanism": "AES_CMAC", "data": BLOCK.hex(), "signature": mac.hex()}
+                assert cluster.call("/v1/keys/verify", body) == (200, {"valid": True})
+                session("C_VerifyInit", Mechanism("AES_CMAC"), key)
+                session("C_VerifyUpdate", MEBIBYTE)
+                session("C_VerifyFinal", software_mac(value, MEBIBYTE))
+            cluster.order(hsm)
+
+
 def test_a_rejection_needs_one_hsm_with_capacity_for_the_valid_input(cluster):
     def verify(*rules, on=HSMS):
         for hsm in HSMS:

@@ -148,6 +148,9 @@ extension Landing where Answer == OperationReply {
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
         if isOwnWord { return .failure(name, .refused) }
         if reply.isInferred { return .failure(name, .unsuitable) }
+        if answers.contains(where: CKR.blamesInput), CKR.mayBlameInput(reply.returnValue) {
+            return .failure(name, .refused)
+        }
         guard reply.origin.isUnsuitable(reply.returnValue) else {
             return .failure(name, AttemptOutcome(ofOwnCall: failure))
         }

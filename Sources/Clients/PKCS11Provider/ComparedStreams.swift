@@ -144,7 +144,9 @@ extension Library {
             )
             let failure = run(step, of: &probe, &state, session)
             abandon(probe, session)
-            guard let failure, !failure.withholdsResult, failure == error || !failure.concernsInput else {
+            guard let failure, !failure.withholdsResult,
+                failure == error || !failure.concernsInput && !one.mayBeRejected(by: failure)
+            else {
                 return .comparisonInterrupted
             }
             return error
@@ -228,6 +230,12 @@ extension ActiveOperation {
         var type = CallType(mechanism: mechanism.mechanism.type, function: function, isMultiPart: true)
         (type.isLastStep, type.hasInvalidInput) = (isEnding, confirmsRejection)
         return type.with(key: view.masterKey(behind: sources))
+    }
+
+    /// Whether the HSM may have used this error to call the input invalid.
+    func mayBeRejected(by refusal: Refusal) -> Bool {
+        function.valueForBadInput != nil && refusal.origin == .module
+            && CKR.mayBlameInput(UInt64(refusal.code))
     }
 
     /// Records that the HSM of the last step has returned a result or rejected the input.

@@ -107,7 +107,9 @@ extension Library {
             object.placements.withLock({ $0.isEmpty })
         else { return }
         // A private key is never compared, so only its rejection needs a second HSM.
-        let isExempt: Bool = view.comesFromMasterKey(key) && !view.comesFromMasterKey(.session(object))
+        let isExempt: Bool =
+            view.masterKeyRule != .required && view.comesFromMasterKey(key)
+            && !view.comesFromMasterKey(.session(object))
         let check = CallCheck(
             type: CallType(mechanism: mechanism.mechanism.type), valueForBadInput: CKR.WRAPPED_KEY_INVALID)
         try create(object, check: isExempt ? check : nil, in: view)

@@ -20,8 +20,9 @@ extension Library {
         do throws(Refusal) {
             output = try advanceStream(&operation, by: step, &state, session)
         } catch {
-            if !error.blamesInput, operation.blamingHSMs.count > inferences {
-                throw confirmInference(of: &operation, in: step, &state, session) ?? error
+            let isInferred: Bool = operation.blamingHSMs.count > inferences
+            if !error.blamesInput, isInferred || operation.mayBeRejected(by: error) {
+                throw askDuplicate(after: error, of: &operation, in: step, &state, session)
             }
             if let refusal = confirm(error, of: &operation, in: step, &state, session) { throw refusal }
             // Either HSM may be the faulty one, unless the first has only returned device errors.
@@ -60,18 +61,20 @@ extension Library {
         return other.withholdsResult || error.isUntested && other.blamesInput ? other : error
     }
 
-    /// Has the duplicate take the place of the repetitions that show a device error to be caused by the input.
-    private func confirmInference(
-        of operation: inout ActiveOperation, in step: StreamStep, _ state: inout SessionState,
-        _ session: Session
-    ) -> Refusal? {
-        guard var second = operation.duplicate.popLast() else { return nil }
+    /// Returns the error for the application after one that may be caused by the input, if the duplicate has to take
+    /// the place of a repetition.
+    private func askDuplicate(
+        after error: Refusal, of operation: inout ActiveOperation, in step: StreamStep,
+        _ state: inout SessionState, _ session: Session
+    ) -> Refusal {
+        guard var second = operation.duplicate.popLast() else { return error }
         defer { abandon(second, session) }
         defer { second.unreleased.wipe() }
         second.blamingHSMs = operation.blamingHSMs
         second.stream?.timeLimit = nil
-        guard let other = run(step, of: &second, &state, session), other.blamesInput else { return nil }
-        return confirm(other, of: &operation, in: step, &state, session)
+        guard let other = run(step, of: &second, &state, session) else { return .disputedInput }
+        guard error == .device, other.blamesInput else { return error }
+        return confirm(other, of: &operation, in: step, &state, session) ?? error
     }
 
     /// - Parameter kept: The input before the step that has exceeded the buffer limit.

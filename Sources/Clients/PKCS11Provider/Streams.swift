@@ -151,9 +151,8 @@ extension Library {
                     continue
                 }
             }
-            let mayBlameInput =
-                CKR.mayBlameInput(UInt64(refusal.code)) && operation.function.valueForBadInput != nil
-            if refusal.isAboutLength || outcome == .refused && (operation.role != nil || mayBlameInput),
+            if refusal.isAboutLength
+                || outcome == .refused && (operation.role != nil || operation.mayBeRejected(by: refusal)),
                 operation.kept != nil
             {
                 // Tokens differ in their policies, and some accept only whole blocks in each piece.

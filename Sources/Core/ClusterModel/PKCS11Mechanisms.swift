@@ -7,6 +7,7 @@ package enum CKK: PKCS11Names {
     @inlinable package static var RSA: UInt64 { 0x0 }
     @inlinable package static var EC: UInt64 { 0x3 }
     @inlinable package static var GENERIC_SECRET: UInt64 { 0x10 }
+    @inlinable package static var DES: UInt64 { 0x13 }
     @inlinable package static var DES2: UInt64 { 0x14 }
     @inlinable package static var DES3: UInt64 { 0x15 }
     @inlinable package static var AES: UInt64 { 0x1F }

@@ -170,7 +170,7 @@ extension [WireAttribute] {
     package var describesDESKey: Bool {
         guard case .bytes(let bytes)? = last(where: { $0.type == CKA.KEY_TYPE })?.value else { return false }
         let type = [ObjectAttribute(CKA.KEY_TYPE, bytes)].number(CKA.KEY_TYPE)
-        return type == CKK.DES2 || type == CKK.DES3
+        return type == CKK.DES || type == CKK.DES2 || type == CKK.DES3
     }
 }
 

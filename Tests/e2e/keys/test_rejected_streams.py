@@ -40,13 +40,15 @@ def begin_verification(cluster, session):
         (True, ["C_VerifyFinal 0xc0"], [], "DEVICE_ERROR"),
         (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal busy"], "DEVICE_ERROR"),
         (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal 0x30 once"], "DEVICE_ERROR"),
+        (True, ["C_VerifyFinal 0x20"], [], "DEVICE_ERROR"),
         (False, [], ["C_VerifyFinal 0x30"], "SIGNATURE_INVALID"),
         (True, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "OK"),
         (False, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "SIGNATURE_INVALID"),
         (True, [], ["input-rate 200000"], "OK"),
         (False, [], ["input-rate 200000"], "DEVICE_ERROR"),
     ],
-    ids="right wrong faulty busy interrupted failing right-hung wrong-hung right-slow wrong-slow".split(),
+    ids=["right", "wrong", "faulty", "busy", "interrupted", "data-invalid", "failing"]
+    + ["right-hung", "wrong-hung", "right-slow", "wrong-slow"],
 )
 def test_a_mac_beyond_the_buffer_limit(cluster, is_right, first_rules, second_rules, expected):
     right = software_mac(create(cluster, ["mac"])["mac"], MEBIBYTE * LONG)

@@ -16,8 +16,8 @@ package enum CKK: PKCS11Names {
 
     package static var prefix: String { "CKK_" }
     package static let names: [UInt64: String] = [
-        RSA: "RSA", EC: "EC", GENERIC_SECRET: "GENERIC_SECRET", DES2: "DES2", DES3: "DES3", AES: "AES",
-        EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
+        RSA: "RSA", EC: "EC", GENERIC_SECRET: "GENERIC_SECRET", DES: "DES", DES2: "DES2", DES3: "DES3",
+        AES: "AES", EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
     ]
 }
 

@@ -487,8 +487,8 @@ struct Journey {
             if isKnown { strangers.insert(endpoint) }
         }
         guard let classification = view.failureTables[endpoint].classify(UInt(refusal.code)) else { return }
-        // What a token host rejects is final: another may only be behind with a revocation.
         let isRejection = CKR.blamesInput(UInt64(refusal.code), like: check.valueForBadInput)
+        // What a token host rejects is final: another may only be behind with a revocation.
         if let reply, origin == .module, classification.failureClass == .badRequest,
             reply.isInferred || way.vote.rule != .first || isRejection
                 || CKR.mayBlameInput(reply.returnValue) && check.valueForBadInput.map(CKR.blamesInput) == true

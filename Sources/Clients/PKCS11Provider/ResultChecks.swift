@@ -212,10 +212,9 @@ extension KeySource {
     fileprivate var canProveFault: Bool {
         guard case .session(let object) = self else { return true }
         let recipe = object.recipe.withLock { $0 }
-        if case .unwrap = recipe, recipe.operation(ObjectReference.placeholders(2))?.canProveFault == false {
-            return false
-        }
-        return recipe.operation(ObjectReference.placeholders(2))?.dependsOnParity(of: recipe.sources) != true
+        let creation = recipe.operation(ObjectReference.placeholders(2))
+        if case .unwrap = recipe, creation?.canProveFault == false { return false }
+        return creation?.dependsOnParity(of: recipe.sources) != true
             && recipe.sources.allSatisfy { $0.canProveFault }
     }
 

@@ -37,9 +37,9 @@ extension DataWorker {
         let digests = known.compactMap(\.digest)
         // A report names one key. Damage to the replica of another must not count against the HSM.
         let isEvidence =
-            digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
+            needsDigest && digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
             && !operation.dependsOnParity { keys[$0]?.isDESKey == true }
-        lineage.digest = needsDigest && isEvidence ? operation.digest(with: digests) : nil
+        lineage.digest = isEvidence ? operation.digest(with: digests) : nil
         lineage.since = known.map(\.since).min() ?? lineage.since
         switch operation {
         case .derive(_, _, let template), .deriveValue(_, _, let template), .unwrap(_, _, _, let template):

@@ -96,9 +96,7 @@ extension Library {
         in view: DirectoryView
     ) throws(Refusal) -> CallCheck {
         var check = CallCheck(type: CallType(operation), valueForBadInput: operation.valueForBadInput)
-        check.canProveFault =
-            operation.canProveFault && !operation.dependsOnParity(of: sources)
-            && sources.allSatisfy { $0.canProveFault }
+        check.canProveFault = operation.canProveFault(with: sources)
         check.mayBeRandomized = operation.mayBeRandomized
         guard view.directory.resultChecks != nil, let key = sources.first else { return check }
         let hasSecond = view.router.deviceCount(eligible) > 1
@@ -106,9 +104,9 @@ extension Library {
         // Tokens encode private keys differently.
         if case .wrap = operation, !view.isSecretKey(sources[1]) { isComparable = false }
         switch (operation, key) {
-        case (.deriveValue(_, _, let template), _): check.isOfDESKey = template.describesDESKey
+        case (.deriveValue(_, _, let template), _): check.isOfDESKey = template.desKeyType != nil
         case (.getAttributes, .session(let object)):
-            check.isOfDESKey = object.originalTemplate.describesDESKey
+            check.isOfDESKey = object.originalTemplate.desKeyType != nil
         default: break
         }
         guard view.masterKeyRule != .first, sources.contains(where: view.comesFromMasterKey) else {
@@ -155,11 +153,14 @@ extension Library {
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {
+        let canProveFault = Operation.fingerprint(ObjectReference.placeholders(1)[0]).canProveFault(with: [
+            key
+        ])
         let done: Performed
         do throws(Refusal) {
             done = try perform(
                 session: session, in: view, sources: [key], preferring: eligible,
-                check: CallCheck(rule: view.masterKeyRule, canProveFault: key.canProveFault)
+                check: CallCheck(rule: view.masterKeyRule, canProveFault: canProveFault)
             ) { .fingerprint($0[0]) }
         } catch {
             // Some HSMs do not let a key compute anything that its template has not asked for.
@@ -240,12 +241,14 @@ extension KeySource {
 }
 
 extension Operation {
+    fileprivate func canProveFault(with sources: [KeySource]) -> Bool {
+        canProveFault && !dependsOnParity(of: sources) && sources.allSatisfy { $0.canProveFault }
+    }
+
     fileprivate func dependsOnParity(of sources: [KeySource]) -> Bool {
-        dependsOnParity { position in
-            guard position < sources.count, case .session(let object) = sources[position] else {
-                return false
-            }
-            return object.originalTemplate.describesDESKey
+        dependsOnParity(keyCount: sources.count) { position in
+            guard case .session(let object) = sources[position] else { return nil }
+            return object.originalTemplate.desKeyType
         }
     }
 }

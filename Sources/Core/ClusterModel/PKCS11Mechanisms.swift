@@ -10,6 +10,7 @@ package enum CKK: PKCS11Names {
     @inlinable package static var DES: UInt64 { 0x13 }
     @inlinable package static var DES2: UInt64 { 0x14 }
     @inlinable package static var DES3: UInt64 { 0x15 }
+    @inlinable package static var CDMF: UInt64 { 0x1E }
     @inlinable package static var AES: UInt64 { 0x1F }
     @inlinable package static var EC_EDWARDS: UInt64 { 0x40 }
     @inlinable package static var ML_DSA: UInt64 { 0x4A }
@@ -17,7 +18,7 @@ package enum CKK: PKCS11Names {
     package static var prefix: String { "CKK_" }
     package static let names: [UInt64: String] = [
         RSA: "RSA", EC: "EC", GENERIC_SECRET: "GENERIC_SECRET", DES: "DES", DES2: "DES2", DES3: "DES3",
-        AES: "AES", EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
+        CDMF: "CDMF", AES: "AES", EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
     ]
 }
 

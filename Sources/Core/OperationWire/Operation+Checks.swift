@@ -43,11 +43,16 @@ extension Operation {
     package var canProveFault: Bool { !mayHideInvalidPadding && mechanism?.isAmbiguous != true }
 
     /// Whether the result depends on the parity bits of a DES key, in which correct HSMs can differ.
-    /// - Parameter isDESKey: Whether the key at this position of `objects` is a DES key that each HSM has computed.
-    package func dependsOnParity(where isDESKey: (Int) -> Bool) -> Bool {
-        guard let mechanism else { return false }
-        // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
-        return objects.indices.contains { isDESKey($0) && ($0 > 0 || !mechanism.usesDES) }
+    /// - Parameter desKeyType: The type of the key at a position of `objects`, if it is a DES key that each HSM has
+    ///   computed.
+    package func dependsOnParity(keyCount: Int, desKeyType: (Int) -> UInt64?) -> Bool {
+        (0..<keyCount).contains { position in
+            guard let type = desKeyType(position) else { return false }
+            let used: WireMechanism? =
+                if case .fingerprint = self { .fingerprint(ofKeyType: type) } else { mechanism }
+            // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
+            return used.map { position > 0 || !$0.usesDES } ?? false
+        }
     }
 
     /// Whether invalid input can give an arbitrary result instead of an error.
@@ -166,11 +171,11 @@ extension CKR {
 }
 
 extension [WireAttribute] {
-    /// Whether it describes a DES key, whose parity bits some tokens set and others leave as derived.
-    package var describesDESKey: Bool {
-        guard case .bytes(let bytes)? = last(where: { $0.type == CKA.KEY_TYPE })?.value else { return false }
+    /// Nil unless it describes a DES key, whose parity bits some tokens set and others leave as derived.
+    package var desKeyType: UInt64? {
+        guard case .bytes(let bytes)? = last(where: { $0.type == CKA.KEY_TYPE })?.value else { return nil }
         let type = [ObjectAttribute(CKA.KEY_TYPE, bytes)].number(CKA.KEY_TYPE)
-        return type == CKK.DES || type == CKK.DES2 || type == CKK.DES3
+        return type == CKK.DES || type == CKK.DES2 || type == CKK.DES3 || type == CKK.CDMF ? type : nil
     }
 }
 

@@ -67,6 +67,15 @@ extension WireMechanism {
         }
     }
 
+    /// The mechanism of `Operation.fingerprint`. Token hosts of all releases must choose the same one.
+    package static func fingerprint(ofKeyType type: UInt64?) -> WireMechanism {
+        switch type {
+        case CKK.AES: WireMechanism(CKM.AES_ECB)
+        case CKK.DES2, CKK.DES3: WireMechanism(CKM.DES3_ECB)
+        default: WireMechanism(CKM.SHA256_HMAC)
+        }
+    }
+
     var usesDES: Bool { MechanismTable.row(type)?.name.hasPrefix("DES") == true }
 
     private var layout: ParameterLayout? { MechanismTable.row(type)?.layout }

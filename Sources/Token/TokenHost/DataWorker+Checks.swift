@@ -13,8 +13,8 @@ struct Lineage {
     var isMasterKey: Bool
     /// Nil if a key that has no lineage is involved.
     var digest: [UInt8]?
-    /// The key, or the key that the computation creates or reads, is a DES key.
-    var isDESKey = false
+    /// Set if the key, or the key that the computation creates or reads, is a DES key.
+    var desKeyType: UInt64?
     /// When the HSM began to compute it, by `RingClock`. A key can outlive the fault that made it wrong.
     var since = RingClock.now()
 
@@ -38,12 +38,12 @@ extension DataWorker {
         // A report names one key. Damage to the replica of another must not count against the HSM.
         let isEvidence =
             needsDigest && digests.count == keys.count && known.allSatisfy { $0.key == lineage.key }
-            && !operation.dependsOnParity { keys[$0]?.isDESKey == true }
+            && !operation.dependsOnParity(keyCount: keys.count) { keys[$0]?.desKeyType }
         lineage.digest = isEvidence ? operation.digest(with: digests) : nil
         lineage.since = known.map(\.since).min() ?? lineage.since
         switch operation {
         case .derive(_, _, let template), .deriveValue(_, _, let template), .unwrap(_, _, _, let template):
-            lineage.isDESKey = template.describesDESKey
+            lineage.desKeyType = template.desKeyType
         default: break
         }
         return lineage
@@ -193,7 +193,7 @@ extension DataWorker {
     {
         guard request.check != nil, request.operation.givesResult, request.operation.isComparable,
             let lineage = lineage(of: request.operation, client),
-            let result = body.digest(ofDESKey: lineage.isDESKey)
+            let result = body.digest(ofDESKey: lineage.desKeyType != nil)
         else { return [] }
         return service.receipts.issue(lineage.content(of: result, call: lineage.digest))
     }
@@ -210,14 +210,10 @@ extension DataWorker {
     func fingerprint(of owned: DataClient.Owned, _ client: DataClient) throws -> [UInt8] {
         let own = try ownSession()
         let type = try own.session.attribute(.keyType, of: owned.handle).map { UInt64($0.rawValue) }
-        let (function, mechanism): (DataFunction, UInt64) =
-            switch type {
-            case CKK.AES: (.encrypt, CKM.AES_ECB)
-            case CKK.DES2, CKK.DES3: (.encrypt, CKM.DES3_ECB)
-            default: (.sign, CKM.SHA256_HMAC)
-            }
+        let wire = WireMechanism.fingerprint(ofKeyType: type)
+        let function: DataFunction = wire.family == .mac ? .sign : .encrypt
         func compute(with key: ObjectHandle) throws -> [UInt8] {
-            let mechanism = try self.mechanism(WireMechanism(mechanism), client)
+            let mechanism = try self.mechanism(wire, client)
             var output = try data(function, key, mechanism, Array("result of a key?".utf8), []) ?? []
             defer { output.zero() }
             return SHA256.hash(output)

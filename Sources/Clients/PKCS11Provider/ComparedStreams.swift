@@ -234,8 +234,7 @@ extension ActiveOperation {
 
     /// Whether the HSM may have used this error to call the input invalid.
     func mayBeRejected(by refusal: Refusal) -> Bool {
-        function.valueForBadInput != nil && refusal.origin == .module
-            && CKR.mayBlameInput(UInt64(refusal.code))
+        refusal.origin == .module && CKR.mayBlameInput(UInt64(refusal.code), like: function.valueForBadInput)
     }
 
     /// Records that the HSM of the last step has returned a result or rejected the input.

@@ -491,7 +491,7 @@ struct Journey {
         // What a token host rejects is final: another may only be behind with a revocation.
         if let reply, origin == .module, classification.failureClass == .badRequest,
             reply.isInferred || way.vote.rule != .first || isRejection
-                || CKR.mayBlameInput(reply.returnValue) && check.valueForBadInput.map(CKR.blamesInput) == true
+                || CKR.mayBlameInput(reply.returnValue, like: check.valueForBadInput)
         {
             let ballot: ResultVote.Ballot =
                 reply.isInferred || isRejection || reply.returnValue == check.valueForBadInput

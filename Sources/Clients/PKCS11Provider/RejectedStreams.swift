@@ -44,14 +44,10 @@ extension Library {
         _ state: inout SessionState, _ session: Session
     ) -> Refusal? {
         guard error.blamesInput, let hsm = error.hsm, let view = try? view(&state) else { return error }
-        var second: ActiveOperation = operation.repetition(of: operation.kept)
+        // A duplicate cannot be repeated. Without a third HSM, one device error that is blamed on the input is enough.
+        var second: ActiveOperation =
+            operation.takeDuplicate(blamingHSMs: [hsm]) ?? operation.repetition(of: operation.kept)
         let rejecting: [String] = operation.blamingHSMs + [hsm]
-        if let duplicate = operation.duplicate.popLast() {
-            // It cannot be repeated. Without a third HSM, one device error that is blamed on the input is enough.
-            second = duplicate
-            second.blamingHSMs = [hsm]
-            second.stream?.timeLimit = nil
-        }
         defer { abandon(second, session) }
         (second.avoidedHSMs, second.isOptional) = (rejecting, false)
         (second.isConfirmation, second.confirmsRejection) = (true, true)
@@ -67,11 +63,9 @@ extension Library {
         after error: Refusal, of operation: inout ActiveOperation, in step: StreamStep,
         _ state: inout SessionState, _ session: Session
     ) -> Refusal {
-        guard var second = operation.duplicate.popLast() else { return error }
+        guard var second = operation.takeDuplicate(blamingHSMs: operation.blamingHSMs) else { return error }
         defer { abandon(second, session) }
         defer { second.unreleased.wipe() }
-        second.blamingHSMs = operation.blamingHSMs
-        second.stream?.timeLimit = nil
         guard let other = run(step, of: &second, &state, session) else { return .disputedInput }
         guard error == .device, other.blamesInput else { return error }
         return confirm(other, of: &operation, in: step, &state, session) ?? error
@@ -109,5 +103,15 @@ extension Library {
         }
         output.wipe()
         operation.duplicate = [second]
+    }
+}
+
+extension ActiveOperation {
+    /// Removes the duplicate for a step that has failed. The time limit that protects valid input no longer applies.
+    fileprivate mutating func takeDuplicate(blamingHSMs: [String]) -> ActiveOperation? {
+        var second: ActiveOperation? = duplicate.popLast()
+        second?.blamingHSMs = blamingHSMs
+        second?.stream?.timeLimit = nil
+        return second
     }
 }

@@ -155,8 +155,9 @@ extension CKR {
     }
 
     /// Whether some HSMs use this value for a wrong MAC or wrong padding, although it usually has another meaning.
-    package static func mayBlameInput(_ value: UInt64) -> Bool {
-        value == ARGUMENTS_BAD || value == DATA_INVALID
+    /// - Parameter usual: The operation's `valueForBadInput`.
+    package static func mayBlameInput(_ value: UInt64, like usual: UInt64?) -> Bool {
+        (value == ARGUMENTS_BAD || value == DATA_INVALID) && usual.map(blamesInput) == true
     }
 
     /// Whether a return value rejects such input in any way, including for its length or form.

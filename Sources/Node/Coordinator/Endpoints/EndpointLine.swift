@@ -148,7 +148,7 @@ extension Landing where Answer == OperationReply {
         let isOwnWord = reply.origin == .tokenHost && failure?.failureClass == .badRequest
         if isOwnWord { return .failure(name, .refused) }
         if reply.isInferred { return .failure(name, .unsuitable) }
-        if answers.contains(where: CKR.blamesInput), CKR.mayBlameInput(reply.returnValue) {
+        if answers.contains(where: { CKR.mayBlameInput(reply.returnValue, like: $0) }) {
             return .failure(name, .refused)
         }
         guard reply.origin.isUnsuitable(reply.returnValue) else {

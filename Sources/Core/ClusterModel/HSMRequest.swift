@@ -17,13 +17,16 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     /// Destroy the objects of a key that fail its proof. Given a wrapped key, first make sure that one passes it.
     case repairReplica(ReplicaSpecification, WrappedKey?, challenge: [UInt8], proof: KeyProof)
     case sealing(SealingRequest)
+    /// Fails if the replica contradicts the expected proof.
+    case alternativeProofs(ExpectedProof, [AlternativeProof.Function])
 
     package var mayHaveEffect: Bool {
         switch self {
         case .qualify(let usesTokenObjects): usesTokenObjects
         case .adoptObject, .repairReplica: true
         case .sealing(let request): request == .prepare
-        case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors: false
+        case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors, .alternativeProofs:
+            false
         }
     }
 
@@ -36,6 +39,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .adoptObject: "adopt"
         case .testVectors: "known-answer test"
         case .repairReplica: "repair"
+        case .alternativeProofs: "alternative proofs"
         case .sealing: "sealed replication"
         }
     }
@@ -45,7 +49,8 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case (.qualify, .hsm(.qualified)), (.inventory, .hsm(.inventory)), (.packageRandomKey, .packaged),
             (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
             (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made), (.repairReplica, .made),
-            (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)):
+            (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)),
+            (.alternativeProofs, .hsm(.alternativeProofs)):
             true
         default: false
         }
@@ -63,6 +68,7 @@ package enum HSMReply: Hashable, Sendable, Codable {
     /// Those in `rejecting` have called a right MAC invalid.
     case wrongFunctions([String], passed: [String]? = nil, rejecting: [String]? = nil)
     case sealing(SealingReply)
+    case alternativeProofs(AlternativeProofReport)
 }
 
 /// A token object of another application.

@@ -17,6 +17,7 @@ package struct ExpectedProof: Hashable, Sendable, Codable {
     package var proof: KeyProof
     /// How long a passed check covers later uses of the key.
     package var lifetimeMilliseconds: Int64
+    package var alternatives: [AlternativeProof]?
 
     package init(replica: ReplicaReference, challenge: [UInt8], proof: KeyProof, lifetimeMilliseconds: Int64)
     {

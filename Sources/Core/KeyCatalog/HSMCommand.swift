@@ -16,6 +16,8 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case recordChecks(EndpointName, ResultCheckRecord)
     case sealing(SealingCommand, at: Int64)
     case mechanism(MechanismCommand)
+    /// A proof that is already recorded stays as it is.
+    case recordAlternativeProofs(KeyIdentity, [AlternativeProof])
 
     var description: CommandDescription {
         switch self {
@@ -62,6 +64,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
             }
         case .sealing(let command, _): command.description
         case .mechanism(let command): command.description
+        case .recordAlternativeProofs: .internalStep(version: AlternativeProof.version)
         }
     }
 
@@ -131,6 +134,18 @@ extension Catalog {
             var endpoint = try presentEndpoint(name)
             endpoint.resultChecks = record
             store(endpoint, &changes)
+        case .recordAlternativeProofs(let identity, let proofs):
+            guard var key = keys[identity.operation], key.generated?.identity == identity else {
+                throw .operationUnknown(identity.operation)
+            }
+            guard proofs.allSatisfy({ $0.digest.utf8.count <= 2 * AlternativeProof.digestBytes }) else {
+                throw .outOfBounds("a proof is too long")
+            }
+            let all: [AlternativeProof] = (key.generated?.alternativeProofs ?? []) + proofs
+            key.generated?.alternativeProofs = AlternativeProof.Function.allCases.compactMap { function in
+                all.first { $0.function == function }
+            }
+            store(key, &changes)
         case .restoreUses(let operation, let uses):
             guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
             else {

@@ -81,6 +81,8 @@ package struct ManagedKey: Hashable, Sendable {
         package var endpoint: EndpointName
         /// The proof that every replica must repeat.
         package var proof: KeyProof
+        /// Only for keys that count as master keys, in the order of their functions.
+        package var alternativeProofs: [AlternativeProof]?
     }
 
     /// Where an adopted key was found.

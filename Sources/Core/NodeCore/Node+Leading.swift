@@ -54,6 +54,7 @@ extension Node {
         establishIdentity()
         var view = ObservedView(gossip, of: settings.id)
         view.hasOlderMembers = !members(olderThan: KeyEscrow.sourcesVersion).isEmpty
+        view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         stepCustody(.continued(view))
     }
 

@@ -15,6 +15,11 @@ extension Node {
         }
     }
 
+    /// Whether every member has announced this version. Work that can wait need not risk stopping an old node.
+    func allMembersSupport(_ version: UInt64) -> Bool {
+        log.configuration.members.allSatisfy { gossip.commandVersion(of: $0) ?? 0 >= version }
+    }
+
     /// A command was not proposed.
     mutating func heldBack(_ purpose: Purpose, by outdated: [NodeID]) {
         switch purpose {

@@ -216,16 +216,7 @@ extension KeyPolicy {
 
 extension ManagedKey {
     fileprivate var proofRule: ObjectAttribute? {
-        guard state == .usable, countsAsMasterKey, let generated else { return nil }
-        // A proof depends only on the key's length and uses, and the size of a key's rules is limited.
-        var bare = self
-        bare.application?.template.removeAll { $0.value.count > 8 }
-        // Every result of a key on a single HSM is unchecked, so frequent checks would be a permanent cost.
-        let seconds: Int64 = replicas.count < 2 && minimumReplicas < 2 ? 86_400 : 0
-        let expected = ExpectedProof(
-            replica: bare.specification(generated.identity).reference, challenge: challenge,
-            proof: generated.proof,
-            lifetimeMilliseconds: seconds * 1_000)
+        guard state == .usable, let expected = expectedProof else { return nil }
         return (try? CBOREncoder.encode(expected)).map { ObjectAttribute(CKA.proofRule, $0) }
     }
 

@@ -146,7 +146,7 @@ extension TokenOperator {
         return Array(try session.digest(block, using: .digest(.sha256)).prefix(16))
     }
 
-    private func derivedTemplate(
+    func derivedTemplate(
         _ type: KeyType, bytes: Int, _ change: (inout Template) -> Void
     ) -> Template {
         var template = Template {

@@ -87,6 +87,10 @@ extension EndpointRequest {
             try validate(replica)
             try validate(challenge: challenge)
             if let wrapped { try validate(wrapped) }
+        case .alternativeProofs(let expected, let functions):
+            try validate(expected.replica)
+            try validate(challenge: expected.challenge)
+            try demand(functions.count <= AlternativeProof.Function.allCases.count, "too many functions")
         case .packageRandomKey(let packaging): try validate(packaging)
         case .describeForeign(_, let challenge): try validate(challenge: challenge)
         case .adoptObject(let specification, _): try validate(specification)

@@ -24,7 +24,7 @@ extension TokenOperator {
         }
     }
 
-    private func reproduces(_ expected: ExpectedProof, with key: MasterObject, derives: Bool) throws -> Bool {
+    func reproduces(_ expected: ExpectedProof, with key: MasterObject, derives: Bool) throws -> Bool {
         // A derivation would use four blocks of a triple DES key, whose uses may be limited. If it fails, a full HSM
         // can still encrypt.
         if derives, key.mayDerive, key.mayEncrypt, !key.algorithm.isTripleDES,
@@ -64,7 +64,7 @@ extension TokenOperator {
         return probe
     }
 
-    private func provedObjects(of replica: ReplicaReference) throws -> [MasterObject] {
+    func provedObjects(of replica: ReplicaReference) throws -> [MasterObject] {
         let known: [MasterObject] = cache.provedObjects.withLock { $0[replica.identity] } ?? []
         if !known.isEmpty, known.allSatisfy({ $0.handle.isValid }) { return known }
         let found: [MasterObject]

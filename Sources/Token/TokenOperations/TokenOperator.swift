@@ -202,6 +202,8 @@ package final class TokenOperator {
         case .repairReplica(let replica, let wrapped?, let challenge, let proof):
             return .made(adopted: try repair(replica, wrapped, challenge: challenge, proof: proof))
         case .sealing(let request): return .hsm(.sealing(try carryOut(request)))
+        case .alternativeProofs(let expected, let functions):
+            return .hsm(.alternativeProofs(try alternativeProofs(of: expected, functions)))
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge):
             return .hsm(try describe(object, challenge: challenge))

@@ -76,6 +76,17 @@ extension Simulation {
                 return .success(.made(adopted: false))
             }
             return repair(replica, wrapped, endpoint, number) { Self.proof(of: $0, challenge) == proof }
+        case .alternativeProofs(let expected, let functions):
+            let request = EndpointRequest.verify(expected.replica, challenge: expected.challenge)
+            return performLoggedIn(request, on: endpoint, by: number, false).flatMap { reply in
+                guard reply.keyProof?.matches(expected.proof) == true else {
+                    return .failure(EndpointFailure(.keyMismatch, detail: "the replica fails its proof"))
+                }
+                var report = AlternativeProofReport()
+                report.proofs = functions.map { AlternativeProof(function: $0, digest: expected.proof.probe) }
+                report.isProved = true
+                return .success(.hsm(.alternativeProofs(report)))
+            }
         case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         }

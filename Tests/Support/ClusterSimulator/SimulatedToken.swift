@@ -288,7 +288,7 @@ extension Simulation {
                 hiddenUntil: hidden ? now + dice.between(1, swarm.invisibility) : 0, maker: number))
     }
 
-    private func performLoggedIn(
+    func performLoggedIn(
         _ request: EndpointRequest, on endpoint: Int, by number: Int, _ isLate: Bool
     ) -> Answer {
         if tokens[endpoint].isReplaced {

@@ -123,6 +123,8 @@ extension Catalog {
         var key = saved
         key.undelete()
         (key.replicas, key.sealed, key.adopted) = ([:], nil, nil)
+        // They depend on the CKA_ID, which changes below. The leader records them again.
+        key.generated?.alternativeProofs = nil
         if let known {
             key.updateLifecycle { $0.state = known.lifecycle?.state ?? .active }
             key.updateLifecycle { $0.purgedSince = known.lifecycle?.purgedSince }

@@ -126,7 +126,9 @@ extension KeyCustody {
             {
                 return
             }
-            guard open.isEmpty || moment.now - since > settings.replicaGrace else { return }
+            guard
+                moment.now - since > settings.replicaGrace || open.isEmpty && !awaitAlternativeProofs(of: key)
+            else { return }
             return proposeStep(
                 key.operation,
                 .activateKey(

@@ -79,6 +79,7 @@ extension KeyCustody {
             keyFinished(key)
         }
         while recovery.calling.count < Self.concurrentMaintenance, let operation = recovery.queue.popLast() {
+            queueAlternativeProofs(of: operation)
             maintain(operation)
         }
     }

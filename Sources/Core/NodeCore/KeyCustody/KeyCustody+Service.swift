@@ -14,6 +14,8 @@ struct ObservedView: Sendable {
     var observations: [EndpointObservation]
     /// Some member can neither repair a replica nor record the source of a wrapped copy.
     var hasOlderMembers = false
+    /// Every member is known to store them.
+    var supportsAlternativeProofs = false
 }
 
 extension ObservedView {

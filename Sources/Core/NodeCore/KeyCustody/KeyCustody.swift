@@ -54,6 +54,7 @@ struct KeyCustody: Sendable {
     var duplicates: [String: Removal] = [:]
     var recovery = RecoveryWork()
     var results = ResultWork()
+    var alternativeProofs = AlternativeProofWork()
     /// As in the latest `ObservedView`.
     var hasOlderMembers = true
 
@@ -89,6 +90,7 @@ struct KeyCustody: Sendable {
         isDirty = false
         if hasOlderMembers != view.hasOlderMembers { recovery.examined = nil }
         hasOlderMembers = view.hasOlderMembers
+        alternativeProofs.isSupported = view.supportsAlternativeProofs
         advanceView(view)
         advanceResults()
         advanceReplicaChecks()
@@ -101,6 +103,7 @@ struct KeyCustody: Sendable {
         advanceKeys()
         advanceCopies()
         advanceRecovery()
+        advanceAlternativeProofs()
         advanceKeyStores()
         advanceOrphans()
         advanceDuplicates()
@@ -155,6 +158,7 @@ struct KeyCustody: Sendable {
         case .qualify(let name): qualificationAnswered(name, result)
         case .knownAnswer(let name, let key): testAnswered(name, key, result)
         case .replicaCheck(let name, let key): replicaCheckAnswered(name, key, result)
+        case .alternativeProofs(let name, let identity): alternativeProofsAnswered(name, identity, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
         case .copy(let key): copyAnswered(key, result)

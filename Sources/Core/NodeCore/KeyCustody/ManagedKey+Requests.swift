@@ -29,6 +29,21 @@ extension ManagedKey {
         .verify(specification(identity).reference, challenge: challenge)
     }
 
+    /// Nil unless this key counts as a master key and has been generated.
+    package var expectedProof: ExpectedProof? {
+        guard countsAsMasterKey, let generated else { return nil }
+        // A proof depends only on the key's length and uses, and the size of a key's rules is limited.
+        var bare = self
+        bare.application?.template.removeAll { $0.value.count > 8 }
+        // Every result of a key on a single HSM is unchecked, so frequent checks would be a permanent cost.
+        let seconds: Int64 = replicas.count < 2 && minimumReplicas < 2 ? 86_400 : 0
+        var expected = ExpectedProof(
+            replica: bare.specification(generated.identity).reference, challenge: challenge,
+            proof: generated.proof, lifetimeMilliseconds: seconds * 1_000)
+        expected.alternatives = generated.alternativeProofs
+        return expected
+    }
+
     /// Nil unless this is an EC key that has been generated.
     package func signing(_ message: [UInt8]) -> EndpointRequest? {
         guard let identity = generated?.identity, case .application(let object) = specification(identity),

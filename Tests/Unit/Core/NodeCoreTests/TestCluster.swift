@@ -20,6 +20,7 @@ struct ModelToken {
     var failsKnownAnswers = false
     var wrapsWrongly = false
     var proofs = 0
+    var alternatives = ModelAlternatives()
     /// Further objects of the same keys, as an import leaves them whose host is killed half way.
     var doubles: [[UInt8]: [Object]] = [:]
     var foreignLabels: [String] = []
@@ -379,6 +380,9 @@ final class TestCluster {
             let secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             token.objects[specification.identity] = .init(specification: specification, secret: secret)
             return .success(.made(adopted: false))
+        case .hsm(.alternativeProofs(let expected, let functions)):
+            return token.alternatives.compute(
+                functions, secret: token.objects[expected.replica.identity]?.secret)
         case .hsm(.testVectors):
             return .success(.hsm(.wrongFunctions(token.failsKnownAnswers ? ["C_Encrypt"] : [])))
         case .hsm(.repairReplica(let replica, let wrapped, _, let proof)):

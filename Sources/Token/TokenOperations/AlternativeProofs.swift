@@ -1,0 +1,106 @@
+import ClusterModel
+import PKCS11
+
+// Computes the proofs of a master key that need no ECB encryption. Only a digest of each result leaves the token host.
+
+extension TokenOperator {
+    /// Whether a replica reproduces a recorded alternative proof.
+    package func reproduces(_ proof: AlternativeProof, with replica: ReplicaReference) throws(EndpointFailure)
+        -> Bool
+    {
+        do {
+            return try withObjects(of: replica) { keys in
+                try keys.allSatisfy { try alternativeProof(proof.function, of: replica, $0) == proof }
+            }
+        } catch let error as PKCS11Error {
+            throw EndpointFailure(error, during: "a replica check")
+        } catch {
+            throw error as? EndpointFailure ?? EndpointFailure(.invalidRequest, detail: "\(error)")
+        }
+    }
+
+    func alternativeProofs(of expected: ExpectedProof, _ functions: [AlternativeProof.Function]) throws
+        -> AlternativeProofReport
+    {
+        try withObjects(of: expected.replica) { keys in
+            var report = AlternativeProofReport()
+            var lastError: (any Error)?
+            for function in functions {
+                do {
+                    let proof: AlternativeProof? = try unlessRejected {
+                        try alternativeProof(function, of: expected.replica, keys[0])
+                    }
+                    if let proof { report.proofs.append(proof) } else { report.forbidden.append(function) }
+                } catch {
+                    // A full HSM cannot derive, and still computes the others.
+                    lastError = error
+                }
+            }
+            guard !report.proofs.isEmpty else {
+                if let lastError { throw lastError }
+                return report
+            }
+            let isIntact: Bool? = try unlessRejected {
+                try reproduces(expected, with: keys[0], derives: false)
+            }
+            guard isIntact != false else {
+                throw EndpointFailure(.keyMismatch, detail: "the replica fails its proof")
+            }
+            report.isProved = isIntact == true
+            return report
+        }
+    }
+
+    /// - Parameter body: Gets at least one object.
+    private func withObjects<Value>(of replica: ReplicaReference, _ body: ([MasterObject]) throws -> Value)
+        throws -> Value
+    {
+        do {
+            let keys: [MasterObject] = try provedObjects(of: replica)
+            guard keys.isEmpty else { return try body(keys) }
+            try demandLogin("a replica check")
+            throw EndpointFailure(
+                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(replica.identity))")
+        } catch {
+            cache.provedObjects.withLock { $0[replica.identity] = nil }
+            throw error
+        }
+    }
+
+    private func alternativeProof(
+        _ function: AlternativeProof.Function, of replica: ReplicaReference, _ key: MasterObject
+    ) throws -> AlternativeProof {
+        // The input follows from the CKA_ID, so that no caller can have the key compute with input of its choice.
+        let input: [UInt8] = Array(SHA256.hash(replica.identity).prefix(KeyAlgorithm.aes128.keyBytes))
+        var output: [UInt8] = try compute(function, input, key)
+        defer { output.wipe() }
+        return AlternativeProof(
+            function: function,
+            digest: Hex.encode(Array(SHA256.hash(output).prefix(AlternativeProof.digestBytes))))
+    }
+
+    private func compute(_ function: AlternativeProof.Function, _ input: [UInt8], _ key: MasterObject) throws
+        -> [UInt8]
+    {
+        let block: [UInt8] = Array(input.prefix(key.algorithm.blockBytes))
+        switch function {
+        case .cmac: return try session.sign(block, with: key.handle, using: key.algorithm.cmac)
+        case .decryption: return try session.decrypt(block, with: key.handle, using: key.algorithm.codebook)
+        case .cbcEncryption:
+            // The IV keeps this result apart from the value of the derived key.
+            let mechanism = Mechanism(
+                key.algorithm.isTripleDES ? .des3CBC : .aesCBC,
+                parameter: [UInt8](repeating: 1, count: block.count))
+            return try session.encrypt(block, with: key.handle, using: mechanism)
+        case .derivation:
+            let template: Template = derivedTemplate(.aes, bytes: input.count) {
+                $0[.sensitive] = true
+                $0[.extractable] = false
+                $0[.sign] = true
+            }
+            let derived: ObjectHandle = try session.deriveKey(
+                from: key.handle, using: key.algorithm.derivation(data: input), template: template)
+            return try withTemporary(derived) { try session.sign(input, with: $0, using: .aesCMAC) }
+        }
+    }
+}

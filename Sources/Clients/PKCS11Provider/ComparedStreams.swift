@@ -79,6 +79,7 @@ extension Library {
             guard stated.blamesInput, !lost.concernsInput else { throw stated }
             // Only one HSM has rejected the input.
             if lost.withholdsResult { throw lost }
+            if second.lastStep?.hsm == stated.hsm { operation.lastStep = second.lastStep }
             throw try confirmSingle(stated, of: &operation, in: step, &state, session)
         case (.some(let error), nil), (nil, .some(let error)):
             if firstError != nil { operation.exchangeStream(with: &second) }
@@ -101,7 +102,12 @@ extension Library {
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> Refusal {
         guard try !operation.requiresComparison(in: view(&state)) else { return .unconfirmed }
-        return confirm(rejection, of: &operation, in: step, &state, session) ?? .disputedInput
+        let error = confirm(rejection, of: &operation, in: step, &state, session) ?? .disputedInput
+        guard error.blamesInput, !operation.isSampled else { return error }
+        // The second HSM may be absent, so the replica that has rejected the input must pass its proof.
+        guard let last = operation.lastStep, last.hsm == rejection.hsm else { return .comparisonInterrupted }
+        try admit(unchecked: last.receipt, on: last.route, of: last.view)
+        return error
     }
 
     /// Carries out a step of one of the two streams, and returns its error.

@@ -48,6 +48,8 @@ struct Journey {
     private var keyUse: KeyUse?
     private var beginsStream = false
     private var isRefusedByPolicy = false
+    /// Whether the call may be extended and sent again if its token host is still proving the master key.
+    private var mayAwaitProof: Bool
     private let check: CallCheck
     /// Whether the call may begin again if its unchecked result is not admitted.
     private let mayRestart: Bool
@@ -62,6 +64,7 @@ struct Journey {
     ) {
         self.check = check
         mayRestart = deadline == nil && !isBound
+        mayAwaitProof = !isBound
         self.library = library
         self.session = session
         self.view = view
@@ -242,6 +245,10 @@ struct Journey {
         let (endpoint, flight) = way.land(position)
         guard let reply = try land(flight, from: endpoint, answer) else { return nil }
         switch flight.step {
+        case _ where reply.isPendingProof:
+            mayAwaitProof = false
+            allow(deadlines: OperationReply.proofDeadlines)
+            try launch(endpoint, operation)
         case .operation where way.vote.rule != .first:
             // The outputs of a paired call are not compared, and hashing them would take time after valid input only.
             let digest =
@@ -378,7 +385,7 @@ struct Journey {
         }
     }
 
-    /// The reply if the step has succeeded. Otherwise the attempt ends.
+    /// The reply if the step has succeeded or is to be repeated. Otherwise the attempt ends.
     private mutating func land(_ flight: Flight, from endpoint: Int, _ answer: HostAnswer) throws(Refusal)
         -> OperationReply?
     {
@@ -405,7 +412,7 @@ struct Journey {
             ended(endpoint, reply?.isCrashNotice == true ? .crashed : lost)
             return nil
         }
-        guard !reply.isAnswer else { return reply }
+        if reply.isAnswer || mayAwaitProof && reply.isPendingProof { return reply }
         guard !reply.isOverloadNotice else {
             ended(endpoint, .overloaded)
             return nil

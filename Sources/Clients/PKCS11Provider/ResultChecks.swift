@@ -197,9 +197,13 @@ extension Library {
     /// Has the token host count an unchecked master key result and check its replica. Throws unless it has done so.
     func admit(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) throws(Refusal) {
         guard !receipt.isEmpty else { return }
-        let reply = try? exchange(
-            .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
-            until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
+        var reply: OperationReply?
+        for _ in 0..<OperationReply.proofDeadlines {
+            reply = try? exchange(
+                .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
+                until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
+            guard reply?.isPendingProof == true else { break }
+        }
         if let reply, reply.returnValue == CKR.DEVICE_ERROR, reply.reason != nil { throw Refusal(reply) }
         guard reply?.returnValue == CKR.OK else {
             throw Refusal(

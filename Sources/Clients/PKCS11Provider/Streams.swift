@@ -249,6 +249,7 @@ extension Library {
         if CK_RV(clamping: reply.returnValue) == CKR_BUFFER_TOO_SMALL, case .streamEnd = request {
             return try rest(of: stream, session, &receipt)
         }
+        receipt = reply.receipt
         guard CK_RV(clamping: reply.returnValue) == CKR_OK else {
             let table = stream.view.failureTables[stream.endpoint]
             if let classification = table.classify(UInt(reply.returnValue)) {
@@ -261,7 +262,6 @@ extension Library {
             throw Refusal(reply)
         }
         note(.success)
-        receipt = reply.receipt
         switch reply.body {
         case .bytes(let bytes): return bytes
         case .none: return []

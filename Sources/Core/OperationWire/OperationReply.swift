@@ -101,6 +101,21 @@ package struct OperationReply: Hashable, Sendable {
 
     package var isOverloadNotice: Bool { returnValue == CKR.TOKEN_RESOURCE_EXCEEDED && origin == .tokenHost }
 
+    /// Replaces an unchecked result whose master key is still being proved. Older callers take it for a device error.
+    package static func pendingProof(number: UInt64) -> OperationReply {
+        var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        // Callers recognize the reply by this text, so it must not change.
+        reply.reason = "the only available HSM could not check the master key in time; repeat the call"
+        return reply
+    }
+
+    package var isPendingProof: Bool {
+        returnValue == CKR.DEVICE_ERROR && self == .pendingProof(number: number)
+    }
+
+    /// For how many deadlines a caller waits for a proof. The first one on a distant HSM needs many round trips.
+    package static let proofDeadlines: Int = 3
+
     /// The return value blames the input, but the module reported a device error, which is in the body. Older
     /// providers ignore the body of an error.
     package var isInferred: Bool {

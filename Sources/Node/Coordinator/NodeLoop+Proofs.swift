@@ -5,10 +5,9 @@ import KeyCatalog
 
 extension NodeLoop {
     /// Whether a replica reproduces its key's proof; nil if that is unknown. May be called from any thread.
-    /// - Parameter ifForbidden: The result if the HSM's policy forbids the check.
     func isIntact(
         _ operation: OperationID, on name: EndpointName, via node: NodeID? = nil,
-        within deadline: Duration = EndpointCheckLimits.callDeadline, ifForbidden: Bool? = nil
+        within deadline: Duration = EndpointCheckLimits.callDeadline
     ) async -> Bool? {
         await withCheckedContinuation { (continuation: CheckedContinuation<Bool?, Never>) in
             queue.async {
@@ -16,11 +15,7 @@ extension NodeLoop {
                     return continuation.resume(returning: nil)
                 }
                 self.route(name, key.proving(generated.identity), via: node, deadline: deadline) { result in
-                    let isForbidden: Bool =
-                        if case .failure(let failure) = result { failure.isPolicyRefusal } else { false }
-                    continuation.resume(
-                        returning: generated.proof.isReproduced(by: result)
-                            ?? (isForbidden ? ifForbidden : nil))
+                    continuation.resume(returning: generated.proof.isReproduced(by: result))
                 }
             }
         }

@@ -178,8 +178,7 @@ final class DataService: RingService {
         self.endpoint = endpoint
         self.vendor = vendor
         receipts = ResultReceipts(endpoint: endpoint)
-        proofs = ReplicaProofs(
-            receipts: receipts, meaning: custodian.meaning, saturation: saturation, submit: submit)
+        proofs = ReplicaProofs(receipts: receipts, saturation: saturation, submit: submit)
         self.policy = policy
         self.nodes = nodes
         self.login = login

@@ -101,6 +101,7 @@ struct StreamFailure: Error {
     var value: ReturnValue
     var input: UntrustedInput
     var lineage: Lineage?
+    var isCompared: Bool
 }
 
 extension DataWorker {
@@ -228,7 +229,8 @@ extension DataWorker {
                         && service.custodian.meaning.isDeviceTrouble(failure.returnValue)
             else { throw error }
             throw StreamFailure(
-                value: failure.returnValue, input: input, lineage: stream.look(\.lineage))
+                value: failure.returnValue, input: input, lineage: stream.look(\.lineage),
+                isCompared: stream.look { $0.transcript != nil && !mayBeUnchecked($0) })
         }
     }
 }

@@ -107,10 +107,7 @@ extension DataWorker {
         _ step: () throws -> [UInt8]
     ) throws -> [UInt8] {
         if stream.isUnchecked { try admitUnchecked() }
-        // A caller that loses its second stream says so only once.
-        guard let lineage = stream.lineage, lineage.isMasterKey,
-            stream.isUnchecked || service.proofs.wasUnchecked(lineage.key, since: lineage.since)
-        else { return try step() }
+        guard let lineage = stream.lineage, mayBeUnchecked(stream) else { return try step() }
         let isCipher = stream.function == .encrypt || stream.function == .decrypt
         if stream.usesStoredKey, isCipher != isLast, let rule = proofRule(of: lineage.key) {
             service.proofs.willUse(lineage.key, rule: rule, derives: false, isCompared: false)
@@ -124,6 +121,13 @@ extension DataWorker {
             countedFor: isCounted ? client : nil)
         demand?.stream = number
         return output
+    }
+
+    /// Whether a stream uses a master key, and no second HSM may confirm its results.
+    func mayBeUnchecked(_ stream: DataStream) -> Bool {
+        guard let lineage = stream.lineage, lineage.isMasterKey else { return false }
+        // A caller that loses its second stream says so only once.
+        return stream.isUnchecked || service.proofs.wasUnchecked(lineage.key, since: lineage.since)
     }
 
     private func proofRule(of key: [UInt8]) -> [UInt8]? {
@@ -160,11 +164,14 @@ extension DataWorker {
     /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. The token host
     /// proves a master key, and the leader has the proofs of the other keys.
     /// - Parameter isCompared: The caller asks a second HSM, and returns the receipt if that is absent. Older providers
-    ///   do not, so the rejection still needs a recent proof.
+    ///   do not, so the rejection still waits for a recent proof.
     func excludeDamage(to lineage: Lineage?, before reply: inout OperationReply, isCompared: Bool) {
         guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return }
         guard lineage.isMasterKey else { return service.receipts.noteRejectedInput(for: lineage.key) }
         demandProof(of: lineage.key, usedAt: lineage.since, provedAfter: isCompared ? .min : nil)
+        // With `masterKeys: off`, the configuration asks for no confirmation.
+        demand?.use.isOptional =
+            isCompared || (service.policy?.current.resultChecks?.masterKeys ?? .off) == .off
         if isCompared {
             reply.receipt = service.receipts.issue(lineage.content(of: ResultReceipts.rejection, call: nil))
         }
@@ -183,7 +190,7 @@ extension DataWorker {
             return
         }
         let use = ProofSchedule.Use(
-            beganAt: since, provedAfter: max(provedAfter ?? since, now - ProofSchedule.recent),
+            beganAt: since, provedAfter: max(provedAfter ?? since, startedAt - ProofSchedule.recent),
             waitsUntil: now + max(0, deadline - now) / 4 * 3)
         demand = ProofDemand(key: key, rule: rule, use: use, caller: caller)
     }

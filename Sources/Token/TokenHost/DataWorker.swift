@@ -181,7 +181,7 @@ final class DataWorker: RingWorker {
                     var answer = self.reply(
                         to: request.number, failedWith: failure.value, blaming: failure.input, client)
                 else { return reply(failure.value, .module) }
-                excludeDamage(to: failure.lineage, before: &answer, isCompared: false)
+                excludeDamage(to: failure.lineage, before: &answer, isCompared: failure.isCompared)
                 return answer
             } catch let refusal as DataRefusal {
                 var last = reply(refusal.returnValue, .tokenHost)

@@ -68,6 +68,8 @@ struct EndpointJob: Sendable {
     /// What a verification should show. Knowing that saves most of its HSM calls.
     var expected: ExpectedProof?
     var prefersDerivation = false
+    /// Checked in place of the expected proof.
+    var alternative: AlternativeProof?
     /// Set for the token host's own requests, whose results do not go to a node.
     var completion: (@Sendable (Result<EndpointReply, EndpointFailure>) -> Void)?
 }

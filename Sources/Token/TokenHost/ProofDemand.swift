@@ -28,12 +28,14 @@ extension DataService {
             if let caller = demand.caller { receipts.noteUnchecked(demand.key, by: caller) }
             return nil
         }
-        if verdict == .unknown, demand.isCompared { return .overloadNotice(number: number) }
+        if verdict != .damaged, demand.isCompared { return .overloadNotice(number: number) }
+        if verdict == .pending { return .pendingProof(number: number) }
         var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
         reply.reason =
             verdict == .damaged
             ? "the master key has failed its check on the only available HSM; see 'hsmcluster status'"
-            : "the only available HSM could not check the master key in time; repeat the call"
+            : "the only available HSM is busy or cannot prove the master key; "
+                + "repeat the call, or bring back a second HSM"
         return reply
     }
 }

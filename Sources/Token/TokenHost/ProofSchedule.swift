@@ -1,9 +1,18 @@
 // Decides when one replica of a master key is checked, and which results a check covers. It has no clock and no
 // thread; `ReplicaProofs` runs it. Times are in nanoseconds.
+//
+// Checks normally use the key's proof. While that keeps failing or is overdue, checks with an alternative proof run
+// beside it, so that results wait neither for its errors nor for its recovery.
 
 /// The state of the checks of one replica.
 struct ProofSchedule {
-    enum Verdict { case usable, damaged, unknown }
+    enum Verdict {
+        case usable, damaged
+        /// A check is still running, and may pass if the caller asks again.
+        case pending
+        /// The HSM has forbidden the checks, or returned errors for them.
+        case unproved
+    }
 
     /// How one check has ended.
     enum Outcome {
@@ -11,9 +20,7 @@ struct ProofSchedule {
         /// An HSM whose policy has changed can refuse the check and still serve the application.
         case forbidden
         /// Counts as `forbidden` if it persists.
-        case deviceError
-        /// The same, but it must persist for longer, because a busy HSM returns the same errors as a full one.
-        case lackOfCapacity
+        case error
         /// A timeout or a full queue, which shows nothing.
         case interrupted
     }
@@ -25,15 +32,60 @@ struct ProofSchedule {
         /// It needs a check that has ended later than this.
         var provedAfter: Int64
         var waitsUntil: Int64
+        /// Only a failed check withholds the result, as when a second HSM confirms it.
+        var isOptional: Bool = false
+    }
+
+    /// A check in progress.
+    struct Check {
+        var startedAt: Int64
+        var derives: Bool = false
+        /// The position of the alternative proof that it uses, if any.
+        var alternative: Int?
+    }
+
+    /// The checks with one kind of proof, of which one runs at a time.
+    private struct Series {
+        var startedAt: Int64?
+        /// Of the latest check that has passed.
+        var duration: Int64 = 0
+        var retryAt: Int64 = .min
+        var pausedUntil: Int64 = .min
+        /// How many checks in a row have been forbidden or have ended with an error.
+        var errors: Int = 0
+        var showsDamage: Bool = false
+
+        /// A check that hangs must not prevent the next one.
+        func isRunning(at now: Int64) -> Bool { startedAt.map { now - $0 < timeLimit } == true }
+
+        func mayStart(earliestEnd: Int64?, at now: Int64) -> Bool {
+            now >= retryAt && now >= min(pausedUntil, (earliestEnd ?? .max) - 2 * duration)
+                && !isRunning(at: now)
+        }
+
+        mutating func finish(_ check: Check, _ outcome: Outcome, isUnderLoad: Bool, at now: Int64) {
+            if startedAt == check.startedAt { startedAt = nil }
+            (retryAt, pausedUntil) = (now + retryPause, .min)
+            switch outcome {
+            case .passed:
+                (showsDamage, errors, duration, retryAt) = (false, 0, now - check.startedAt, now)
+                if isUnderLoad { pausedUntil = now + pauseUnderLoad * duration }
+            case .failed: (showsDamage, errors) = (true, 0)
+            case .forbidden, .error: errors += 1
+            case .interrupted: break
+            }
+        }
     }
 
     static let timeLimit: Int64 = 5_000_000_000
     /// How long a failed or forbidden check counts, and how long a check covers the session keys from before it.
     static let recent: Int64 = 1_000_000_000
-    /// Shorter than a call waits by default, so that an error in the check alone fails no call.
+    /// Shorter than a call waits by default, so that an error in the proof alone fails no call.
     private static let persistentError: Int64 = 500_000_000
-    private static let persistentLackOfCapacity: Int64 = 10_000_000_000
+    /// A check is overdue after this time, or after twice its usual duration if that is longer.
+    private static let overdue: Int64 = 1_000_000_000
     private static let retryPause: Int64 = 10_000_000
+    private static let retryPauseWithoutAnyProof: Int64 = 100_000_000
     /// Under load, the pause between two checks, in multiples of a check's duration.
     private static let pauseUnderLoad: Int64 = 3
     private static let slowOperation: Int64 = 500_000_000
@@ -42,93 +94,125 @@ struct ProofSchedule {
 
     /// How long a passed check covers later uses. It is zero unless the key is kept on this HSM alone.
     var lifetime: Int64 = 0
+    var alternativeCount: Int = 0
     /// When a caller that compares results has last found no second HSM.
     var lastUncheckedAt: Int64 = .min
     /// A use has begun whose result will probably need a check.
     private(set) var isWanted: Bool = false
 
-    private var verdict: Verdict = .unknown
-    private var startedAt: Int64?
+    private var primary: Series = Series()
+    private var alternative: Series = Series()
+    /// Advances when an alternative proof cannot be computed.
+    private var alternativePosition: Int = 0
+    /// For how long the primary checks have been ending with errors, not counting the time in which none was needed.
+    private var errorTime: Int64 = 0
     /// When the latest check that gave a verdict ended.
     private var finishedAt: Int64 = .min
     /// Until then, that check also covers later uses of the key.
     private var validUntil: Int64 = .min
-    private var duration: Int64 = 0
-    private var retryAt: Int64 = .min
-    private var pausedUntil: Int64 = .min
+    /// Until then, a use that can do without a proof does not wait for one.
+    private var unprovableUntil: Int64 = .min
     private var lastFailureAt: Int64 = .min
     private var lastDerivationAt: Int64 = .min
-    /// A result has been released without a check since `finishedAt`.
-    private var wasUsedUnproved: Bool = false
     /// A check that derives would not fit into a call.
     private var isSlow: Bool = false
-    /// For how long checks have been ending with each error, not counting the time in which none was needed.
-    private var errorTimes: [Outcome: Int64] = [:]
+
+    private var isDamaged: Bool { primary.showsDamage || alternative.showsDamage }
+    private var isPrimaryFailing: Bool { errorTime >= Self.persistentError }
+    private var hasAlternative: Bool { alternative.errors < alternativeCount }
 
     /// The key's handle has changed.
     mutating func invalidate() { validUntil = .min }
 
     /// The load has ended, so that results gain nothing by waiting for each other.
-    mutating func endPause() { pausedUntil = .min }
+    mutating func endPause() { (primary.pausedUntil, alternative.pausedUntil) = (.min, .min) }
 
     /// - Parameter isCompared: The caller asks a second HSM. If that has just been absent, it probably still is.
     mutating func willUse(derives: Bool, isCompared: Bool, at now: Int64) {
         if derives { lastDerivationAt = now }
-        guard now >= validUntil, !isRunning(at: now) else { return }
+        guard now >= max(validUntil, unprovableUntil),
+            !(usesAlternative(at: now) ? alternative : primary).isRunning(at: now)
+        else { return }
         if !isCompared || lastUncheckedAt > now - Self.recent { isWanted = true }
     }
 
     /// Nil while the result has to wait.
-    mutating func verdict(on use: Use, at now: Int64) -> Verdict? {
-        let isCovered: Bool = now < validUntil || finishedAt > use.provedAfter
+    func verdict(on use: Use, at now: Int64) -> Verdict? {
+        // A key that is kept on a single HSM must be as available as it would be without the cluster.
+        let isOptional: Bool = use.isOptional || lifetime > 0
+        let isCovered: Bool =
+            now < validUntil || finishedAt > use.provedAfter || isOptional && now < unprovableUntil
         guard isCovered || now >= use.waitsUntil else { return nil }
-        if use.beganAt <= lastFailureAt || verdict == .damaged { return .damaged }
-        if verdict == .usable, isCovered || lifetime > 0 { return .usable }
-        // An HSM that is too slow to check a key within a call must still be able to serve a single caller.
-        return exchange(&wasUsedUnproved, with: true) ? .unknown : .usable
+        if use.beganAt <= lastFailureAt || isDamaged { return .damaged }
+        if isCovered || use.isOptional || lifetime > 0 && (finishedAt > .min || isPrimaryFailing) {
+            return .usable
+        }
+        return primary.errors == 0 || usesAlternative(at: now) && hasAlternative ? .pending : .unproved
     }
 
-    /// A check that hangs must not prevent the next one.
-    private func isRunning(at now: Int64) -> Bool { startedAt.map { now - $0 < Self.timeLimit } == true }
-
-    /// A check in progress.
-    struct Check {
-        var startedAt: Int64
-        var derives: Bool
+    private func usesAlternative(at now: Int64) -> Bool {
+        let isOverdue: Bool =
+            primary.startedAt.map { now - $0 > max(Self.overdue, 2 * primary.duration) } == true
+        return alternativeCount > 0 && (isPrimaryFailing || isOverdue)
     }
 
-    /// Returns the check to run now, if any.
+    /// Returns the checks to run now.
     /// - Parameter earliestEnd: The earliest `waitsUntil` of the results that wait.
-    mutating func start(earliestEnd: Int64?, at now: Int64) -> Check? {
-        guard isWanted || earliestEnd != nil, now >= retryAt,
-            now >= min(pausedUntil, (earliestEnd ?? .max) - 2 * duration),
-            !isRunning(at: now)
-        else { return nil }
-        (startedAt, isWanted) = (now, false)
-        return Check(startedAt: now, derives: !isSlow && lastDerivationAt > now - Self.recentDerivation)
+    mutating func start(earliestEnd: Int64?, at now: Int64) -> [Check] {
+        guard isWanted || earliestEnd != nil else { return [] }
+        var checks: [Check] = []
+        if usesAlternative(at: now), alternative.mayStart(earliestEnd: earliestEnd, at: now) {
+            if exchange(&alternative.startedAt, with: now) != nil {
+                // The previous check hangs.
+                alternative.errors += 1
+                alternativePosition += 1
+            }
+            checks.append(Check(startedAt: now, alternative: alternativePosition % alternativeCount))
+        }
+        // Each check that hangs holds a thread, so it is replaced only if no alternative passes.
+        let isBypassed: Bool =
+            hasAlternative && !isDamaged && primary.startedAt.map { $0 < finishedAt } == true
+        if !isBypassed, primary.mayStart(earliestEnd: earliestEnd, at: now) {
+            primary.startedAt = now
+            checks.append(
+                Check(startedAt: now, derives: !isSlow && lastDerivationAt > now - Self.recentDerivation))
+        }
+        if !checks.isEmpty { isWanted = false }
+        return checks
     }
 
     /// - Parameter isUnderLoad: The next check waits until more results can share it.
     mutating func finish(_ check: Check, _ outcome: Outcome, isUnderLoad: Bool, at now: Int64) {
-        if startedAt == check.startedAt { startedAt = nil }
+        if check.alternative == nil {
+            primary.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
+            notePrimary(outcome, of: check, at: now)
+        } else {
+            alternative.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
+            if outcome == .forbidden || outcome == .error { alternativePosition += 1 }
+            if !hasAlternative { alternative.retryAt = now + Self.retryPauseWithoutAnyProof }
+        }
+        switch outcome {
+        case .passed, .failed:
+            if outcome == .failed { lastFailureAt = now }
+            (finishedAt, unprovableUntil) = (now, .min)
+            validUntil = now + (isDamaged ? Self.recent : lifetime)
+        case .forbidden, .error:
+            guard isPrimaryFailing, !hasAlternative else { return }
+            unprovableUntil = now + Self.recent
+            primary.retryAt = min(primary.retryAt, now + Self.retryPauseWithoutAnyProof)
+        case .interrupted: break
+        }
+    }
+
+    private mutating func notePrimary(_ outcome: Outcome, of check: Check, at now: Int64) {
         let elapsed: Int64 = now - check.startedAt
         isSlow = elapsed > Self.slowOperation * (check.derives ? 2 : 1)
-        (retryAt, pausedUntil) = (now + Self.retryPause, .min)
         switch outcome {
-        case .passed:
-            (verdict, errorTimes, duration, retryAt) = (.usable, [:], elapsed, now)
-            if isUnderLoad { pausedUntil = now + Self.pauseUnderLoad * elapsed }
-        case .failed: (verdict, lastFailureAt) = (.damaged, now)
-        case .forbidden: break
-        case .deviceError, .lackOfCapacity:
-            let errorTime: Int64 = errorTimes[outcome, default: 0] + elapsed + Self.retryPause
-            let isRepeated: Bool = errorTimes.updateValue(errorTime, forKey: outcome) != nil
-            let limit: Int64 = outcome == .deviceError ? Self.persistentError : Self.persistentLackOfCapacity
-            guard isRepeated && errorTime > limit || lifetime > 0 else { return }
+        case .passed, .failed: (errorTime, alternative.errors, alternative.showsDamage) = (0, 0, false)
+        case .error where lifetime == 0: errorTime += elapsed + Self.retryPause
+        case .forbidden, .error: errorTime = Self.persistentError
         case .interrupted: return
         }
-        if verdict == .unknown { verdict = .usable }
-        (finishedAt, wasUsedUnproved) = (now, false)
-        validUntil = now + (outcome == .passed ? lifetime : Self.recent)
+        if isPrimaryFailing { primary.retryAt = now + Self.recent }
     }
 }

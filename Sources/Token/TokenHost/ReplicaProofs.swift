@@ -1,6 +1,5 @@
 import ClusterModel
 import Glibc
-import PKCS11
 import RingLink
 import Synchronization
 import TokenHostLink
@@ -33,7 +32,8 @@ final class ReplicaProofs: Sendable {
 
     /// What is done after the lock is released.
     private struct Effects {
-        var check: (check: ProofSchedule.Check, expected: ExpectedProof?)?
+        var checks: [ProofSchedule.Check] = []
+        var expected: ExpectedProof?
         var verdicts: [(completion: Completion, verdict: ProofSchedule.Verdict)] = []
         var startsTimer: Bool = false
     }
@@ -43,16 +43,14 @@ final class ReplicaProofs: Sendable {
 
     private let state: Mutex<State> = Mutex(State())
     private let receipts: ResultReceipts
-    private let meaning: FailureMeaning
     private let saturation: Saturation
     private let submit: @Sendable (EndpointJob) -> Bool
 
     init(
-        receipts: ResultReceipts, meaning: FailureMeaning, saturation: Saturation,
+        receipts: ResultReceipts, saturation: Saturation,
         submit: @escaping @Sendable (EndpointJob) -> Bool
     ) {
         self.receipts = receipts
-        self.meaning = meaning
         self.saturation = saturation
         self.submit = submit
     }
@@ -97,6 +95,7 @@ final class ReplicaProofs: Sendable {
             if let rule, rule != entry.rule {
                 (entry.rule, entry.expected) = (rule, try? CBORDecoder.decode(ExpectedProof.self, from: rule))
                 entry.schedule.lifetime = (entry.expected?.lifetimeMilliseconds ?? 0) * 1_000_000
+                entry.schedule.alternativeCount = entry.expected?.alternatives?.count ?? 0
                 entry.schedule.invalidate()
             }
             change(&entry, now)
@@ -107,7 +106,9 @@ final class ReplicaProofs: Sendable {
                 return true
             }
             let end: Int64? = entry.waiting.lazy.map { $0.use.waitsUntil }.min()
-            effects.check = entry.schedule.start(earliestEnd: end, at: now).map { ($0, entry.expected) }
+            (effects.checks, effects.expected) = (
+                entry.schedule.start(earliestEnd: end, at: now), entry.expected
+            )
             return entry.isActive
         }
         state.withLock { state in
@@ -115,7 +116,7 @@ final class ReplicaProofs: Sendable {
             state.active.insert(key)
             effects.startsTimer = !exchange(&state.hasTimer, with: true)
         }
-        if let (check, expected) = effects.check { run(check, of: key, expected) }
+        for check in effects.checks { run(check, of: key, effects.expected) }
         for (completion, verdict) in effects.verdicts { completion(verdict) }
         if effects.startsTimer, (try? OwnedThread.start { [self] in runTimer() }) == nil {
             state.withLock { $0.hasTimer = false }
@@ -141,7 +142,8 @@ final class ReplicaProofs: Sendable {
         let job = EndpointJob(
             number: 0, request: .verify(expected.replica, challenge: expected.challenge),
             deadline: .now.adding(milliseconds: ProofSchedule.timeLimit / 1_000_000), expected: expected,
-            prefersDerivation: check.derives
+            prefersDerivation: check.derives,
+            alternative: check.alternative.flatMap { expected.alternatives?[$0] }
         ) { [self] result in finish(check, of: key, outcome(of: result, expected)) }
         if !submit(job) { finish(check, of: key, .interrupted) }
     }
@@ -159,9 +161,6 @@ final class ReplicaProofs: Sendable {
         guard case .failure(let failure) = result else { return .interrupted }
         let evidence = ErrorEvidence(failure)
         if evidence == .rejection { return .forbidden }
-        guard let value = failure.returnValue else {
-            return evidence == .ambiguous ? .deviceError : .interrupted
-        }
-        return meaning.isLackOfCapacity(ReturnValue(rawValue: UInt(value))) ? .lackOfCapacity : .deviceError
+        return failure.returnValue != nil || evidence == .ambiguous ? .error : .interrupted
     }
 }

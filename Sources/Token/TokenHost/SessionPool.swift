@@ -214,9 +214,8 @@ private final class SessionWorker {
 
     private func attempt(_ job: EndpointJob) throws(EndpointFailure) -> EndpointReply {
         let session = try session()
-        if let expected = job.expected,
-            let isIntact = try (session as? TokenOperator)?.reproduces(
-                expected, derives: job.prefersDerivation, isBusy: custodian.meaning.isLackOfCapacity)
+        if let expected = job.expected, let token = session as? TokenOperator,
+            let isIntact = try reproduces(expected, job, on: token)
         {
             guard isIntact else { throw EndpointFailure(.keyMismatch, detail: "the replica fails its proof") }
             return .proof(expected.proof)
@@ -231,6 +230,17 @@ private final class SessionWorker {
             if error.kind == .keyNotFound { try checkLogin(session) }
             throw error
         }
+    }
+
+    /// Nil if the job's request has to decide.
+    private func reproduces(_ expected: ExpectedProof, _ job: EndpointJob, on token: TokenOperator)
+        throws(EndpointFailure) -> Bool?
+    {
+        if let alternative = job.alternative {
+            return try token.reproduces(alternative, with: expected.replica)
+        }
+        return try token.reproduces(
+            expected, derives: job.prefersDerivation, isBusy: custodian.meaning.isLackOfCapacity)
     }
 
     private func checkLogin(_ session: any EndpointPerformer) throws(EndpointFailure) {

@@ -157,18 +157,6 @@ def test_invalid_input_costs_no_proof_of_its_own_while_two_hsms_agree(cluster):
         assert cluster.calls("hsm-a").count("C_EncryptInit") - before < 50 + time.monotonic() - start
 
 
-@pytest.mark.parametrize("error", ["0x80000035", "0x30"])
-def test_an_error_in_the_proof_alone_fails_no_call(cluster, error):
-    with cluster.application() as session:
-        key = create(session)
-        right = session.use("Sign", "AES_CMAC", key)
-        cluster.cli("endpoints", "drain", "hsm-b")
-        cluster.order("hsm-a", f"C_Encrypt {error}")
-        for _ in range(8):
-            assert session.use("Sign", "AES_CMAC", key) == right
-            time.sleep(0.3)
-
-
 def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
     with cluster.application() as session:
         key = create(session)
@@ -230,10 +218,11 @@ def test_a_rejection_needs_a_new_proof_once_the_second_hsm_is_absent(cluster):
 def test_a_late_proof_does_not_make_its_hsm_absent(cluster):
     with cluster.application() as session:
         key = create(session)
-        # Only the proof encrypts. The first rejection is released without it.
+        # Only the proof encrypts. The other HSM accepts every MAC.
         cluster.order("hsm-b", "C_Encrypt freeze")
-        outcome(session.verify, "AES_CMAC", key, BLOCK)
-        assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "DEVICE_ERROR"
+        cluster.order("hsm-a", "vendor no-session-objects", "C_Verify 0x0")
+        for _ in range(2):
+            assert outcome(session.verify, "AES_CMAC", key, BLOCK) == "DEVICE_ERROR"
         cluster.order("hsm-b")
 
 

@@ -209,27 +209,40 @@ final class EndpointCalls: Sendable {
         -> String?
     {
         let now = Clock.moment.now
-        let end = now + Self.proofDeadline
         guard let key, admitted.withLock({ $0[route].map { $0.key == key && time < $0.sentAt } }) != true
         else { return nil }
-        guard
-            let call = try? send(.reportResult(receipt: key.bytes, isDisputed: false), to: route, until: end),
-            await landing(of: [call], until: end) != nil,
-            let reply = try? OperationReply(decoding: call.take())
-        else { return "its token host was lost before it had checked the master key" }
+        guard let reply = await requestProof(of: key, on: route) else {
+            return "its token host was lost before it had checked the master key"
+        }
         switch reply.returnValue {
         case CKR.OK: break
         // An older token host takes the key for an invalid receipt, and an older node does not relay the request.
         case CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED:
             let isUsable = await loop.isIntact(
                 key.operation, on: EndpointName(route.endpoint), via: route.node.map { NodeID($0) },
-                within: Self.proofDeadline, ifForbidden: true)
+                within: Self.proofDeadline)
             if isUsable == false { activity.results.record([report(.suspect, on: route, Check(key: key))]) }
             guard isUsable == true else { return "its replica has not passed its check" }
         default: return reply.reason ?? "its token host could not check the master key"
         }
         admitted.withLock { $0[route] = (key, now) }
         return nil
+    }
+
+    /// Nil if the token host does not reply.
+    private func requestProof(of key: KeyIdentity, on route: RouteName) async -> OperationReply? {
+        var reply: OperationReply?
+        for _ in 0..<OperationReply.proofDeadlines {
+            let end = Clock.moment.now + Self.proofDeadline
+            guard
+                let call = try? send(
+                    .reportResult(receipt: key.bytes, isDisputed: false), to: route, until: end),
+                await landing(of: [call], until: end) != nil
+            else { return nil }
+            reply = try? OperationReply(decoding: call.take())
+            guard reply?.isPendingProof == true else { break }
+        }
+        return reply
     }
 
     private func send<Line>(_ call: inout Call<Line>, to endpoint: Int, in view: KeyView) {

@@ -19,20 +19,31 @@ import Testing
     }
 
     private func start(for use: ProofSchedule.Use? = nil) -> ProofSchedule.Check? {
-        schedule.start(earliestEnd: use?.waitsUntil, at: now)
+        schedule.start(earliestEnd: use?.waitsUntil, at: now).first
     }
 
-    /// Takes 100 ms, including the pause after an error.
-    private func check(_ outcome: ProofSchedule.Outcome, isUnderLoad: Bool = false) throws {
+    /// Takes 100 ms, including the pause after an error, and returns the alternative proof that it has used.
+    @discardableResult
+    private func check(_ outcome: ProofSchedule.Outcome, isUnderLoad: Bool = false) throws -> Int? {
         let check = try #require(start(for: use()))
         now += 90 * millisecond
         schedule.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
         now += 10 * millisecond
+        return check.alternative
     }
 
-    @Test func onlyOneResultPrecedesTheFirstProof() throws {
+    /// Ends every check in the same way for a time.
+    private func keepChecking(_ outcome: ProofSchedule.Outcome, milliseconds: Int64) {
+        for _ in 0..<milliseconds / 10 {
+            let checks = schedule.start(earliestEnd: now, at: now)
+            now += 10 * millisecond
+            for check in checks { schedule.finish(check, outcome, isUnderLoad: false, at: now) }
+        }
+    }
+
+    @Test func noResultPrecedesTheFirstProof() throws {
         schedule.lifetime = 86_400_000 * millisecond
-        #expect([verdict(), verdict()] == [.usable, .unknown])
+        #expect(verdict() == .pending)
         try check(.passed)
         schedule.willUse(derives: false, isCompared: false, at: now)
         #expect(verdict(use(waiting: 1_500)) == .usable && start() == nil)
@@ -42,47 +53,77 @@ import Testing
 
     @Test func anErrorNeitherBlocksTheOnlyReplicaNorClearsIt() throws {
         schedule.lifetime = 86_400_000 * millisecond
-        try check(.lackOfCapacity)
-        #expect([verdict(), verdict()] == [.usable, .usable])
+        try check(.error)
+        #expect(verdict(use(waiting: 1_500)) == .usable)
+        now += ProofSchedule.recent
         try check(.failed)
-        try check(.lackOfCapacity)
+        try check(.error)
         #expect(verdict() == .damaged)
     }
 
-    @Test func aCheckThatDoesNotRunProvesNothing() throws {
-        for _ in 0..<200 { try check(.interrupted) }
-        #expect([verdict(), verdict()] == [.usable, .unknown])
-    }
-
-    @Test func aBusyHSMGetsOneResultForEachPassedCheck() throws {
-        var verdicts = [verdict()]
-        for passes in [true, false, false, true] {
-            try check(passes ? .passed : .lackOfCapacity)
-            verdicts.append(verdict())
-        }
-        #expect(verdicts == [.usable, .usable, .unknown, .unknown, .usable])
-    }
-
-    @Test(arguments: [(ProofSchedule.Outcome.deviceError, 5), (.lackOfCapacity, 100), (.forbidden, 0)])
-    func anErrorMustPersistBeforeResultsAreReleased(outcome: ProofSchedule.Outcome, checks: Int) throws {
-        for _ in 0..<2 {
-            let waiting = use(waiting: 60_000_000)
-            for _ in 0..<checks {
-                try check(outcome)
-                now += 60_000 * millisecond
-            }
-            #expect(verdict(waiting) == nil)
-            try check(outcome)
-            #expect(verdict(waiting) == .usable)
-            try check(.passed)
-        }
-    }
-
-    @Test func oneDeviceErrorOfABusyHSMReleasesNothing() throws {
+    @Test(arguments: [ProofSchedule.Outcome.error, .forbidden, .interrupted], [0, 3])
+    func onlyAPassedCheckReleasesAResult(outcome: ProofSchedule.Outcome, alternatives: Int) throws {
+        schedule.alternativeCount = alternatives
+        try check(.passed)
         let waiting = use(waiting: 60_000)
-        for _ in 0..<20 { try check(.lackOfCapacity) }
-        try check(.deviceError)
-        #expect(verdict(waiting) == nil)
+        keepChecking(outcome, milliseconds: 20_000)
+        #expect(verdict(waiting) == nil && verdict() == (outcome == .interrupted ? .pending : .unproved))
+        keepChecking(.passed, milliseconds: 200)
+        #expect(verdict(waiting) == .usable && verdict() == .pending)
+    }
+
+    @Test func aConfirmedRejectionIsWithheldOnlyByAFailedCheck() throws {
+        var confirmed = use(waiting: 60_000)
+        confirmed.isOptional = true
+        #expect(verdict(confirmed) == nil)
+        try check(.forbidden)
+        #expect(verdict(confirmed) == .usable)
+        keepChecking(.failed, milliseconds: 200)
+        #expect(verdict(confirmed) == .damaged)
+    }
+
+    @Test(
+        arguments: [(ProofSchedule.Outcome.error, 5), (.forbidden, 1)],
+        [ProofSchedule.Outcome.passed, .failed])
+    func alternativesAreTriedInTurnOnceErrorsPersist(
+        errors: (ProofSchedule.Outcome, Int), last: ProofSchedule.Outcome
+    ) throws {
+        schedule.alternativeCount = 2
+        let waiting = use(waiting: 1_500)
+        for _ in 0..<errors.1 { #expect(try check(errors.0) == nil) }
+        #expect(try check(.forbidden) == 0 && verdict(waiting) == nil)
+        #expect(try check(last) == 1 && verdict(waiting) == (last == .passed ? .usable : .damaged))
+        #expect(try check(last) == 1)
+        keepChecking(.passed, milliseconds: 1_000)
+        #expect(try check(.passed) == nil)
+    }
+
+    @Test func anAlternativeDoesNotOverruleTheKeysProof() throws {
+        schedule.alternativeCount = 1
+        try check(.failed)
+        try check(.forbidden)
+        let waiting = use(waiting: 1_500)
+        #expect(try check(.passed) == 0 && verdict(waiting) == .damaged)
+    }
+
+    @Test func anAlternativeTakesThePlaceOfACheckThatHangs() throws {
+        schedule.alternativeCount = 1
+        let waiting = use(waiting: 1_500)
+        try #require(start(for: waiting) != nil)
+        now += 1_100 * millisecond
+        #expect(try check(.passed) == 0 && verdict(waiting) == .usable)
+        now += ProofSchedule.timeLimit
+        #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [0])
+    }
+
+    @Test func aSlowHSMGetsNoSecondCheck() throws {
+        schedule.alternativeCount = 1
+        let first = try #require(start(for: use()))
+        now += 900 * millisecond
+        schedule.finish(first, .passed, isUnderLoad: false, at: now)
+        try #require(start(for: use()) != nil)
+        now += 1_500 * millisecond
+        #expect(start(for: use()) == nil)
     }
 
     @Test func waitingResultsShareACheckAndLaterOnesNeedAnother() throws {
@@ -129,7 +170,8 @@ import Testing
     @Test func sessionKeysFromBeforeARepairStayUnusable() throws {
         let derived = use()
         try check(.failed)
+        let later = use()
         try check(.passed)
-        #expect([verdict(), verdict(derived)] == [.usable, .damaged])
+        #expect([verdict(later), verdict(derived)] == [.usable, .damaged])
     }
 }

@@ -15,7 +15,7 @@ import WireFormat
     private let proofs: ReplicaProofs
 
     init() {
-        proofs = ReplicaProofs(receipts: receipts, meaning: FailureMeaning(), saturation: Saturation()) {
+        proofs = ReplicaProofs(receipts: receipts, saturation: Saturation()) {
             [jobs] job in
             jobs.change { $0.append(job) }
             return true
@@ -59,6 +59,6 @@ import WireFormat
     @Test func resultsStopWaitingForACheckThatHangs() throws {
         try withhold(3, milliseconds: 20)
         let all = verdicts.wait(until: .now.adding(milliseconds: 60_000)) { $0.count == 3 ? $0 : nil }
-        #expect(all?.filter { $0 != .unknown } == [.usable])
+        #expect(all == [.pending, .pending, .pending])
     }
 }

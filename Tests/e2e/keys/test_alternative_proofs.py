@@ -1,0 +1,93 @@
+"""The last HSM releases no result without a proof, and needs neither C_Encrypt nor speed to give one."""
+
+import time
+
+import pytest
+
+from e2e.keys.test_damaged_replicas import HSMS, create, damage
+from e2e.keys.test_result_checks import software_mac
+from e2e.keys.test_unchecked_results import API_CALLS, LABEL, VALUE
+from e2e.support.cryptoki import Mechanism
+from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
+
+OTHER = VALUE[::-1]
+
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+def mac(session, key):
+    return session.use("Sign", "AES_CMAC", key)
+
+
+def verify_in_parts(session, key, value):
+    # Shorter input would be sent in one piece.
+    data = BLOCK * 20_000
+    session("C_VerifyInit", Mechanism("AES_CMAC"), key)
+    session("C_VerifyUpdate", data)
+    session("C_VerifyFinal", software_mac(value, data))
+
+
+@pytest.mark.parametrize(("fault", "partition"), [("0x30", None), ("0x68", "cms"), ("busy", None), ("freeze", "cms")])
+def test_only_the_intact_replica_gives_macs_without_encryption(cluster, fault, partition):
+    owner = partition and (cluster.add_partition(partition), partition)
+    values = create(cluster, ["CMS MK 00", LABEL], owner)
+    damage(cluster, ("hsm-a", "CMS MK 00"))
+    cluster.cli("endpoints", "drain", "hsm-b")
+    with cluster.application() as default:
+        session = Session(default.module, *owner) if owner else default
+        damaged, intact = (session.key(label) for label in values)
+        cluster.order("hsm-a", f"C_Encrypt {fault}")
+        for _ in range(5):
+            assert mac(session, intact) == software_mac(values[LABEL], BLOCK)
+            assert outcome(mac, session, damaged) == "DEVICE_ERROR"
+            time.sleep(0.3)
+    if not owner:
+        body = API_CALLS["/v1/keys/sign"]
+        assert [cluster.call("/v1/keys/sign", body | {"key": label})[0] for label in values] == [503, 200]
+    cluster.order("hsm-a")
+
+
+def test_each_function_of_a_key_can_prove_it(cluster):
+    with cluster.application() as session:
+        deriving = session.create("CMS MK 00", **AES, DERIVE=True, VALUE=VALUE)
+        decrypting = session.create("CMS MK 01", **AES, ENCRYPT=True, DECRYPT=True, SIGN=True, VALUE=OTHER)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.order("hsm-a", "C_Encrypt 0x80000035")
+        assert {session.derive(deriving) for _ in range(5)} == {software_encrypt(VALUE)}
+        cluster.order("hsm-a", "C_Encrypt 0x80000035", "C_Sign 0x30")
+        assert {session.use("Decrypt", "AES_ECB", decrypting, software_encrypt(OTHER)) for _ in range(5)} == {BLOCK}
+        assert outcome(session.derive, deriving) == "DEVICE_ERROR"
+        cluster.order("hsm-a")
+        assert session.derive(deriving) == software_encrypt(VALUE)
+
+
+def test_a_rejection_without_any_proof_needs_two_hsms(cluster):
+    def verdicts():
+        return {outcome(session.verify, "AES_CMAC", key, BLOCK), outcome(verify_in_parts, session, key, BLOCK)}
+
+    slot = cluster.add_partition("cms")
+    with cluster.module() as module:
+        session = Session(module, slot, "cms")
+        key = session.create(LABEL, **AES, ENCRYPT=True, VERIFY=True, VALUE=VALUE)
+        for hsm in HSMS:
+            cluster.order(hsm, "C_Encrypt 0x68")
+        assert verdicts() == {"SIGNATURE_INVALID"}
+        cluster.order("hsm-b", "C_Verify 0x30", "C_VerifyFinal 0x30")
+        assert verdicts() == {"DEVICE_ERROR"}
+
+
+@pytest.mark.parametrize("absence", ["failing", "drained"])
+def test_a_call_waits_for_a_late_proof(cluster, absence):
+    with cluster.application() as session:
+        first = session.create("CMS MK 00", **AES, DERIVE=True, VALUE=VALUE)
+        second = session.create("CMS MK 01", **AES, DERIVE=True, VALUE=OTHER)
+        cluster.order("hsm-b", "operations 0x30")
+        if absence == "drained":
+            cluster.cli("endpoints", "drain", "hsm-b")
+        # Only the proofs use these functions.
+        late = "C_Encrypt delay=2200", "C_Sign 0x68"
+        cluster.order("hsm-a", *late)
+        assert session.derive(first) == software_encrypt(VALUE)
+        cluster.order("hsm-a", *late, "C_DeriveKey corrupt")
+        assert outcome(session.derive, second) == "DEVICE_ERROR"
+        cluster.order("hsm-a")

@@ -128,8 +128,12 @@ extension Library {
             }
         } else if operation.givesResult || operation.startsDataFunction {
             check.role = .original
-            for source in sources where source.isSessionKey && view.comesFromMasterKey(source) {
-                if try !confirm(source, among: &eligible, session: session, in: view) { check.role = nil }
+            for source in sources where view.comesFromMasterKey(source) {
+                if source.isSessionKey, try confirm(source, among: &eligible, session: session, in: view) {
+                    continue
+                }
+                // The token host proves the master key, and counts the result as unchecked.
+                check.role = nil
             }
         }
         return check
@@ -148,19 +152,18 @@ extension Library {
     }
 
     /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.
-    /// - Returns: False if no HSM can identify the key.
+    /// - Returns: False if `eligible` still includes an HSM on which the key is neither compared nor proved.
     @discardableResult
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {
-        let canProveFault = Operation.fingerprint(ObjectReference.placeholders(1)[0]).canProveFault(with: [
-            key
-        ])
+        let operation = Operation.fingerprint(ObjectReference.placeholders(1)[0])
         let done: Performed
         do throws(Refusal) {
             done = try perform(
                 session: session, in: view, sources: [key], preferring: eligible,
-                check: CallCheck(rule: view.masterKeyRule, canProveFault: canProveFault)
+                check: CallCheck(
+                    rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
             ) { .fingerprint($0[0]) }
         } catch {
             // Some HSMs do not let a key compute anything that its template has not asked for.
@@ -168,7 +171,9 @@ extension Library {
             guard view.masterKeyRule != .required else { throw .unconfirmed }
             return false
         }
-        guard !done.confirmedBy.isEmpty else { return true }
+        guard !done.confirmedBy.isEmpty else {
+            return eligible.subtracting(view.router.device(at: done.endpoint)).isEmpty
+        }
         eligible = eligible.intersection(done.confirmedBy)
         guard !eligible.isEmpty else { throw .device }
         return true

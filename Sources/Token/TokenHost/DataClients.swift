@@ -62,6 +62,8 @@ final class DataClient: Sendable {
         var supplied = SuppliedKey()
         var provenance = KeyProvenance()
         var lineage: Lineage?
+        /// The client has obtained its fingerprint, which is checked like any result.
+        var hasFingerprint = false
         /// The number of the request that created it.
         var request: UInt64?
     }
@@ -413,6 +415,7 @@ final class DataClient: Sendable {
         if case .hostObject(let number, _) = reference { owned(UInt(number)) } else { nil }
     }
     func forget(_ object: UInt) { shared.change { $0.objects[object] = nil } }
+    func noteFingerprint(of object: UInt) { shared.change { $0.objects[object]?.hasFingerprint = true } }
     func setPackage(_ sealed: [UInt8], of object: UInt) {
         shared.change { $0.objects[object]?.sealedPackage = sealed }
     }

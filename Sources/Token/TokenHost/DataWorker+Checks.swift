@@ -17,9 +17,14 @@ struct Lineage {
     var desKeyType: UInt64?
     /// When the HSM began to compute it, by `RingClock`. A key can outlive the fault that made it wrong.
     var since = RingClock.now()
+    /// The further master keys that it comes from, as when one card key wraps another.
+    var otherMasterKeys: [[UInt8]] = []
+
+    var keys: [[UInt8]] { [key] + otherMasterKeys }
 
     func content(of result: ResultDigest, call: [UInt8]?) -> ResultReceipts.Content {
-        ResultReceipts.Content(call: call ?? [], result: result, key: key, since: since)
+        ResultReceipts.Content(
+            call: call ?? [], result: result, key: key, since: since, otherMasterKeys: otherMasterKeys)
     }
 }
 
@@ -41,6 +46,10 @@ extension DataWorker {
             && !operation.dependsOnParity(keyCount: keys.count) { keys[$0]?.desKeyType }
         lineage.digest = isEvidence ? operation.digest(with: digests) : nil
         lineage.since = known.map(\.since).min() ?? lineage.since
+        for other in known.dropFirst() where other.isMasterKey {
+            let added = other.keys.filter { !lineage.keys.contains($0) }
+            lineage.otherMasterKeys += added
+        }
         switch operation {
         case .derive(_, _, let template), .deriveValue(_, _, let template), .unwrap(_, _, _, let template):
             lineage.desKeyType = template.desKeyType
@@ -117,7 +126,7 @@ extension DataWorker {
         guard !output.isEmpty || isLast && !stream.hasResult else { return output }
         let isCounted = !exchange(&stream.hasResult, with: true) && stream.isUnchecked
         demandProof(
-            of: lineage.key, usedAt: lineage.since, provedAfter: stream.usesStoredKey ? startedAt : nil,
+            of: lineage.keys, usedAt: lineage.since, provedAfter: stream.usesStoredKey ? startedAt : nil,
             countedFor: isCounted ? client : nil)
         demand?.stream = number
         return output
@@ -148,17 +157,21 @@ extension DataWorker {
             if let rule = proofRule(of: receipt) {
                 service.proofs.willUse(receipt, rule: rule, derives: true, isCompared: false)
             }
-            return demandProof(of: receipt, usedAt: startedAt)
+            return demandProof(of: [receipt], usedAt: startedAt)
         }
         guard
             let content = service.receipts.redeem(
                 receipt, isDisputed: isDisputed, for: client.caller(among: service.nodes))
         else { throw DataRefusal(.argumentsBad) }
         guard !isDisputed else { return }
+        guard let others = content.otherMasterKeys else {
+            throw DataRefusal(.deviceError, "a result that comes from so many master keys needs a second HSM")
+        }
+        let keys = [content.key] + others
         demandProof(
-            of: content.key, usedAt: content.since,
+            of: keys, usedAt: content.since,
             countedFor: content.result == ResultReceipts.rejection ? nil : client)
-        service.proofs.noteUnchecked(content.key)
+        for key in keys { service.proofs.noteUnchecked(key) }
     }
 
     /// A damaged replica rejects correct input, and no second HSM may be available to contradict it. The token host
@@ -168,7 +181,7 @@ extension DataWorker {
     func excludeDamage(to lineage: Lineage?, before reply: inout OperationReply, isCompared: Bool) {
         guard CKR.blamesInput(reply.returnValue), let lineage, !lineage.key.isEmpty else { return }
         guard lineage.isMasterKey else { return service.receipts.noteRejectedInput(for: lineage.key) }
-        demandProof(of: lineage.key, usedAt: lineage.since, provedAfter: isCompared ? .min : nil)
+        demandProof(of: lineage.keys, usedAt: lineage.since, provedAfter: isCompared ? .min : nil)
         // With `masterKeys: off`, the configuration asks for no confirmation.
         demand?.use.isOptional =
             isCompared || (service.policy?.current.resultChecks?.masterKeys ?? .off) == .off
@@ -177,31 +190,54 @@ extension DataWorker {
         }
     }
 
-    /// Makes the reply to the current request wait for a recent check of the replica.
+    /// Makes the reply to the current request wait for a recent check of each replica.
     /// - Parameters:
     ///   - provedAfter: The check must also have ended after this time, which is `since` by default.
     ///   - client: For whom the result is counted as unchecked.
     func demandProof(
-        of key: [UInt8], usedAt since: Int64, provedAfter: Int64? = nil, countedFor client: DataClient? = nil
+        of keys: [[UInt8]], usedAt since: Int64, provedAfter: Int64? = nil,
+        countedFor client: DataClient? = nil
     ) {
-        let (now, caller) = (RingClock.now(), client?.caller(among: service.nodes))
-        guard let rule = proofRule(of: key) else {
-            if let caller { service.receipts.noteUnchecked(key, by: caller) }
-            return
-        }
+        let now = RingClock.now()
         let use = ProofSchedule.Use(
             beganAt: since, provedAfter: max(provedAfter ?? since, startedAt - ProofSchedule.recent),
             waitsUntil: now + max(0, deadline - now) / 4 * 3)
-        demand = ProofDemand(key: key, rule: rule, use: use, caller: caller)
+        demand = ProofDemand(
+            replicas: keys.compactMap { key in proofRule(of: key).map { (key, $0) } }, use: use,
+            counted: client.map { (keys[0], $0.caller(among: service.nodes)) })
+    }
+
+    /// Whether a session key must wait for a proof before it becomes a token key. That cannot be taken back, and
+    /// nothing has checked a key whose fingerprint the HSM does not compute.
+    func awaitsProof(toStore reference: ObjectReference, _ request: OperationRequest, _ client: DataClient)
+        throws -> Bool
+    {
+        guard client.owned(reference)?.hasFingerprint == false,
+            let lineage = uncheckedKey(of: request, client)
+        else { return false }
+        try admitUnchecked()
+        demandProof(of: lineage.keys, usedAt: lineage.since)
+        guard demand?.verdict(from: service.proofs) == .usable else {
+            // This reply has no result. The caller asks again, for as long as it waits for any change.
+            demand?.use.isOptional = true
+            return true
+        }
+        demand = nil
+        service.receipts.noteUnchecked(lineage.key, by: client.caller(among: service.nodes))
+        return false
     }
 
     /// Empty unless the request is compared and has a result.
     func receipt(for body: OperationReply.Body, of request: OperationRequest, _ client: DataClient) -> [UInt8]
     {
         guard request.check != nil, request.operation.givesResult, request.operation.isComparable,
-            let lineage = lineage(of: request.operation, client),
-            let result = body.digest(ofDESKey: lineage.desKeyType != nil)
+            let lineage = lineage(of: request.operation, client)
         else { return [] }
+        guard let result = body.digest(ofDESKey: lineage.desKeyType != nil) else {
+            // A check value without the key's value is not compared, so the caller asks for a proof.
+            return body.hasResult
+                ? service.receipts.issue(lineage.content(of: ResultDigest(of: []), call: nil)) : []
+        }
         return service.receipts.issue(lineage.content(of: result, call: lineage.digest))
     }
 
@@ -211,7 +247,9 @@ extension DataWorker {
             let owned = client.owned(UInt(number)), owned.handle.isValid
         else { throw DataRefusal.objectHandle }
         guard owned.lineage != nil else { throw DataRefusal(.functionNotSupported) }
-        return try fingerprint(of: owned, client)
+        let fingerprint = try fingerprint(of: owned, client)
+        client.noteFingerprint(of: UInt(number))
+        return fingerprint
     }
 
     func fingerprint(of owned: DataClient.Owned, _ client: DataClient) throws -> [UInt8] {

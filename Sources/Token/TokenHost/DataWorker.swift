@@ -116,7 +116,7 @@ final class DataWorker: RingWorker {
         ) { self.answer(decoded, client, deadline) }
         var awaited = demand.take()
         awaited?.isCompared = isCompared
-        if let demand = awaited, let verdict = service.proofs.verdict(on: demand.key, for: demand.use) {
+        if let demand = awaited, let verdict = demand.verdict(from: service.proofs) {
             awaited = nil
             if let rejection = service.rejection(of: decoded.number, demand, verdict) {
                 if let stream = demand.stream { client?.removeStream(stream) }
@@ -373,11 +373,9 @@ final class DataWorker: RingWorker {
         let body = try repeating(request, client, until: deadline) {
             try perform(request, authorization, client)
         }
-        if request.operation.givesResult, let key = uncheckedKey(of: request, client),
-            body.digest(ofDESKey: false) != nil
-        {
+        if request.operation.givesResult, let key = uncheckedKey(of: request, client), body.hasResult {
             try admitUnchecked()
-            demandProof(of: key.key, usedAt: key.since, countedFor: client)
+            demandProof(of: key.keys, usedAt: key.since, countedFor: client)
         }
         return body
     }
@@ -437,7 +435,9 @@ final class DataWorker: RingWorker {
             return try service.listPublicObjects(of: slot, page: page, for: client)
         case .objects(let id, let objects): return try ask(id, client) { objects }
         case .keep(let id, let key, let reference):
-            return try ask(id, client) { try offer(reference, as: key, client) }
+            return try ask(id, client) {
+                try awaitsProof(toStore: reference, request, client) ? nil : offer(reference, as: key, client)
+            }
         // Answered by `DataLogin`.
         case .logIn: return .none
         case .logOut:

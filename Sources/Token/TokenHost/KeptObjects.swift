@@ -10,7 +10,7 @@ import TokenOperations
 extension DataWorker {
     /// Asks the cluster, or after what has become of an earlier request.
     func ask(
-        _ id: RequestID, _ client: DataClient, _ request: () throws -> ObjectRequest
+        _ id: RequestID, _ client: DataClient, _ request: () throws -> ObjectRequest?
     ) throws -> OperationReply.Body {
         switch try service.desk.outcome(of: id, for: client.caller(among: service.nodes), request) {
         case .pending: return .none

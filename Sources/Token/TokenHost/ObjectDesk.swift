@@ -26,13 +26,14 @@ final class ObjectDesk: Sendable {
     init(inbox: HostInbox) { self.inbox = inbox }
 
     /// What has become of a request of a user; one that is new is put together and passed on.
+    /// - Parameter request: Returns nil if the request cannot be passed on yet.
     func outcome(
-        of id: RequestID, for caller: ApplicationCaller, _ request: () throws -> ObjectRequest
+        of id: RequestID, for caller: ApplicationCaller, _ request: () throws -> ObjectRequest?
     ) rethrows -> ObjectOutcome {
         if let outcome = entries.change({ Self.outcome(of: id, in: caller.partition, &$0) }) {
             return outcome
         }
-        let request = try request()
+        guard let request = try request() else { return .pending }
         let hasRoom = entries.change { entries in
             Self.makeRoom(&entries)
             let own = entries.lazy.filter { $0.value.partition == caller.partition }

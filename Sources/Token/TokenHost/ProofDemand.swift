@@ -5,18 +5,54 @@ import Synchronization
 
 // Holds a reply back until `ReplicaProofs` has a verdict on the master key behind it.
 
-/// The check of a master key that must pass before the reply to a request is sent.
+/// The checks of master keys that must pass before the reply to a request is sent.
 struct ProofDemand: Sendable {
-    var key: [UInt8]
-    /// The key's `CKA.proofRule`.
-    var rule: [UInt8]
+    /// Each key with its `CKA.proofRule`.
+    var replicas: [(key: [UInt8], rule: [UInt8])]
     var use: ProofSchedule.Use
-    /// For whom the result is counted as unchecked once it is released.
-    var caller: ApplicationCaller?
+    /// How the result is counted as unchecked once it is released.
+    var counted: (key: [UInt8], caller: ApplicationCaller)?
     /// The multi-part operation that ends if the result is withheld.
     var stream: StreamNumber?
     /// The caller has asked a second HSM, and would use its result alone if this one failed.
     var isCompared: Bool = false
+
+    /// Nil if the result has to wait for a check.
+    func verdict(from proofs: ReplicaProofs) -> ProofSchedule.Verdict? {
+        for (key, _) in replicas {
+            let verdict: ProofSchedule.Verdict? = proofs.verdict(on: key, for: use)
+            guard verdict == .usable else { return verdict }
+        }
+        return .usable
+    }
+
+    func awaitVerdict(from proofs: ReplicaProofs, completion: @escaping ReplicaProofs.Completion) {
+        // The verdicts are collected in turn, but the checks run together.
+        for (key, rule) in replicas.dropFirst() where proofs.verdict(on: key, for: use) == nil {
+            proofs.willUse(key, rule: rule, derives: false, isCompared: false)
+        }
+        awaitVerdict(from: proofs, position: 0, completion: completion)
+    }
+
+    private func awaitVerdict(
+        from proofs: ReplicaProofs, position: Int, completion: @escaping ReplicaProofs.Completion
+    ) {
+        guard position < replicas.count else { return completion(.usable) }
+        proofs.awaitVerdict(on: replicas[position].key, rule: replicas[position].rule, for: use) { verdict in
+            guard verdict == .usable else { return completion(verdict) }
+            awaitVerdict(from: proofs, position: position + 1, completion: completion)
+        }
+    }
+}
+
+extension OperationReply.Body {
+    /// False for attributes that do not depend on the key's value.
+    var hasResult: Bool {
+        guard case .attributes(let results) = self else { return true }
+        return results.contains {
+            ($0.type == CKA.VALUE || $0.type == CKA.CHECK_VALUE) && $0.value?.isEmpty == false
+        }
+    }
 }
 
 extension DataService {
@@ -25,7 +61,7 @@ extension DataService {
         -> OperationReply?
     {
         guard verdict != .usable else {
-            if let caller = demand.caller { receipts.noteUnchecked(demand.key, by: caller) }
+            if let (key, caller) = demand.counted { receipts.noteUnchecked(key, by: caller) }
             return nil
         }
         if verdict != .damaged, demand.isCompared { return .overloadNotice(number: number) }
@@ -65,7 +101,7 @@ final class WithheldReply: Sendable {
     deinit { bytes.withLock { $0.zero() } }
 
     func sendAfterProof(through answer: RingAnswer, _ service: DataService) {
-        service.proofs.awaitVerdict(on: demand.key, rule: demand.rule, for: demand.use) { [self] verdict in
+        demand.awaitVerdict(from: service.proofs) { [self] verdict in
             let rejection: OperationReply? = service.rejection(of: reply.number, demand, verdict)
             service.count(usage, endingWith: rejection ?? reply, for: client)
             guard let rejection else { return bytes.withLock { answer.give($0) } }

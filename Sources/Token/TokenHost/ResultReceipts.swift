@@ -18,6 +18,8 @@ final class ResultReceipts: Sendable {
         var key: [UInt8]
         /// When the computation began, by `RingClock`.
         var since: Int64
+        /// As in `Lineage`. Nil if they did not fit into the receipt.
+        var otherMasterKeys: [[UInt8]]? = []
     }
 
     private struct Unchecked: Hashable {
@@ -53,6 +55,13 @@ final class ResultReceipts: Sendable {
         writer.write(UInt64(bitPattern: content.since))
         writer.write(UInt64(content.result.length))
         for field in [content.call, content.result.hash, content.key] { writer.write(field) }
+        let others = content.otherMasterKeys ?? []
+        let size = others.reduce(Self.hashBytes + writer.bytes.count + 1) {
+            $0 + MemoryLayout<UInt32>.size + $1.count
+        }
+        let fits = content.otherMasterKeys != nil && size <= OperationLimits.receiptBytes
+        writer.write(UInt8(fits ? 1 : 0))
+        for key in others where fits { writer.write(key) }
         return tag(of: writer.bytes) + writer.bytes
     }
 
@@ -71,6 +80,7 @@ final class ResultReceipts: Sendable {
             let finding: ResultReport.Finding =
                 content.call.isEmpty ? .suspect : .disputed(call: content.call, content.result)
             note(finding, content.key, by: caller, at: content.since)
+            for key in content.otherMasterKeys ?? [] { note(.suspect, key, by: caller, at: content.since) }
         }
         return content
     }
@@ -79,9 +89,13 @@ final class ResultReceipts: Sendable {
         var reader = ByteReader(bytes)
         let (time, since, length) = (try reader.uint64(), try reader.uint64(), try reader.uint64())
         let (call, hash) = (try reader.bytes(limit: hashBytes), try reader.bytes(limit: hashBytes))
-        let content = Content(
+        var content = Content(
             call: call, result: ResultDigest(length: Int(clamping: length), hash: hash),
             key: try reader.bytes(limit: OperationLimits.receiptBytes), since: Int64(bitPattern: since))
+        let isComplete = try reader.byte() == 1
+        var others: [[UInt8]] = []
+        while reader.remaining > 0 { others.append(try reader.bytes(limit: OperationLimits.receiptBytes)) }
+        content.otherMasterKeys = isComplete ? others : nil
         return (content, Int64(bitPattern: time))
     }
 

@@ -1,4 +1,5 @@
 import ClusterModel
+import OperationWire
 import RingLink
 import Testing
 
@@ -17,6 +18,16 @@ import Testing
         for _ in 0..<2 { #expect(receipts.redeem(receipt, isDisputed: true, for: caller) != nil) }
         #expect(receipts.take().map(\.finding) == [.disputed(call: content.call, content.result)])
         #expect(receipts.take().isEmpty)
+    }
+
+    @Test(arguments: [0, 4, 5]) func receiptNamesAllMasterKeysOrNone(others: UInt8) throws {
+        let keys = (0...others).map { [UInt8](repeating: $0, count: KeyIdentity.byteCount) }
+        var content = content
+        (content.call, content.key, content.otherMasterKeys) = ([], keys[0], Array(keys.dropFirst()))
+        let receipt = receipts.issue(content)
+        let read = try #require(receipts.redeem(receipt, isDisputed: false, for: caller))
+        #expect(receipt.count <= OperationLimits.receiptBytes)
+        #expect(read.otherMasterKeys == (others < 5 ? content.otherMasterKeys : nil))
     }
 
     @Test func alteredOrForeignReceiptIsRejected() {

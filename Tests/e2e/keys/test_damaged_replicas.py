@@ -254,14 +254,15 @@ def test_sampled_signatures_reveal_another_rsa_key(cluster):
 
 @pytest.mark.short
 def test_a_restore_repairs_damage_that_nobody_has_noticed(cluster):
-    value = create(cluster, ["CMS MK 4099"])["CMS MK 4099"]
+    values = create(cluster, ["CMS MK 00", "CMS MK 4099"])
     cluster.cli("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2)
     cluster.cli("recovery-keys", "add", "vault", "vault.pem", "--yes")
     cluster.cli("backups", "save", "early.backup")
-    damage(cluster, *((hsm, "CMS MK 4099") for hsm in HSMS))
+    damage(cluster, *((hsm, label) for hsm in HSMS for label in values))
     shares = "--share", "vault.share-1", "--share", "vault.share-2"
-    cluster.cli("backups", "restore", "early.backup", "--only", 4099, *shares)
-    assert [stored(cluster, hsm, "CMS MK 4099") for hsm in HSMS] == [[software_encrypt(value)]] * 2
+    cluster.cli("backups", "restore", "early.backup", "--only", "CMS MK 00", "--only", 4099, *shares)
+    for label, value in values.items():
+        assert [stored(cluster, hsm, label) for hsm in HSMS] == [[software_encrypt(value)]] * 2
 
 
 def check_often(_, configuration):

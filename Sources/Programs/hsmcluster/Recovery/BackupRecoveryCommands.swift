@@ -49,7 +49,7 @@ struct BackupCommands: AsyncParsableCommand {
             abstract: "Restore keys from a backup to the HSMs of a running cluster.",
             discussion: """
                 Restores every key that the cluster knows but can no longer copy from an HSM. With --only, restores \
-                one key, even if it has been purged. If the nodes are lost too, run 'hsmclusterd restore' first.
+                those keys, even purged ones. If the nodes are lost too, run 'hsmclusterd restore' first.
 
                 Each key is unwrapped in this process and wrapped again for each HSM, so run the command on a \
                 trusted machine. It is safe to repeat.
@@ -62,8 +62,9 @@ struct BackupCommands: AsyncParsableCommand {
         @Argument(help: "The backup file.", completion: .file())
         var file: String
 
-        @Option(help: ArgumentHelp("The label or number of a single key to restore.", valueName: "key"))
-        var only: String?
+        @Option(
+            help: ArgumentHelp("The label or number of a key to restore; may be repeated.", valueName: "key"))
+        var only: [String] = []
 
         @Option(help: ArgumentHelp("With --only, the partition that the key was in.", valueName: "name"))
         var partition: String?
@@ -83,7 +84,9 @@ struct BackupCommands: AsyncParsableCommand {
 
         func validate() throws {
             guard recoveryKey.isGiven else { throw ValidationError("Give --share, or --module and --token.") }
-            guard only != nil || partition == nil else { throw ValidationError("--partition needs --only.") }
+            guard !only.isEmpty || partition == nil else {
+                throw ValidationError("--partition needs --only.")
+            }
         }
 
         func run() async throws {
@@ -101,16 +104,20 @@ struct BackupCommands: AsyncParsableCommand {
                         whatToDo: "Omit --partition, and use a key number from 'hsmcluster backups verify'."))
             }
             let candidates = all.filter { partition == nil || $0.partition == partition }
-            let numbered = candidates.filter { "\($0.number)" == only }
-            let keys = numbered.isEmpty ? candidates.filter { only == nil || $0.label == only } : numbered
-            if let only, keys.count != 1 {
-                let place = partition.map { " in partition \($0)" } ?? ""
-                return try options.fail(
-                    .usage(
-                        "The backup has \(keys.count) keys named '\(only)'\(place).",
-                        whatToDo:
-                            "Give the key's --partition, or its number from 'hsmcluster backups verify'."
-                    ))
+            var keys = only.isEmpty ? candidates : []
+            for name in only {
+                let numbered = candidates.filter { "\($0.number)" == name }
+                let named = numbered.isEmpty ? candidates.filter { $0.label == name } : numbered
+                guard named.count == 1 else {
+                    let place = partition.map { " in partition \($0)" } ?? ""
+                    return try options.fail(
+                        .usage(
+                            "The backup has \(named.count) keys named '\(name)'\(place).",
+                            whatToDo:
+                                "Give the key's --partition, or its number from 'hsmcluster backups verify'.")
+                    )
+                }
+                if !keys.contains(where: { $0.id == named[0].id }) { keys += named }
             }
             var result = Result()
             var isUnknown = false
@@ -125,11 +132,11 @@ struct BackupCommands: AsyncParsableCommand {
                 guard unconfirmed == nil else { return }
                 let states = try await client.call(API.listKeyStates)
                 let (needed, saved) = (Set(status.keysToRestore), Set(keys.map(\.id)))
-                isUnknown = only == nil && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
+                isUnknown = only.isEmpty && !saved.isEmpty && saved.isDisjoint(with: states.map(\.id))
                 guard !isUnknown else { return }
                 let present = Set(states.filter { !$0.replicas.isEmpty || $0.state == "active" }.map(\.id))
                 for key in keys {
-                    if only != nil || needed.contains(key.id) {
+                    if !only.isEmpty || needed.contains(key.id) {
                         let isSealed = sealing?.seals(key) == true
                         result.keys.append(try await restore(key, isSealed, decryptor, status, client))
                     } else if key.kcv != nil, !states.contains(where: { $0.id == key.id }) {
@@ -151,7 +158,7 @@ struct BackupCommands: AsyncParsableCommand {
                     }
                 }
                 Terminal.endProgress()
-                guard only == nil else { return }
+                guard only.isEmpty else { return }
                 result.missing = states.filter { needed.contains($0.id) && !saved.contains($0.id) }.map(
                     \.label)
             }
@@ -204,7 +211,7 @@ struct BackupCommands: AsyncParsableCommand {
         private func send(_ body: RestoreKey, _ client: ManagementClient) async throws(ManagementClientError)
             -> KeyLifecycleInfo
         {
-            guard only != nil else {
+            guard !only.isEmpty else {
                 return try await client.call(API.restoreKey, body: body, requestID: RequestOptions.fresh)
             }
             var complete = body

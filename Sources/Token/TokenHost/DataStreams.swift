@@ -251,7 +251,7 @@ extension MultiPartFunction {
 
 extension DataFunction {
     /// The same function in one part.
-    fileprivate init(_ function: MultiPartFunction) {
+    init(_ function: MultiPartFunction) {
         switch function {
         case .sign: self = .sign
         case .verify: self = .verify

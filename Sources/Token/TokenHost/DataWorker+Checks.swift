@@ -96,17 +96,19 @@ extension DataWorker {
 
     /// Lets the check of a master key run while the HSM computes the result that will wait for it.
     func prepareProof(for request: OperationRequest, _ client: DataClient) {
-        let (reference, derives): (ObjectReference, Bool)
+        let (reference, function): (ObjectReference, AlternativeProof.Function?)
         switch request.operation {
-        case .derive(let base, _, _), .deriveValue(let base, _, _): (reference, derives) = (base, true)
-        case .data(_, let key?, _, _, _), .streamBegin(_, _, let key?, _): (reference, derives) = (key, false)
+        case .derive(let base, _, _), .deriveValue(let base, _, _):
+            (reference, function) = (base, .derivation)
+        case .data(let used, let key?, _, _, _), .streamBegin(_, let used, let key?, _):
+            (reference, function) = (key, used.alternativeProof)
         default: return
         }
         guard case .clusterKey(CKO.SECRET_KEY, let key) = reference, let rule = proofRule(of: key),
             (service.policy?.current.resultChecks?.masterKeys ?? .off) == .preferred,
             !client.isNode(among: service.nodes)
         else { return }
-        service.proofs.willUse(key, rule: rule, derives: derives, isCompared: request.check != nil)
+        service.proofs.willUse(key, rule: rule, function: function, isCompared: request.check != nil)
     }
 
     /// Runs a step of a multi-part operation. If it gives an unchecked master key result, that waits for a proof.
@@ -119,7 +121,9 @@ extension DataWorker {
         guard let lineage = stream.lineage, mayBeUnchecked(stream) else { return try step() }
         let isCipher = stream.function == .encrypt || stream.function == .decrypt
         if stream.usesStoredKey, isCipher != isLast, let rule = proofRule(of: lineage.key) {
-            service.proofs.willUse(lineage.key, rule: rule, derives: false, isCompared: false)
+            service.proofs.willUse(
+                lineage.key, rule: rule, function: DataFunction(stream.function).alternativeProof,
+                isCompared: false)
         }
         let output = try step()
         // An operation without any output still has a result, such as a valid MAC.
@@ -155,7 +159,7 @@ extension DataWorker {
         if KeyIdentity(bytes: receipt) != nil, client.isNode(among: service.nodes) {
             // The API derives card keys.
             if let rule = proofRule(of: receipt) {
-                service.proofs.willUse(receipt, rule: rule, derives: true, isCompared: false)
+                service.proofs.willUse(receipt, rule: rule, function: .derivation, isCompared: false)
             }
             return demandProof(of: [receipt], usedAt: startedAt)
         }

@@ -394,6 +394,7 @@ final class DataWorker: RingWorker {
             } else {
                 output = try data(function, handle, mechanism, input, signature)
             }
+            if function == .encrypt { service.proofs.noteEncryption() }
             guard let output else { return .none }
             guard output.count <= Int(request.outputLimit) else { throw DataRefusal(.bufferTooSmall) }
             return built.reply(output)

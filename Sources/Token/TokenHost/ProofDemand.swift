@@ -29,7 +29,7 @@ struct ProofDemand: Sendable {
     func awaitVerdict(from proofs: ReplicaProofs, completion: @escaping ReplicaProofs.Completion) {
         // The verdicts are collected in turn, but the checks run together.
         for (key, rule) in replicas.dropFirst() where proofs.verdict(on: key, for: use) == nil {
-            proofs.willUse(key, rule: rule, derives: false, isCompared: false)
+            proofs.willUse(key, rule: rule, function: nil, isCompared: false)
         }
         awaitVerdict(from: proofs, position: 0, completion: completion)
     }
@@ -41,6 +41,18 @@ struct ProofDemand: Sendable {
         proofs.awaitVerdict(on: replicas[position].key, rule: replicas[position].rule, for: use) { verdict in
             guard verdict == .usable else { return completion(verdict) }
             awaitVerdict(from: proofs, position: position + 1, completion: completion)
+        }
+    }
+}
+
+extension DataFunction {
+    /// The proof that resembles this use of a key.
+    var alternativeProof: AlternativeProof.Function? {
+        switch self {
+        case .encrypt: .cbcEncryption
+        case .decrypt: .decryption
+        case .sign, .verify: .cmac
+        case .signRecover, .verifyRecover, .digest: nil
         }
     }
 }
@@ -67,11 +79,11 @@ extension DataService {
         if verdict != .damaged, demand.isCompared { return .overloadNotice(number: number) }
         if verdict == .pending { return .pendingProof(number: number) }
         var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
-        reply.reason =
+        let cause: String =
             verdict == .damaged
-            ? "the master key has failed its check on the only available HSM; see 'hsmcluster status'"
-            : "the only available HSM is busy or cannot prove the master key; "
-                + "repeat the call, or bring back a second HSM"
+            ? "the master key has failed its check on \(endpoint)"
+            : "\(endpoint) is busy or cannot prove the master key"
+        reply.reason = "\(cause), and no second HSM is available; run 'hsmcluster endpoints check'"
         return reply
     }
 }

@@ -1,3 +1,5 @@
+import ClusterModel
+
 // Decides when one replica of a master key is checked, and which results a check covers. It has no clock and no
 // thread; `ReplicaProofs` runs it. Times are in nanoseconds.
 //
@@ -40,41 +42,8 @@ struct ProofSchedule {
     struct Check {
         var startedAt: Int64
         var derives: Bool = false
-        /// The position of the alternative proof that it uses, if any.
-        var alternative: Int?
-    }
-
-    /// The checks with one kind of proof, of which one runs at a time.
-    private struct Series {
-        var startedAt: Int64?
-        /// Of the latest check that has passed.
-        var duration: Int64 = 0
-        var retryAt: Int64 = .min
-        var pausedUntil: Int64 = .min
-        /// How many checks in a row have been forbidden or have ended with an error.
-        var errors: Int = 0
-        var showsDamage: Bool = false
-
-        /// A check that hangs must not prevent the next one.
-        func isRunning(at now: Int64) -> Bool { startedAt.map { now - $0 < timeLimit } == true }
-
-        func mayStart(earliestEnd: Int64?, at now: Int64) -> Bool {
-            now >= retryAt && now >= min(pausedUntil, (earliestEnd ?? .max) - 2 * duration)
-                && !isRunning(at: now)
-        }
-
-        mutating func finish(_ check: Check, _ outcome: Outcome, isUnderLoad: Bool, at now: Int64) {
-            if startedAt == check.startedAt { startedAt = nil }
-            (retryAt, pausedUntil) = (now + retryPause, .min)
-            switch outcome {
-            case .passed:
-                (showsDamage, errors, duration, retryAt) = (false, 0, now - check.startedAt, now)
-                if isUnderLoad { pausedUntil = now + pauseUnderLoad * duration }
-            case .failed: (showsDamage, errors) = (true, 0)
-            case .forbidden, .error: errors += 1
-            case .interrupted: break
-            }
-        }
+        /// Nil if it uses the key's proof.
+        var alternative: AlternativeProof.Function?
     }
 
     static let timeLimit: Int64 = 5_000_000_000
@@ -82,28 +51,21 @@ struct ProofSchedule {
     static let recent: Int64 = 1_000_000_000
     /// Shorter than a call waits by default, so that an error in the proof alone fails no call.
     private static let persistentError: Int64 = 500_000_000
-    /// A check is overdue after this time, or after twice its usual duration if that is longer.
-    private static let overdue: Int64 = 1_000_000_000
-    private static let retryPause: Int64 = 10_000_000
-    private static let retryPauseWithoutAnyProof: Int64 = 100_000_000
-    /// Under load, the pause between two checks, in multiples of a check's duration.
-    private static let pauseUnderLoad: Int64 = 3
     private static let slowOperation: Int64 = 500_000_000
     /// For this long after a derivation, checks derive too.
     private static let recentDerivation: Int64 = 10_000_000_000
 
     /// How long a passed check covers later uses. It is zero unless the key is kept on this HSM alone.
     var lifetime: Int64 = 0
-    var alternativeCount: Int = 0
+    var alternatives: AlternativeProofChoice = AlternativeProofChoice()
+    /// When the HSM has last encrypted for an application, with any key.
+    var lastEncryptionAt: Int64 = .min
     /// When a caller that compares results has last found no second HSM.
     var lastUncheckedAt: Int64 = .min
     /// A use has begun whose result will probably need a check.
     private(set) var isWanted: Bool = false
 
-    private var primary: Series = Series()
-    private var alternative: Series = Series()
-    /// Advances when an alternative proof cannot be computed.
-    private var alternativePosition: Int = 0
+    private var primary: ProofSeries = ProofSeries()
     /// For how long the primary checks have been ending with errors, not counting the time in which none was needed.
     private var errorTime: Int64 = 0
     /// When the latest check that gave a verdict ended.
@@ -114,24 +76,28 @@ struct ProofSchedule {
     private var unprovableUntil: Int64 = .min
     private var lastFailureAt: Int64 = .min
     private var lastDerivationAt: Int64 = .min
+    private var lastFunction: AlternativeProof.Function?
+    private var lastAbandonedAt: Int64 = .min
     /// A check that derives would not fit into a call.
     private var isSlow: Bool = false
 
-    private var isDamaged: Bool { primary.showsDamage || alternative.showsDamage }
+    private var isDamaged: Bool { primary.showsDamage || alternatives.showsDamage }
     private var isPrimaryFailing: Bool { errorTime >= Self.persistentError }
-    private var hasAlternative: Bool { alternative.errors < alternativeCount }
 
     /// The key's handle has changed.
     mutating func invalidate() { validUntil = .min }
 
     /// The load has ended, so that results gain nothing by waiting for each other.
-    mutating func endPause() { (primary.pausedUntil, alternative.pausedUntil) = (.min, .min) }
+    mutating func endPause() {
+        primary.pausedUntil = .min
+        alternatives.endPauses()
+    }
 
     /// - Parameter isCompared: The caller asks a second HSM. If that has just been absent, it probably still is.
-    mutating func willUse(derives: Bool, isCompared: Bool, at now: Int64) {
-        if derives { lastDerivationAt = now }
+    mutating func willUse(_ function: AlternativeProof.Function?, isCompared: Bool, at now: Int64) {
+        if function == .derivation { lastDerivationAt = now } else { lastFunction = function ?? lastFunction }
         guard now >= max(validUntil, unprovableUntil),
-            !(usesAlternative(at: now) ? alternative : primary).isRunning(at: now)
+            !(alternative(at: now).map { alternatives[$0] } ?? primary).isRunning(at: now)
         else { return }
         if !isCompared || lastUncheckedAt > now - Self.recent { isWanted = true }
     }
@@ -147,13 +113,16 @@ struct ProofSchedule {
         if isCovered || use.isOptional || lifetime > 0 && (finishedAt > .min || isPrimaryFailing) {
             return .usable
         }
-        return primary.errors == 0 || usesAlternative(at: now) && hasAlternative ? .pending : .unproved
+        return !primary.hasError || alternative(at: now) != nil && alternatives.mayPass(at: now)
+            ? .pending : .unproved
     }
 
-    private func usesAlternative(at now: Int64) -> Bool {
-        let isOverdue: Bool =
-            primary.startedAt.map { now - $0 > max(Self.overdue, 2 * primary.duration) } == true
-        return alternativeCount > 0 && (isPrimaryFailing || isOverdue)
+    private func hasDerived(at now: Int64) -> Bool { lastDerivationAt > now - Self.recentDerivation }
+
+    /// Nil while the key's proof works.
+    private func alternative(at now: Int64) -> AlternativeProof.Function? {
+        guard isPrimaryFailing || primary.isOverdue(at: now) else { return nil }
+        return alternatives.choose(preferring: hasDerived(at: now) ? .derivation : lastFunction, at: now)
     }
 
     /// Returns the checks to run now.
@@ -161,21 +130,22 @@ struct ProofSchedule {
     mutating func start(earliestEnd: Int64?, at now: Int64) -> [Check] {
         guard isWanted || earliestEnd != nil else { return [] }
         var checks: [Check] = []
-        if usesAlternative(at: now), alternative.mayStart(earliestEnd: earliestEnd, at: now) {
-            if exchange(&alternative.startedAt, with: now) != nil {
-                // The previous check hangs.
-                alternative.errors += 1
-                alternativePosition += 1
-            }
-            checks.append(Check(startedAt: now, alternative: alternativePosition % alternativeCount))
+        if primary.isOverdue(at: lastEncryptionAt), lastAbandonedAt <= now - Self.timeLimit {
+            // Encryption works, so only this check hangs.
+            (primary.startedAt, lastAbandonedAt) = (nil, now)
         }
-        // Each check that hangs holds a thread, so it is replaced only if no alternative passes.
+        if let function = alternative(at: now),
+            alternatives[function].mayStart(earliestEnd: earliestEnd, at: now)
+        {
+            alternatives[function].startedAt = now
+            checks.append(Check(startedAt: now, alternative: function))
+        }
+        // Each check that hangs holds a thread, so it is otherwise replaced only if no alternative passes.
         let isBypassed: Bool =
-            hasAlternative && !isDamaged && primary.startedAt.map { $0 < finishedAt } == true
+            primary.startedAt.map { $0 < finishedAt } == true && !isDamaged && alternatives.mayPass(at: now)
         if !isBypassed, primary.mayStart(earliestEnd: earliestEnd, at: now) {
             primary.startedAt = now
-            checks.append(
-                Check(startedAt: now, derives: !isSlow && lastDerivationAt > now - Self.recentDerivation))
+            checks.append(Check(startedAt: now, derives: !isSlow && hasDerived(at: now)))
         }
         if !checks.isEmpty { isWanted = false }
         return checks
@@ -183,13 +153,14 @@ struct ProofSchedule {
 
     /// - Parameter isUnderLoad: The next check waits until more results can share it.
     mutating func finish(_ check: Check, _ outcome: Outcome, isUnderLoad: Bool, at now: Int64) {
-        if check.alternative == nil {
+        if let function = check.alternative {
+            alternatives[function].finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
+            if alternatives[function].hasError {
+                alternatives[function].retryAt = now + ProofSeries.longRetryPause
+            }
+        } else {
             primary.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
             notePrimary(outcome, of: check, at: now)
-        } else {
-            alternative.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
-            if outcome == .forbidden || outcome == .error { alternativePosition += 1 }
-            if !hasAlternative { alternative.retryAt = now + Self.retryPauseWithoutAnyProof }
         }
         switch outcome {
         case .passed, .failed:
@@ -197,9 +168,9 @@ struct ProofSchedule {
             (finishedAt, unprovableUntil) = (now, .min)
             validUntil = now + (isDamaged ? Self.recent : lifetime)
         case .forbidden, .error:
-            guard isPrimaryFailing, !hasAlternative else { return }
+            guard isPrimaryFailing, !alternatives.mayPass(at: now) else { return }
             unprovableUntil = now + Self.recent
-            primary.retryAt = min(primary.retryAt, now + Self.retryPauseWithoutAnyProof)
+            primary.retryAt = min(primary.retryAt, now + ProofSeries.longRetryPause)
         case .interrupted: break
         }
     }
@@ -208,8 +179,10 @@ struct ProofSchedule {
         let elapsed: Int64 = now - check.startedAt
         isSlow = elapsed > Self.slowOperation * (check.derives ? 2 : 1)
         switch outcome {
-        case .passed, .failed: (errorTime, alternative.errors, alternative.showsDamage) = (0, 0, false)
-        case .error where lifetime == 0: errorTime += elapsed + Self.retryPause
+        case .passed, .failed:
+            errorTime = 0
+            alternatives.reset()
+        case .error where lifetime == 0: errorTime += elapsed + ProofSeries.retryPause
         case .forbidden, .error: errorTime = Self.persistentError
         case .interrupted: return
         }

@@ -42,6 +42,7 @@ final class ReplicaProofs: Sendable {
     private static let waitingPerKey: Int = 1_024
 
     private let state: Mutex<State> = Mutex(State())
+    private let lastEncryptionAt: Atomic<Int64> = Atomic(.min)
     private let receipts: ResultReceipts
     private let saturation: Saturation
     private let submit: @Sendable (EndpointJob) -> Bool
@@ -62,14 +63,17 @@ final class ReplicaProofs: Sendable {
         state.withLock { $0.entries[key, default: Entry()].schedule.lastUncheckedAt = RingClock.now() }
     }
 
+    /// The HSM has encrypted for an application.
+    func noteEncryption() { lastEncryptionAt.store(RingClock.now(), ordering: .relaxed) }
+
     func wasUnchecked(_ key: [UInt8], since: Int64) -> Bool {
         state.withLock { $0.entries[key]?.schedule.lastUncheckedAt ?? .min } > since
     }
 
     /// Notes a use of the key that begins now, and starts the check if its result will probably need one.
     /// - Parameter rule: The key's `CKA.proofRule`.
-    func willUse(_ key: [UInt8], rule: [UInt8], derives: Bool, isCompared: Bool) {
-        advance(key, rule: rule) { $0.schedule.willUse(derives: derives, isCompared: isCompared, at: $1) }
+    func willUse(_ key: [UInt8], rule: [UInt8], function: AlternativeProof.Function?, isCompared: Bool) {
+        advance(key, rule: rule) { $0.schedule.willUse(function, isCompared: isCompared, at: $1) }
     }
 
     /// Nil if the result has to wait for a check.
@@ -95,7 +99,7 @@ final class ReplicaProofs: Sendable {
             if let rule, rule != entry.rule {
                 (entry.rule, entry.expected) = (rule, try? CBORDecoder.decode(ExpectedProof.self, from: rule))
                 entry.schedule.lifetime = (entry.expected?.lifetimeMilliseconds ?? 0) * 1_000_000
-                entry.schedule.alternativeCount = entry.expected?.alternatives?.count ?? 0
+                entry.schedule.alternatives.functions = entry.expected?.alternatives?.map(\.function) ?? []
                 entry.schedule.invalidate()
             }
             change(&entry, now)
@@ -105,6 +109,7 @@ final class ReplicaProofs: Sendable {
                 effects.verdicts.append((completion, verdict))
                 return true
             }
+            entry.schedule.lastEncryptionAt = lastEncryptionAt.load(ordering: .relaxed)
             let end: Int64? = entry.waiting.lazy.map { $0.use.waitsUntil }.min()
             (effects.checks, effects.expected) = (
                 entry.schedule.start(earliestEnd: end, at: now), entry.expected
@@ -143,7 +148,7 @@ final class ReplicaProofs: Sendable {
             number: 0, request: .verify(expected.replica, challenge: expected.challenge),
             deadline: .now.adding(milliseconds: ProofSchedule.timeLimit / 1_000_000), expected: expected,
             prefersDerivation: check.derives,
-            alternative: check.alternative.flatMap { expected.alternatives?[$0] }
+            alternative: expected.alternatives?.first { $0.function == check.alternative }
         ) { [self] result in finish(check, of: key, outcome(of: result, expected)) }
         if !submit(job) { finish(check, of: key, .interrupted) }
     }

@@ -61,6 +61,21 @@ def test_each_function_of_a_key_can_prove_it(cluster):
         assert session.derive(deriving) == software_encrypt(VALUE)
 
 
+@pytest.mark.parametrize(
+    ("fault", "use", "function"), [("0x30", Session.derive, "C_DeriveKey"), ("hang once", Session.encrypt, "C_Encrypt")]
+)
+def test_an_alternative_proof_finds_a_fault_in_the_function_in_use(cluster, fault, use, function):
+    value = create(cluster, [LABEL])[LABEL]
+    cluster.cli("endpoints", "drain", "hsm-b")
+    with cluster.application() as session:
+        key = session.key(LABEL)
+        cluster.order("hsm-a", f"C_Encrypt {fault}")
+        assert mac(session, key) == software_mac(value, BLOCK)
+        lasting = [] if "once" in fault else [f"C_Encrypt {fault}"]
+        cluster.order("hsm-a", *lasting, f"{function} corrupt")
+        assert {outcome(use, session, key) for _ in range(5)} == {"DEVICE_ERROR"}
+
+
 def test_a_rejection_without_any_proof_needs_two_hsms(cluster):
     def verdicts():
         return {outcome(session.verify, "AES_CMAC", key, BLOCK), outcome(verify_in_parts, session, key, BLOCK)}

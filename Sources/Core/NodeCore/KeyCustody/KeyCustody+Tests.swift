@@ -104,7 +104,7 @@ extension KeyCustody {
         if isOver, !test.isObsolete { conclude(test, of: name) }
     }
 
-    private func note(
+    private mutating func note(
         _ result: Result<EndpointReply, EndpointFailure>, of identity: KeyIdentity, on name: EndpointName,
         in test: inout EndpointTest
     ) {
@@ -116,7 +116,16 @@ extension KeyCustody {
         switch generated.proof.isReproduced(by: result) {
         case true?: test.intact.append(operation)
         case false?: test.mismatched.append(operation)
-        case nil: test.unanswered.append(operation)
+        case nil:
+            test.unanswered.append(operation)
+            // A token host may be refusing the key because of an alternative proof, which excludes no replica.
+            guard case .failure(let failure) = result, results.endpoints[name]?.failedTests == 0 else {
+                return
+            }
+            notice(
+                .warning,
+                "cannot check the suspect replica of \(catalog.qualifiedName(of: key)) on \(name): \(failure.detail)",
+                ["endpoint": "\(name)"])
         }
     }
 

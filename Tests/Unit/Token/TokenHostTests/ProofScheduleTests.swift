@@ -1,3 +1,4 @@
+import ClusterModel
 import Testing
 
 @testable import TokenHost
@@ -24,7 +25,9 @@ import Testing
 
     /// Takes 100 ms, including the pause after an error, and returns the alternative proof that it has used.
     @discardableResult
-    private func check(_ outcome: ProofSchedule.Outcome, isUnderLoad: Bool = false) throws -> Int? {
+    private func check(_ outcome: ProofSchedule.Outcome, isUnderLoad: Bool = false) throws -> AlternativeProof
+        .Function?
+    {
         let check = try #require(start(for: use()))
         now += 90 * millisecond
         schedule.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
@@ -45,7 +48,7 @@ import Testing
         schedule.lifetime = 86_400_000 * millisecond
         #expect(verdict() == .pending)
         try check(.passed)
-        schedule.willUse(derives: false, isCompared: false, at: now)
+        schedule.willUse(nil, isCompared: false, at: now)
         #expect(verdict(use(waiting: 1_500)) == .usable && start() == nil)
         schedule.invalidate()
         #expect(verdict(use(waiting: 1_500)) == nil)
@@ -63,7 +66,7 @@ import Testing
 
     @Test(arguments: [ProofSchedule.Outcome.error, .forbidden, .interrupted], [0, 3])
     func onlyAPassedCheckReleasesAResult(outcome: ProofSchedule.Outcome, alternatives: Int) throws {
-        schedule.alternativeCount = alternatives
+        schedule.alternatives.functions = Array(AlternativeProof.Function.allCases.prefix(alternatives))
         try check(.passed)
         let waiting = use(waiting: 60_000)
         keepChecking(outcome, milliseconds: 20_000)
@@ -88,36 +91,48 @@ import Testing
     func alternativesAreTriedInTurnOnceErrorsPersist(
         errors: (ProofSchedule.Outcome, Int), last: ProofSchedule.Outcome
     ) throws {
-        schedule.alternativeCount = 2
+        schedule.alternatives.functions = [.cmac, .decryption]
         let waiting = use(waiting: 1_500)
         for _ in 0..<errors.1 { #expect(try check(errors.0) == nil) }
-        #expect(try check(.forbidden) == 0 && verdict(waiting) == nil)
-        #expect(try check(last) == 1 && verdict(waiting) == (last == .passed ? .usable : .damaged))
-        #expect(try check(last) == 1)
+        #expect(try check(.forbidden) == .cmac && verdict(waiting) == nil)
+        #expect(try check(last) == .decryption && verdict(waiting) == (last == .passed ? .usable : .damaged))
+        #expect(try check(last) == .decryption)
         keepChecking(.passed, milliseconds: 1_000)
         #expect(try check(.passed) == nil)
     }
 
     @Test func anAlternativeDoesNotOverruleTheKeysProof() throws {
-        schedule.alternativeCount = 1
+        schedule.alternatives.functions = [.cmac]
         try check(.failed)
         try check(.forbidden)
         let waiting = use(waiting: 1_500)
-        #expect(try check(.passed) == 0 && verdict(waiting) == .damaged)
+        #expect(try check(.passed) == .cmac && verdict(waiting) == .damaged)
     }
 
     @Test func anAlternativeTakesThePlaceOfACheckThatHangs() throws {
-        schedule.alternativeCount = 1
+        schedule.alternatives.functions = [.cmac]
         let waiting = use(waiting: 1_500)
         try #require(start(for: waiting) != nil)
         now += 1_100 * millisecond
-        #expect(try check(.passed) == 0 && verdict(waiting) == .usable)
+        #expect(try check(.passed) == .cmac && verdict(waiting) == .usable)
         now += ProofSchedule.timeLimit
-        #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [0])
+        #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [.cmac])
+        schedule.lastEncryptionAt = now
+        #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [nil])
+    }
+
+    @Test(arguments: AlternativeProof.Function.allCases)
+    func theApplicationsFunctionIsPreferredUnlessItHangs(used: AlternativeProof.Function) throws {
+        schedule.alternatives.functions = AlternativeProof.Function.allCases
+        schedule.willUse(used, isCompared: false, at: now)
+        try check(.forbidden)
+        #expect(start(for: use())?.alternative == used)
+        now += 1_100 * millisecond
+        #expect(start(for: use())?.alternative == (used == .cmac ? .decryption : .cmac))
     }
 
     @Test func aSlowHSMGetsNoSecondCheck() throws {
-        schedule.alternativeCount = 1
+        schedule.alternatives.functions = [.cmac]
         let first = try #require(start(for: use()))
         now += 900 * millisecond
         schedule.finish(first, .passed, isUnderLoad: false, at: now)
@@ -152,17 +167,17 @@ import Testing
     }
 
     @Test func aComparedCallStartsACheckOnlyAfterAnUncheckedResult() {
-        schedule.willUse(derives: false, isCompared: true, at: now)
+        schedule.willUse(nil, isCompared: true, at: now)
         #expect(start() == nil)
         schedule.lastUncheckedAt = now
-        schedule.willUse(derives: true, isCompared: true, at: now)
+        schedule.willUse(.derivation, isCompared: true, at: now)
         #expect(start()?.derives == true)
     }
 
     @Test func aHungCheckIsReplacedAtTheNextUse() {
         for (pause, starts) in [(0, true), (millisecond, false), (ProofSchedule.timeLimit, true)] {
             now += pause
-            schedule.willUse(derives: false, isCompared: false, at: now)
+            schedule.willUse(nil, isCompared: false, at: now)
             #expect((start() != nil) == starts)
         }
     }

@@ -15,14 +15,17 @@ struct AlternativeProofChoice {
 
     /// False if each one has ended with an error or hangs.
     func mayPass(at now: Int64) -> Bool {
-        functions.contains {
-            !self[$0].hasError && (self[$0].startedAt == nil || self[$0].isRunning(at: now))
-        }
+        functions.contains { self[$0].mayPass(at: now) }
     }
 
     /// - Parameter used: The function that applications use. Only its proof finds a fault in that function alone.
-    func choose(preferring used: AlternativeProof.Function?, at now: Int64) -> AlternativeProof.Function? {
-        let responsive: [AlternativeProof.Function] = functions.filter { !self[$0].isOverdue(at: now) }
+    func choose(preferring used: AlternativeProof.Function?, encryptionHangs: Bool, at now: Int64)
+        -> AlternativeProof.Function?
+    {
+        let candidates: [AlternativeProof.Function] = functions.filter {
+            $0 != .cbcEncryption || $0 == used || !encryptionHangs
+        }
+        let responsive: [AlternativeProof.Function] = candidates.filter { !self[$0].isOverdue(at: now) }
         if let failed = responsive.first(where: { self[$0].showsDamage }) { return failed }
         if let used, responsive.contains(used),
             !self[used].hasError || now - ProofSchedule.recent >= self[used].retryAt
@@ -32,7 +35,7 @@ struct AlternativeProofChoice {
         return responsive.first { !self[$0].hasError } ?? responsive.min {
             self[$0].retryAt < self[$1].retryAt
         }
-            ?? functions.first
+            ?? candidates.first
     }
 
     mutating func endPauses() {

@@ -107,7 +107,8 @@ struct ProofSchedule {
         // A key that is kept on a single HSM must be as available as it would be without the cluster.
         let isOptional: Bool = use.isOptional || lifetime > 0
         let isCovered: Bool =
-            now < validUntil || finishedAt > use.provedAfter || isOptional && now < unprovableUntil
+            now < validUntil || finishedAt > use.provedAfter && !shouldAbandon(at: now)
+            || isOptional && now < unprovableUntil
         guard isCovered || now >= use.waitsUntil else { return nil }
         if use.beganAt <= lastFailureAt || isDamaged { return .damaged }
         if isCovered || use.isOptional || lifetime > 0 && (finishedAt > .min || isPrimaryFailing) {
@@ -117,12 +118,21 @@ struct ProofSchedule {
             ? .pending : .unproved
     }
 
+    /// Whether encryption works, so that only the running check hangs. An alternative would miss a fault in encryption,
+    /// so results wait for a new check.
+    private func shouldAbandon(at now: Int64) -> Bool {
+        !isPrimaryFailing && primary.isOverdue(at: lastEncryptionAt)
+            && lastAbandonedAt <= now - Self.timeLimit
+    }
+
     private func hasDerived(at now: Int64) -> Bool { lastDerivationAt > now - Self.recentDerivation }
 
     /// Nil while the key's proof works.
     private func alternative(at now: Int64) -> AlternativeProof.Function? {
         guard isPrimaryFailing || primary.isOverdue(at: now) else { return nil }
-        return alternatives.choose(preferring: hasDerived(at: now) ? .derivation : lastFunction, at: now)
+        return alternatives.choose(
+            preferring: hasDerived(at: now) ? .derivation : lastFunction, encryptionHangs: !isPrimaryFailing,
+            at: now)
     }
 
     /// Returns the checks to run now.
@@ -130,10 +140,7 @@ struct ProofSchedule {
     mutating func start(earliestEnd: Int64?, at now: Int64) -> [Check] {
         guard isWanted || earliestEnd != nil else { return [] }
         var checks: [Check] = []
-        if primary.isOverdue(at: lastEncryptionAt), lastAbandonedAt <= now - Self.timeLimit {
-            // Encryption works, so only this check hangs.
-            (primary.startedAt, lastAbandonedAt) = (nil, now)
-        }
+        if shouldAbandon(at: now) { (primary.startedAt, lastAbandonedAt, finishedAt) = (nil, now, .min) }
         if let function = alternative(at: now),
             alternatives[function].mayStart(earliestEnd: earliestEnd, at: now)
         {
@@ -142,7 +149,8 @@ struct ProofSchedule {
         }
         // Each check that hangs holds a thread, so it is otherwise replaced only if no alternative passes.
         let isBypassed: Bool =
-            primary.startedAt.map { $0 < finishedAt } == true && !isDamaged && alternatives.mayPass(at: now)
+            primary.startedAt.map { $0 < finishedAt } == true && !isDamaged
+            && alternative(at: now).map { alternatives[$0].mayPass(at: now) } == true
         if !isBypassed, primary.mayStart(earliestEnd: earliestEnd, at: now) {
             primary.startedAt = now
             checks.append(Check(startedAt: now, derives: !isSlow && hasDerived(at: now)))
@@ -158,6 +166,7 @@ struct ProofSchedule {
             if alternatives[function].hasError {
                 alternatives[function].retryAt = now + ProofSeries.longRetryPause
             }
+            if outcome == .passed, check.startedAt < lastAbandonedAt { return }
         } else {
             primary.finish(check, outcome, isUnderLoad: isUnderLoad, at: now)
             notePrimary(outcome, of: check, at: now)

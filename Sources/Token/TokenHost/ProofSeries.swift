@@ -24,6 +24,9 @@ struct ProofSeries {
         startedAt.map { now > $0 + max(Self.overdue, 2 * duration) } == true
     }
 
+    /// False after an error, and while a check hangs.
+    func mayPass(at now: Int64) -> Bool { !hasError && (startedAt == nil || isRunning(at: now)) }
+
     func mayStart(earliestEnd: Int64?, at now: Int64) -> Bool {
         now >= retryAt && now >= min(pausedUntil, (earliestEnd ?? .max) - 2 * duration) && !isRunning(at: now)
     }

@@ -78,7 +78,10 @@ final class ReplicaProofs: Sendable {
 
     /// Nil if the result has to wait for a check.
     func verdict(on key: [UInt8], for use: ProofSchedule.Use) -> ProofSchedule.Verdict? {
-        state.withLock { $0.entries[key]?.schedule.verdict(on: use, at: RingClock.now()) }
+        state.withLock { state in
+            state.entries[key]?.schedule.lastEncryptionAt = lastEncryptionAt.load(ordering: .relaxed)
+            return state.entries[key]?.schedule.verdict(on: use, at: RingClock.now())
+        }
     }
 
     /// Calls `completion` once, on any thread. It must not block.
@@ -104,12 +107,12 @@ final class ReplicaProofs: Sendable {
             }
             change(&entry, now)
             guard entry.isActive else { return false }
+            entry.schedule.lastEncryptionAt = lastEncryptionAt.load(ordering: .relaxed)
             entry.waiting.removeAll { use, completion in
                 guard let verdict = entry.schedule.verdict(on: use, at: now) else { return false }
                 effects.verdicts.append((completion, verdict))
                 return true
             }
-            entry.schedule.lastEncryptionAt = lastEncryptionAt.load(ordering: .relaxed)
             let end: Int64? = entry.waiting.lazy.map { $0.use.waitsUntil }.min()
             (effects.checks, effects.expected) = (
                 entry.schedule.start(earliestEnd: end, at: now), entry.expected

@@ -71,6 +71,7 @@ def test_an_alternative_proof_finds_a_fault_in_the_function_in_use(cluster, faul
         key = session.key(LABEL)
         cluster.order("hsm-a", f"C_Encrypt {fault}")
         assert mac(session, key) == software_mac(value, BLOCK)
+        assert session.derive(key) == software_encrypt(value)
         lasting = [] if "once" in fault else [f"C_Encrypt {fault}"]
         cluster.order("hsm-a", *lasting, f"{function} corrupt")
         assert {outcome(use, session, key) for _ in range(5)} == {"DEVICE_ERROR"}

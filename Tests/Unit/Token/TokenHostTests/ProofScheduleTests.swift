@@ -118,6 +118,7 @@ import Testing
         now += ProofSchedule.timeLimit
         #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [.cmac])
         schedule.lastEncryptionAt = now
+        #expect(verdict(waiting) == .pending)
         #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [nil])
     }
 

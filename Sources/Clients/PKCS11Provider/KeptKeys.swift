@@ -211,8 +211,11 @@ extension Library {
         let all = view.router.ranked(EndpointSet(first: view.routes.count))
         guard let value else { return all }
         var able = view.able(.session(value)).intersection(view.usable)
-        if view.masterKeyRule != .first, view.comesFromMasterKey(.session(value)) {
-            try confirm(.session(value), among: &able, session: value.owner, in: view)
+        if view.masterKeyRule != .first, view.comesFromMasterKey(.session(value)),
+            try !confirm(.session(value), among: &able, session: value.owner, in: view), value.canBeRemade
+        {
+            // A token host whose fingerprint came too late would take its object for checked. A new one needs a proof.
+            value.placements.withLock { $0 = [:] }
         }
         let placed = value.placements.withLock { $0 }
         let hosts = all.filter { able.contains($0) }

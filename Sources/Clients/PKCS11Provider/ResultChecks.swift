@@ -153,7 +153,6 @@ extension Library {
 
     /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.
     /// - Returns: False if `eligible` still includes an HSM on which the key is neither compared nor proved.
-    @discardableResult
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {

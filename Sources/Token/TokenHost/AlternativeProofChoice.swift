@@ -1,5 +1,7 @@
 import ClusterModel
 
+// An HSM that cannot compute a key's proof may fail in other functions too, so each alternative has its own state.
+
 /// Chooses among the alternative proofs of one replica.
 struct AlternativeProofChoice {
     /// The functions that have a recorded proof.

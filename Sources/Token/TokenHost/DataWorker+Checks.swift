@@ -171,10 +171,9 @@ extension DataWorker {
         guard let others = content.otherMasterKeys else {
             throw DataRefusal(.deviceError, "a result that comes from so many master keys needs a second HSM")
         }
-        let keys = [content.key] + others
-        demandProof(
-            of: keys, usedAt: content.since,
-            countedFor: content.result == ResultReceipts.rejection ? nil : client)
+        let (keys, isResult) = ([content.key] + others, content.result != ResultReceipts.rejection)
+        if isResult { try admitUnchecked() }
+        demandProof(of: keys, usedAt: content.since, countedFor: isResult ? client : nil)
         for key in keys { service.proofs.noteUnchecked(key) }
     }
 

@@ -1,4 +1,6 @@
-/// The checks of one replica with one proof, of which one runs at a time. Times are in nanoseconds.
+// Each proof has its own timing, so that one that fails or hangs does not delay another. Times are in nanoseconds.
+
+/// The checks of one replica with one proof, of which one runs at a time.
 struct ProofSeries {
     static let retryPause: Int64 = 10_000_000
     /// The pause after an error while no other proof works either.

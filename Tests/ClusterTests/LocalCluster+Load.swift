@@ -11,10 +11,22 @@ extension LocalCluster {
 
     /// Waits until the load has finished more than `count` further operations.
     func awaitOperations(_ count: Int) async throws {
-        // The file is empty while the load rewrites it.
         func finished() throws -> Int? { Int(try String(contentsOf: loadProgress, encoding: .utf8)) }
         let before = try await eventually("the load starts") { try finished() }
         try await eventually("\(count) more operations") { try finished() ?? 0 > before + count ? true : nil }
+    }
+
+    /// Runs `body` while the load makes progress, and then ends the load, also after an error.
+    func duringLoad(_ body: () async throws -> Void) async throws {
+        do {
+            try await awaitOperations(50)
+            try await body()
+            try await awaitOperations(50)
+        } catch {
+            // The load's report may name the cause.
+            Issue.record(error)
+        }
+        try Data().write(to: loadEnd)
     }
 
     /// Derives keys over TLS before, during and after `body`, and expects every result to be right.
@@ -32,15 +44,7 @@ extension LocalCluster {
                 "--threads", "\(threads)", "--unknown-key", "--pin-file", applicationPINFile.path,
                 "--until", loadEnd.path, "--progress", loadProgress.path, "--report", file.path,
             ], environment: try providerEnvironment(remoteConfiguration))
-        do {
-            try await awaitOperations(50)
-            try await body()
-            try await awaitOperations(50)
-        } catch {
-            // The report below may name the cause.
-            Issue.record(error)
-        }
-        try Data().write(to: loadEnd)
+        try await duringLoad(body)
         let outcome = try await load
         #expect(outcome.exitCode == 0, "\(outcome.everything)")
         let report = try JSONDecoder().decode(Report.self, from: Data(contentsOf: file))

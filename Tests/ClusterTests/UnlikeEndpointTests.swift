@@ -88,14 +88,14 @@ extension ClusterScenarios {
                     try #require(environment["MODULE"]), "contract", cluster.loadEnd.path,
                     cluster.loadProgress.path,
                 ], environment: environment)
-            try await cluster.awaitOperations(50)
-            for name in cluster.endpoints {
-                try await cluster.kill("tokenhost", name)
-                try await cluster.checked()
-                try await cluster.endpointsInService()
-                try await cluster.awaitOperations(50)
+            try await cluster.duringLoad {
+                for name in cluster.endpoints {
+                    try await cluster.kill("tokenhost", name)
+                    try await cluster.checked()
+                    try await cluster.endpointsInService()
+                    try await cluster.awaitOperations(50)
+                }
             }
-            try Data().write(to: cluster.loadEnd)
             let outcome = try await load
             let report = try cluster.decode(Load.self, from: outcome)
             #expect(report.operations > 100 && report.failures == [:], "\(outcome.everything)")
@@ -157,7 +157,8 @@ extension ClusterScenarios {
                     version: .init(scripts: scripts, programs: Place.programs),
                     prepare: { cluster in
                         try cluster.replaceToken(
-                            "hsm-b", module: "/usr/lib/x86_64-linux-gnu/libsoftokn3.so", nss)
+                            "hsm-b", module: "/usr/lib/x86_64-linux-gnu/libsoftokn3.so",
+                            nss + Stack.nssVariables.map { "\($0)=\($1)\n" }.joined())
                         try cluster.replaceToken(
                             "hsm-c", module: "/usr/lib/x86_64-linux-gnu/pkcs11/libopencryptoki.so", "")
                     }, body)
@@ -172,6 +173,9 @@ extension ClusterScenarios {
 
 /// The scripts that make tokens of other makers (Tests/Support/stacks).
 private enum Stack {
+    /// By default, NSS runs 10,000 rounds of PBKDF2 for each use of a stored key, and misses deadlines under load.
+    static let nssVariables = ["NSS_MAX_MP_PBE_ITERATION_COUNT": "1"]
+
     static func script(_ name: String) -> String {
         Place.repository.appending(path: "Tests/Support/stacks/\(name)").path
     }
@@ -179,7 +183,7 @@ private enum Stack {
     /// What the script prints: the variables of an endpoint.
     @discardableResult
     static func run(_ name: String, _ arguments: String...) async throws -> String {
-        let outcome = try await Command.run(script(name), arguments)
+        let outcome = try await Command.run(script(name), arguments, environment: nssVariables)
         guard outcome.exitCode == 0 else { throw CommandError(description: outcome.everything) }
         return outcome.output
     }

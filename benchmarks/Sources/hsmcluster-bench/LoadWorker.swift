@@ -133,7 +133,7 @@ struct LoadWorker: ParsableCommand {
         while access(until, F_OK) != 0 {
             if let progress {
                 let count: Int = shared.finished.load(ordering: .relaxed)
-                try Data("\(count)".utf8).write(to: URL(filePath: progress))
+                try Data("\(count)".utf8).write(to: URL(filePath: progress), options: .atomic)
             }
             usleep(20_000)
         }

@@ -23,8 +23,12 @@ static pthread_mutex_t numbering = PTHREAD_MUTEX_INITIALIZER;
 // another thread uses it. Taken before `numbering`, which an exclusive holder does not need.
 static pthread_rwlock_t connection = PTHREAD_RWLOCK_INITIALIZER;
 
-// The caller holds `connection`.
+// The object whose attributes this thread has read in its latest call.
+static _Thread_local struct { CK_ULONG number; CK_OBJECT_HANDLE handle; } just_read;
+
+// Every call in a session begins with this. The caller holds `connection`.
 static CK_SESSION_HANDLE real_session(S) {
+    just_read.number = 0;
     pthread_mutex_lock(&numbering);
     CK_SESSION_HANDLE handle = session < SESSION_NUMBERS ? numbered_sessions[session] : CK_INVALID_HANDLE;
     pthread_mutex_unlock(&numbering);
@@ -134,14 +138,32 @@ static CK_RV number_objects(CK_RV result, S, CK_OBJECT_HANDLE *objects, CK_ULONG
 #define CREATING(NAME, PARAMETERS, ARGUMENTS) \
     TRANSLATING(NAME, pthread_rwlock_rdlock, PARAMETERS, number_objects(unnumbered.NAME ARGUMENTS, session, created, 1))
 
+static CK_OBJECT_HANDLE object_to_read(S, KEY) {
+    just_read.number = key;
+    return just_read.handle = real_object(session, key);
+}
+
+// A change that directly follows a read of the object fails if its number has passed to another object meanwhile.
+// No caller could prevent that damage, so a test with concurrent faults would fail at random.
+#define CHANGING(NAME, PARAMETERS, ARGUMENTS) \
+    static CK_RV numbered_##NAME PARAMETERS { \
+        int was_read = just_read.number == key; \
+        pthread_rwlock_rdlock(&connection); \
+        session = real_session(session); \
+        key = real_object(session, key); \
+        if (was_read && key != just_read.handle) key = CK_INVALID_HANDLE; \
+        CK_RV result = unnumbered.NAME ARGUMENTS; \
+        pthread_rwlock_unlock(&connection); \
+        return result; \
+    }
+
 #define WITH_SESSION(NAME) NUMBERED(NAME, (S), (session))
 #define WITH_KEY(NAME) NUMBERED(NAME, (S, MECHANISM, KEY), (session, mechanism, real_object(session, key)))
 #define WITH_INPUT(NAME) NUMBERED(NAME, (S, IN(data)), (session, data, data_length))
 #define WITH_OUTPUT(NAME) NUMBERED(NAME, (S, OUT(output)), (session, output, output_length))
 #define WITH_BOTH(NAME) NUMBERED(NAME, (S, IN(data), OUT(output)), (session, data, data_length, output, output_length))
-#define WITH_TEMPLATE(NAME) NUMBERED(NAME, (S, KEY, TEMPLATE), (session, real_object(session, key), template, count))
 
-#define REGULAR_FUNCTIONS(SESSION_ONLY, KEYED, INPUT, OUTPUT, BOTH, ATTRIBUTES) \
+#define REGULAR_FUNCTIONS(SESSION_ONLY, KEYED, INPUT, OUTPUT, BOTH) \
     SESSION_ONLY(C_FindObjectsFinal) SESSION_ONLY(C_GetFunctionStatus) SESSION_ONLY(C_CancelFunction) \
     KEYED(C_EncryptInit) KEYED(C_DecryptInit) KEYED(C_SignInit) KEYED(C_SignRecoverInit) KEYED(C_VerifyInit) \
     KEYED(C_VerifyRecoverInit) \
@@ -151,17 +173,18 @@ static CK_RV number_objects(CK_RV result, S, CK_OBJECT_HANDLE *objects, CK_ULONG
     OUTPUT(C_SignFinal) \
     BOTH(C_Encrypt) BOTH(C_EncryptUpdate) BOTH(C_Decrypt) BOTH(C_DecryptUpdate) BOTH(C_Digest) BOTH(C_Sign) \
     BOTH(C_SignRecover) BOTH(C_VerifyRecover) BOTH(C_DigestEncryptUpdate) BOTH(C_DecryptDigestUpdate) \
-    BOTH(C_SignEncryptUpdate) BOTH(C_DecryptVerifyUpdate) \
-    ATTRIBUTES(C_GetAttributeValue) ATTRIBUTES(C_SetAttributeValue)
+    BOTH(C_SignEncryptUpdate) BOTH(C_DecryptVerifyUpdate)
 
-REGULAR_FUNCTIONS(WITH_SESSION, WITH_KEY, WITH_INPUT, WITH_OUTPUT, WITH_BOTH, WITH_TEMPLATE)
+REGULAR_FUNCTIONS(WITH_SESSION, WITH_KEY, WITH_INPUT, WITH_OUTPUT, WITH_BOTH)
 NUMBERED(C_GetSessionInfo, (S, CK_SESSION_INFO *info), (session, info))
 NUMBERED(C_Login, (S, CK_USER_TYPE user, IN(pin)), (session, user, pin, pin_length))
 NUMBERED(C_SetPIN, (S, IN(old), IN(pin)), (session, old, old_length, pin, pin_length))
 NUMBERED(C_SetOperationState, (S, IN(state), KEY, CK_OBJECT_HANDLE other),
          (session, state, state_length, real_object(session, key), real_object(session, other)))
 NUMBERED(C_GetObjectSize, (S, KEY, CK_ULONG *size), (session, real_object(session, key), size))
-NUMBERED(C_DestroyObject, (S, KEY), (session, real_object(session, key)))
+NUMBERED(C_GetAttributeValue, (S, KEY, TEMPLATE), (session, object_to_read(session, key), template, count))
+CHANGING(C_SetAttributeValue, (S, KEY, TEMPLATE), (session, key, template, count))
+CHANGING(C_DestroyObject, (S, KEY), (session, key))
 NUMBERED(C_FindObjectsInit, (S, TEMPLATE), (session, template, count))
 NUMBERED(C_DigestInit, (S, MECHANISM), (session, mechanism))
 NUMBERED(C_DigestKey, (S, KEY), (session, real_object(session, key)))
@@ -300,10 +323,10 @@ static void reuse_handles(CK_FUNCTION_LIST *list, int is_shared) {
     reuses_handles = 1;
     shares_handles = is_shared;
 #define NUMBER(NAME) list->NAME = numbered_##NAME;
-    REGULAR_FUNCTIONS(NUMBER, NUMBER, NUMBER, NUMBER, NUMBER, NUMBER)
+    REGULAR_FUNCTIONS(NUMBER, NUMBER, NUMBER, NUMBER, NUMBER)
     NUMBER(C_Finalize) NUMBER(C_OpenSession) NUMBER(C_CloseSession) NUMBER(C_CloseAllSessions) NUMBER(C_GetSessionInfo)
     NUMBER(C_Login) NUMBER(C_Logout) NUMBER(C_SetPIN) NUMBER(C_SetOperationState) NUMBER(C_GetObjectSize)
     NUMBER(C_CreateObject) NUMBER(C_CopyObject) NUMBER(C_DestroyObject) NUMBER(C_FindObjectsInit) NUMBER(C_FindObjects)
     NUMBER(C_DigestInit) NUMBER(C_DigestKey) NUMBER(C_Verify) NUMBER(C_GenerateKey) NUMBER(C_GenerateKeyPair)
-    NUMBER(C_WrapKey) NUMBER(C_UnwrapKey) NUMBER(C_DeriveKey)
+    NUMBER(C_WrapKey) NUMBER(C_UnwrapKey) NUMBER(C_DeriveKey) NUMBER(C_GetAttributeValue) NUMBER(C_SetAttributeValue)
 }

@@ -2,9 +2,10 @@
 
 import pytest
 
-from e2e.support.cluster import has_condition, is_linked
+from e2e.support.cluster import has_condition
 from e2e.support.commands import wait_for
 from e2e.support.faults import peers_cut, powered_off
+from e2e.support.health import is_linked
 
 pytestmark = pytest.mark.short
 

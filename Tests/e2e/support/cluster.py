@@ -19,8 +19,9 @@ from typing import NamedTuple
 import yaml
 
 from e2e.support import cache
-from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, locked, run, send, wait_for
+from e2e.support.commands import PATIENCE_SECONDS, REPOSITORY, Failure, eventually, locked, run, send, wait_for
 from e2e.support.cryptoki import OS_LOCKING, SOFTHSM, Module
+from e2e.support.health import recovery_problem
 from e2e.support.proxy import HOST, Proxy
 from e2e.support.session import PASSWORD, Session
 
@@ -434,24 +435,7 @@ class Cluster(ExitStack):
         """Waits until the last fault has left no trace, so that the next one is the only one."""
         committed = wait_for("a status", self.status)["commitIndex"]
         for node in self.nodes:
-            wait_for(f"node {node} to recover", lambda node=node: self._is_healthy(node, committed))
-
-    def _is_healthy(self, node, committed):
-        status = self.status(node)
-        if not is_linked(status) or status["appliedIndex"] < committed:
-            return False
-        usable = {
-            (seen["node"], endpoint["name"])
-            for endpoint in status["endpoints"]
-            for seen in endpoint.get("observedBy", [])
-            if endpoint["inService"] and not endpoint.get("missingKeys") and seen["state"] == "in service"
-        }
-        voters = [
-            one for one in status["nodes"] if one["state"] == "alive" and one.get("membership", "voter") == "voter"
-        ]
-        # Released programs report no health.
-        are_healthy = all(one.get("health", "healthy") == "healthy" for one in status["nodes"])
-        return usable >= set(self.routes) and len(voters) == len(self.nodes) and are_healthy
+            eventually(lambda node=node: recovery_problem(self, node, committed), None, PATIENCE_SECONDS)
 
     # Applications
 
@@ -575,18 +559,6 @@ class Cluster(ExitStack):
 
 def has_condition(status, code):
     return bool(status) and any(one["code"] == code for one in status["conditions"])
-
-
-def is_linked(status):
-    """Whether the node with this status has a leader and a link to every other voter.
-
-    A restarted node is `alive` as soon as one peer has connected to it. Each peer does that after its own backoff.
-    """
-    if not status or not status.get("leader"):
-        return False
-    peers = {one["id"] for one in status["nodes"] if not one["isLocal"] and one.get("membership", "voter") == "voter"}
-    # Releases before 0.4.0 report no links.
-    return any(one["isLocal"] and peers <= set(one.get("links", peers)) for one in status["nodes"])
 
 
 def is_running(process):

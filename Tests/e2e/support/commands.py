@@ -33,9 +33,9 @@ def wait_for(what, condition):
     raise Failure(f"timed out waiting for {what}")
 
 
-def eventually(read, wanted):
+def eventually(read, wanted, seconds=PATIENCE_SECONDS / 4):
     """Waits until `read` returns `wanted`. A failure shows the last value."""
-    for _ in rounds(PATIENCE_SECONDS / 4):
+    for _ in rounds(seconds):
         if (actual := read()) == wanted:
             return
     raise Failure(f"expected {wanted!r}, got {actual!r}")

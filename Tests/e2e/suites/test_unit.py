@@ -4,6 +4,7 @@ import pytest
 
 # These show that the simulator finds faults, not that the product has none.
 SENSITIVITY = r"SimulationTests\.(?:CoverageTests|PlantedBugTests/aPlantedBugIsFound)"
+FURTHER_SEEDS = r"SimulationTests\.SimulationTests/furtherSeedsPass"
 
 # Targets that wait for threads, processes or sockets. Each group has its own process: the tests that only compute would
 # occupy its threads until the timeouts of these expire.
@@ -35,7 +36,13 @@ def test_computing(swift_tests):
 @pytest.mark.basic
 @pytest.mark.limit(3600)
 def test_simulation(swift_tests):
-    swift_tests(rf"(?!{SENSITIVITY})SimulationTests\.", silence=2400)
+    swift_tests(rf"(?!{SENSITIVITY}|{FURTHER_SEEDS})SimulationTests\.", silence=2400)
+
+
+@pytest.mark.long
+@pytest.mark.limit(3600)
+def test_further_seeds(swift_tests):
+    swift_tests(FURTHER_SEEDS, silence=2400)
 
 
 @pytest.mark.long

@@ -11,11 +11,14 @@ import Testing
         return Simulation(options).run()
     }
 
-    @Test(arguments: TestSelection.cases(1...UInt64(300), first: 4))
+    @Test(arguments: TestSelection.cases(1...UInt64(60), first: 4))
     func noSeedBreaksAPromise(seed: UInt64) {
         let report = Self.run(seed)
         #expect(report.violation == nil, "hsmcluster-simulator --seed \(seed) --trace")
     }
+
+    @Test(.enabled(if: TestSelection.longSimulations), arguments: 61...UInt64(300))
+    func furtherSeedsPass(seed: UInt64) { noSeedBreaksAPromise(seed: seed) }
 
     /// Seeds that found a bug which took its time; most of those are scenarios of their own as well.
     @Test(

@@ -177,7 +177,7 @@ extension TokenOperator {
         guard let refused else {
             throw EndpointFailure(
                 .keyNotFound,
-                detail: "import: the token has no transport key; request one before exporting to it")
+                detail: "import: the token has no transport key; see 'hsmcluster endpoints check'")
         }
         throw try refusal(of: what, refused)
     }

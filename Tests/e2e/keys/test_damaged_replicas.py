@@ -1,12 +1,13 @@
 """A replica whose value has changed gives no wrong result, and costs no more than that replica."""
 
 import os
+import uuid
 
 import pytest
 
 from e2e.keys.test_result_checks import USES, software_mac
 from e2e.recovery.installation import key_states, warns
-from e2e.security.people import audit_records
+from e2e.security.people import add_person, audit_records, request_approval
 from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, Session, check_value, outcome, software_encrypt
@@ -263,6 +264,57 @@ def test_a_restore_repairs_damage_that_nobody_has_noticed(cluster):
     cluster.cli("backups", "restore", "early.backup", "--only", "CMS MK 00", "--only", 4099, *shares)
     for label, value in values.items():
         assert [stored(cluster, hsm, label) for hsm in HSMS] == [[software_encrypt(value)]] * 2
+
+
+@pytest.mark.short
+def test_several_purged_keys_are_restored_with_a_request_id(cluster):
+    def purge():
+        for label in values:
+            cluster.cli("keys", "destroy", label, "--yes")
+            cluster.cli("keys", "purge", label, "--yes")
+        wait_for("the purge", lambda: not any(key["replicas"] for key in cluster.call("/v1/key-states")[1]))
+
+    def assert_restored():
+        for label, value in values.items():
+            assert [stored(cluster, hsm, label) for hsm in HSMS] == [[software_encrypt(value)]] * 2
+
+    values = create(cluster, ["first", "second"])
+    cluster.cli("recovery-keys", "generate", "vault", "--shares", 2, "--threshold", 2)
+    cluster.cli("recovery-keys", "add", "vault", "vault.pem", "--yes")
+    cluster.cli("backups", "save", "early.backup")
+    restore = ["backups", "restore", "early.backup", "--only", "first", "--only", "second"]
+    restore += ["--share", "vault.share-1", "--share", "vault.share-2"]
+    purge()
+    cluster.cli(*restore, "--request-id", uuid.uuid4())
+    assert_restored()
+
+    purge()
+    for name in "anna", "otto":
+        add_person(cluster, name, "custodian")
+    cluster.cli("policy", "require", "import")
+    first = request_approval(cluster, *restore, by="anna")["id"]
+    cluster.cli("approvals", "approve", first, by="otto")
+    assert (
+        "approval-needed" in cluster.cli(*restore, "--request-id", first, "--output", "json", by="anna", ok=False).text
+    )
+    (second,) = (one["id"] for one in cluster.json("approvals", "list") if one["state"] == "waiting")
+    cluster.cli("approvals", "approve", second, by="otto")
+    cluster.cli(*restore, "--request-id", second, by="anna")
+    assert_restored()
+
+
+@pytest.mark.short
+def test_a_lost_transport_key_is_reported_and_enrolled_again(cluster):
+    create(cluster, ["CMS MK 00"])
+    with cluster.direct("hsm-b") as token:
+        for key in token.find("HSMCluster transport"):
+            token("C_DestroyObject", key)
+    assert "lost its transport key" in cluster.cli("endpoints", "check", "hsm-b", ok=False).text
+    cluster.cli("endpoints", "remove", "hsm-b", "--yes", "--force")
+    cluster.cli("endpoints", "enable", "hsm-b")
+    cluster.settle()
+    value = create(cluster, ["CMS MK 01"])["CMS MK 01"]
+    assert stored(cluster, "hsm-b", "CMS MK 01") == [software_encrypt(value)]
 
 
 def check_often(_, configuration):

@@ -77,6 +77,15 @@ extension ClusterEndpoints {
         if let error = found.fullError {
             steps.append(.init("store a key", .failed, detail: error, whatToDo: EndpointFailure.fullRemedy))
         }
+        if isMember, let pinned = node.catalog.endpoints[name]?.transportKey,
+            !found.transportKeys.contains(pinned.modulus)
+        {
+            steps.append(
+                .init(
+                    "replication", .failed,
+                    detail: "the token has lost its transport key, so no key can be copied to it",
+                    whatToDo: "Remove and enable the endpoint, which enrols a new transport key."))
+        }
         if let twin {
             steps.append(
                 .init(

@@ -219,10 +219,14 @@ struct BackupCommands: AsyncParsableCommand {
             do {
                 return try await client.call(API.restoreKey, body: complete, requestID: request.idOrNew)
             } catch {
-                // An older node rejects the member by its name.
-                guard case .problem(let problem) = error.kind, problem.detail.contains("'restoreUses'") else {
-                    throw error
+                guard case .problem(let problem) = error.kind else { throw error }
+                // An approval covers one key, so the others need requests of their own.
+                if problem.code == .requestIDConflict, only.count > 1 {
+                    return try await client.call(
+                        API.restoreKey, body: complete, requestID: RequestOptions.fresh)
                 }
+                // An older node rejects the member by its name.
+                guard problem.detail.contains("'restoreUses'") else { throw error }
                 return try await client.call(API.restoreKey, body: body, requestID: request.idOrNew)
             }
         }

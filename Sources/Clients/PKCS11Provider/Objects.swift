@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -184,6 +185,15 @@ extension Library {
     func attributes(
         of object: SessionObject, _ types: [UInt64], session: UInt64, in view: DirectoryView
     ) throws(Refusal) -> [AttributeAnswer] {
+        // A comparison of values would not cover the check value of a sensitive key.
+        if types.contains(CKA.VALUE), types.contains(CKA.CHECK_VALUE), view.masterKeyRule != .first,
+            view.comesFromMasterKey(.session(object))
+        {
+            let value = try attributes(of: object, [CKA.VALUE], session: session, in: view)[0]
+            var others = try attributes(
+                of: object, types.filter { $0 != CKA.VALUE }, session: session, in: view)[...]
+            return types.map { $0 == CKA.VALUE ? value : others.removeFirst() }
+        }
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
         let first = try perform(session: session, in: view, sources: [.session(object)]) { references in
             .getAttributes(references[0], types: types)

@@ -156,17 +156,12 @@ extension Library {
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {
-        let operation = Operation.fingerprint(ObjectReference.placeholders(1)[0])
-        let done: Performed
-        do throws(Refusal) {
-            done = try perform(
-                session: session, in: view, sources: [key], preferring: eligible,
-                check: CallCheck(
-                    rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
-            ) { .fingerprint($0[0]) }
-        } catch {
-            // Some HSMs do not let a key compute anything that its template has not asked for.
-            guard error.code != CKR_DEVICE_ERROR, error != .busy else { throw error }
+        var done: Performed? = try fingerprint(of: key, byDigest: false, eligible, session: session, in: view)
+        // The digest of a DES key includes its parity bits, in which correct HSMs can differ.
+        if done == nil, view.router.deviceCount(eligible) > 1, key.desKeyType == nil {
+            done = try fingerprint(of: key, byDigest: true, eligible, session: session, in: view)
+        }
+        guard let done else {
             guard view.masterKeyRule != .required else { throw .unconfirmed }
             return false
         }
@@ -176,6 +171,23 @@ extension Library {
         eligible = eligible.intersection(done.confirmedBy)
         guard !eligible.isEmpty else { throw .device }
         return true
+    }
+
+    /// Nil if the HSMs refuse, as for a key that is too short or whose template does not allow the computation.
+    private func fingerprint(
+        of key: KeySource, byDigest: Bool, _ eligible: EndpointSet, session: UInt64, in view: DirectoryView
+    ) throws(Refusal) -> Performed? {
+        let operation: Operation = .fingerprint(ObjectReference.placeholders(1)[0], byDigest: byDigest)
+        do throws(Refusal) {
+            return try perform(
+                session: session, in: view, sources: [key], preferring: eligible,
+                check: CallCheck(
+                    rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
+            ) { .fingerprint($0[0], byDigest: byDigest) }
+        } catch {
+            guard error.code != CKR_DEVICE_ERROR, error != .busy else { throw error }
+            return nil
+        }
     }
 
     /// Returns the receipts of a disputed call to their token hosts. Waits, because the application may exit next.
@@ -245,6 +257,12 @@ extension KeySource {
             || object.recipe.withLock { $0.sources }.contains { $0.isPackageDisputed }
     }
 
+    /// Nil unless this is a DES key that each HSM computes for itself.
+    fileprivate var desKeyType: UInt64? {
+        guard case .session(let object) = self else { return nil }
+        return object.originalTemplate.desKeyType
+    }
+
     var isSessionKey: Bool { if case .session = self { true } else { false } }
 }
 
@@ -254,10 +272,7 @@ extension Operation {
     }
 
     fileprivate func dependsOnParity(of sources: [KeySource]) -> Bool {
-        dependsOnParity(keyCount: sources.count) { position in
-            guard case .session(let object) = sources[position] else { return nil }
-            return object.originalTemplate.desKeyType
-        }
+        dependsOnParity(keyCount: sources.count) { sources[$0].desKeyType }
     }
 }
 

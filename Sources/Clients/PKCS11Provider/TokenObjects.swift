@@ -271,9 +271,12 @@ extension Library {
                     "the cluster did not complete the change in time, and may still apply it; see 'hsmcluster status'"
                 )
             }
-            let until = min(end, now + ProviderLimits.clusterExchangeNanoseconds)
             let operation: Operation
             do throws(Refusal) {
+                // The HSM may have to create the value first, which takes as long as any call.
+                let limit = max(
+                    ProviderLimits.clusterExchangeNanoseconds, view.router.settings.deadline.wholeNanoseconds)
+                let until = min(end, now + limit)
                 operation = try self.operation(id, request, value, on: host, of: view, until: until)
             } catch {
                 guard mayDoBetterElsewhere(error, than: host, of: view) else { throw reported(error) }
@@ -283,6 +286,7 @@ extension Library {
             }
             let reply: OperationReply
             do throws(Refusal) {
+                let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
                 reply = try exchange(operation, session: 0, with: host, of: view, until: until)
             } catch {
                 mayBeDone = true

@@ -48,6 +48,7 @@ extension Operation {
     package func dependsOnParity(keyCount: Int, desKeyType: (Int) -> UInt64?) -> Bool {
         (0..<keyCount).contains { position in
             guard let type = desKeyType(position) else { return false }
+            if case .fingerprint(_, byDigest: true) = self { return true }
             let used: WireMechanism? =
                 if case .fingerprint = self { .fingerprint(ofKeyType: type) } else { mechanism }
             // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
@@ -122,7 +123,7 @@ extension Operation {
         case .copyObject: write("copy", [])
         case .wrap: write("wrap", [])
         case .getAttributes: write("read", [])
-        case .fingerprint: write("fingerprint", [])
+        case .fingerprint(_, let byDigest): write(byDigest ? "key digest" : "fingerprint", [])
         default: return nil
         }
         return SHA256.hash(writer.bytes)

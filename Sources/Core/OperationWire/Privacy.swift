@@ -46,7 +46,7 @@ extension Operation {
         case .copyObject(let object, template: _), .destroyObject(let object),
             .getAttributes(let object, types: _),
             .setAttributes(let object, template: _), .objectSize(let object), .keep(_, _, let object),
-            .fingerprint(let object):
+            .fingerprint(let object, _):
             [object]
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .generateKey,
             .generateKeyPair,

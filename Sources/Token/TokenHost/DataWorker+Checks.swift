@@ -243,36 +243,4 @@ extension DataWorker {
         }
         return service.receipts.issue(lineage.content(of: result, call: lineage.digest))
     }
-
-    /// Identifies the value of a key that may not be readable, by hashing something that it computes.
-    func fingerprint(of reference: ObjectReference, _ client: DataClient) throws -> [UInt8] {
-        guard case .hostObject(let number, service.incarnation) = reference,
-            let owned = client.owned(UInt(number)), owned.handle.isValid
-        else { throw DataRefusal.objectHandle }
-        guard owned.lineage != nil else { throw DataRefusal(.functionNotSupported) }
-        let fingerprint = try fingerprint(of: owned, client)
-        client.noteFingerprint(of: UInt(number))
-        return fingerprint
-    }
-
-    func fingerprint(of owned: DataClient.Owned, _ client: DataClient) throws -> [UInt8] {
-        let own = try ownSession()
-        let type = try own.session.attribute(.keyType, of: owned.handle).map { UInt64($0.rawValue) }
-        let wire = WireMechanism.fingerprint(ofKeyType: type)
-        let function: DataFunction = wire.family == .mac ? .sign : .encrypt
-        func compute(with key: ObjectHandle) throws -> [UInt8] {
-            let mechanism = try self.mechanism(wire, client)
-            var output = try data(function, key, mechanism, Array("result of a key?".utf8), []) ?? []
-            defer { output.zero() }
-            return SHA256.hash(output)
-        }
-        do {
-            return try compute(with: owned.handle)
-        } catch let error as PKCS11Error where error.returnValue == .keyFunctionNotPermitted {
-            let copy = try own.session.copyObject(
-                owned.handle, changing: Template { $0[function == .sign ? .sign : .encrypt] = true })
-            defer { try? own.session.destroyObject(copy) }
-            return try compute(with: copy)
-        }
-    }
 }

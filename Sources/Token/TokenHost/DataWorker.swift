@@ -313,7 +313,7 @@ final class DataWorker: RingWorker {
 
     // MARK: - Sessions and objects
 
-    private func openSession() throws -> DataSession {
+    func openSession() throws -> DataSession {
         DataSession(try service.custodian.dataToken().openSession(readWrite: true))
     }
 
@@ -423,7 +423,8 @@ final class DataWorker: RingWorker {
         case .cancel(let number):
             cancel(number, client)
             return .none
-        case .fingerprint(let reference): return .bytes(try fingerprint(of: reference, client))
+        case .fingerprint(let reference, let byDigest):
+            return .bytes(try fingerprint(of: reference, byDigest: byDigest, client))
         case .reportResult(let receipt, let isDisputed):
             try redeem(receipt, isDisputed: isDisputed, client)
             return .none

@@ -252,7 +252,7 @@ extension OperationWire.Operation {
         case .copyObject(let object, _): return [(object, .copied)]
         case .getAttributes(let object, let types):
             return [(object, .inspected(revealsKey: types.contains(where: DataWorker.mayBeSensitive)))]
-        case .fingerprint(let object): return [(object, .inspected(revealsKey: true))]
+        case .fingerprint(let object, _): return [(object, .inspected(revealsKey: true))]
         case .objectSize(let object): return [(object, .inspected(revealsKey: false))]
         case .destroyObject(let object), .setAttributes(let object, _): return [(object, .modified)]
         case .keep(_, _, let object): return [(object, .offered)]

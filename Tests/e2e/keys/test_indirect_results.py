@@ -11,12 +11,13 @@ from cryptography.hazmat.primitives.keywrap import aes_key_unwrap
 from e2e.keys.test_damaged_replicas import HSMS, create, damage
 from e2e.keys.test_result_checks import RSA_KEY, USES
 from e2e.support.cryptoki import Buffer, Mechanism, Query, TokenError, Words
+from e2e.support.faults import reconfigure
 from e2e.support.session import AES, BLOCK, SESSION_KEY, Session, outcome, software_encrypt
 
 SERIAL = bytes(range(32))
 OLD, NEW = "CMS MK 00", "CMS MK 01"
 DAMAGED = [f"CMS MK 0{number}" for number in range(2, 6)]
-# Too short for the HMAC with which the cluster compares such keys.
+# Too short for an HMAC with SHA-256, so its fingerprint needs C_DigestKey.
 SECRET = SESSION_KEY | {"KEY_TYPE": "CKK_GENERIC_SECRET", "VALUE_LEN": 24, "SIGN": True, "SENSITIVE": True}
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
@@ -27,6 +28,53 @@ def read_with_rsa(session, key):
     modulus = RSA_KEY.public_key().public_numbers().n.to_bytes(256, "big")
     wrapping = session.create("", **public, MODULUS=modulus, PUBLIC_EXPONENT=b"\1\0\1")
     return RSA_KEY.decrypt(session("C_WrapKey", Mechanism("RSA_PKCS"), wrapping, key, Buffer(512)), padding.PKCS1v15())
+
+
+def read_beside_value(session, key):
+    """The check value, from a call that also asks for the sensitive value."""
+    code, read = session.module.call("C_GetAttributeValue", session.handle, key, Query(["VALUE", "CHECK_VALUE"]))
+    if code != "CKR_ATTRIBUTE_SENSITIVE":
+        raise TokenError("C_GetAttributeValue", code)
+    return read["CHECK_VALUE"]
+
+
+@pytest.mark.cluster(vendors=dict.fromkeys(HSMS, "no-copy"))
+def test_a_key_that_computes_nothing_is_compared_by_its_digest(cluster):
+    def derive(template):
+        return session("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (SERIAL, 32)), master, template, Words())
+
+    def stored_mac():
+        return session.use(
+            "Sign", "SHA_1_HMAC", derive(SECRET | {"TOKEN": True, "LABEL": os.urandom(4).hex().encode()})
+        )
+
+    value = software_encrypt(create(cluster, [NEW])[NEW], SERIAL)[:24]
+    uses = {
+        lambda: session.get(derive(SECRET), "CHECK_VALUE"): hashlib.sha1(value).digest()[:3],
+        lambda: read_beside_value(session, derive(SECRET)): hashlib.sha1(value).digest()[:3],
+        lambda: read_with_rsa(session, derive(SESSION_KEY | {"ENCRYPT": False, "SENSITIVE": True})): value[:16],
+        stored_mac: hmac.digest(value, BLOCK, "sha1"),
+    }
+    # Only compared results are returned under this setting.
+    reconfigure(cluster, resultChecks={"masterKeys": "required"})
+    with cluster.application() as session:
+        master = session.key(NEW)
+        assert [use() for use in uses] == list(uses.values())
+        cluster.order("hsm-b", "C_DigestInit 0x70")
+        assert {outcome(use) for use in uses} == {"DEVICE_ERROR"}
+        cluster.order("hsm-b", "C_DeriveKey corrupt")
+        assert {outcome(use) for use in uses} == {"DEVICE_ERROR"}
+
+
+def test_a_slow_hsm_stores_a_key_without_a_fingerprint(cluster):
+    value = software_encrypt(create(cluster, [NEW])[NEW], SERIAL)[:24]
+    reconfigure(cluster, routing={"deadline": "10s"})
+    with cluster.application() as session:
+        for hsm in HSMS:
+            cluster.order(hsm, "C_DigestInit 0x70", "C_DeriveKey delay=1200")
+        derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (SERIAL, 32))
+        key = session("C_DeriveKey", derivation, session.key(NEW), SECRET | {"TOKEN": True}, Words())
+        assert session.use("Sign", "SHA_1_HMAC", key) == hmac.digest(value, BLOCK, "sha1")
 
 
 def test_a_proof_on_one_hsm_does_not_cover_wrapping_on_another(cluster):
@@ -59,11 +107,7 @@ def test_every_master_key_behind_a_result_is_proved(cluster, absence):
         assert session.get(derive(label, SECRET), "CHECK_VALUE") == hashlib.sha1(value(label, 24)).digest()[:3]
 
     def check_value_with_hidden_value(label):
-        query = Query(["VALUE", "CHECK_VALUE"])
-        code, read = module.call("C_GetAttributeValue", session.handle, derive(label, SECRET), query)
-        if code != "CKR_ATTRIBUTE_SENSITIVE":
-            raise TokenError("C_GetAttributeValue", code)
-        assert read["CHECK_VALUE"] == hashlib.sha1(value(label, 24)).digest()[:3]
+        assert read_beside_value(session, derive(label, SECRET)) == hashlib.sha1(value(label, 24)).digest()[:3]
 
     def export(label):
         assert read_with_rsa(session, keys[label]) == values[label]
@@ -89,6 +133,7 @@ def test_every_master_key_behind_a_result_is_proved(cluster, absence):
         else:
             # It can still receive a new token key.
             cluster.order("hsm-b", "C_DeriveKey 0x30")
+            cluster.order("hsm-a", "C_DigestInit 0x70")
             uses.append(store)
         for use, label in zip(uses, DAMAGED, strict=False):
             use(NEW)

@@ -19,13 +19,16 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case sealing(SealingRequest)
     /// Fails if the replica contradicts the expected proof.
     case alternativeProofs(ExpectedProof, [AlternativeProof.Function])
+    /// Like `EndpointRequest.verify`, but the alternative proofs find damage if the HSM cannot compute the key's proof.
+    case checkReplica(ExpectedProof, alternativesFirst: Bool)
 
     package var mayHaveEffect: Bool {
         switch self {
         case .qualify(let usesTokenObjects): usesTokenObjects
         case .adoptObject, .repairReplica: true
         case .sealing(let request): request == .prepare
-        case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors, .alternativeProofs:
+        case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors, .alternativeProofs,
+            .checkReplica:
             false
         }
     }
@@ -40,6 +43,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .testVectors: "known-answer test"
         case .repairReplica: "repair"
         case .alternativeProofs: "alternative proofs"
+        case .checkReplica: "verify"
         case .sealing: "sealed replication"
         }
     }
@@ -50,7 +54,8 @@ package enum HSMRequest: Hashable, Sendable, Codable {
             (.listForeign, .hsm(.foreignObjects)), (.describeForeign, .hsm(.foreignKey)),
             (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made), (.repairReplica, .made),
             (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)),
-            (.alternativeProofs, .hsm(.alternativeProofs)):
+            (.alternativeProofs, .hsm(.alternativeProofs)), (.checkReplica, .proof),
+            (.checkReplica, .objectProof):
             true
         default: false
         }

@@ -8,14 +8,37 @@ extension TokenOperator {
     package func reproduces(_ proof: AlternativeProof, with replica: ReplicaReference) throws(EndpointFailure)
         -> Bool
     {
-        do {
-            return try withObjects(of: replica) { keys in
+        try named("a replica check") {
+            try withObjects(of: replica) { keys in
                 try keys.allSatisfy { try alternativeProof(proof.function, of: replica, $0) == proof }
             }
+        }
+    }
+
+    /// - Parameter alternativesFirst: Finds damage even if encryption hangs.
+    func checkReplica(_ expected: ExpectedProof, alternativesFirst: Bool) throws -> EndpointReply {
+        let alternatives: [AlternativeProof] = expected.alternatives ?? []
+        if alternativesFirst {
+            try rejectDamage(to: expected.replica, alternatives.filter { $0.function != .cbcEncryption })
+        }
+        do {
+            return try verify(expected.replica, challenge: expected.challenge)
         } catch let error as PKCS11Error {
-            throw EndpointFailure(error, during: "a replica check")
-        } catch {
-            throw error as? EndpointFailure ?? EndpointFailure(.invalidRequest, detail: "\(error)")
+            if !alternativesFirst { try rejectDamage(to: expected.replica, alternatives) }
+            throw error
+        }
+    }
+
+    /// Throws if each proof that the HSM computes is wrong. If one is right, a fault is not in the replica.
+    private func rejectDamage(to replica: ReplicaReference, _ proofs: [AlternativeProof]) throws {
+        var hasWrongProof: Bool = false
+        for proof in proofs {
+            guard let isRight = try? reproduces(proof, with: replica) else { continue }
+            if isRight { return }
+            hasWrongProof = true
+        }
+        if hasWrongProof {
+            throw EndpointFailure(.keyMismatch, detail: "the replica fails its alternative proofs")
         }
     }
 
@@ -48,22 +71,6 @@ extension TokenOperator {
             }
             report.isProved = isIntact == true
             return report
-        }
-    }
-
-    /// - Parameter body: Gets at least one object.
-    private func withObjects<Value>(of replica: ReplicaReference, _ body: ([MasterObject]) throws -> Value)
-        throws -> Value
-    {
-        do {
-            let keys: [MasterObject] = try provedObjects(of: replica)
-            guard keys.isEmpty else { return try body(keys) }
-            try demandLogin("a replica check")
-            throw EndpointFailure(
-                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(replica.identity))")
-        } catch {
-            cache.provedObjects.withLock { $0[replica.identity] = nil }
-            throw error
         }
     }
 

@@ -12,6 +12,18 @@ import PKCS11
 import SoftwareVault
 
 extension TokenOperator {
+    func verify(_ replica: ReplicaReference, challenge: [UInt8]) throws -> EndpointReply {
+        switch replica {
+        case .master(_, nil):
+            throw EndpointFailure(.invalidRequest, detail: "verify: the algorithm is missing")
+        case .master(let identity, let algorithm?):
+            return .proof(try proof(identity: identity, algorithm: algorithm, challenge: challenge))
+        case .application(let specification):
+            let (proof, attributes) = try proveObject(specification, challenge: challenge)
+            return .objectProof(proof, publicAttributes: attributes)
+        }
+    }
+
     /// The proof of the key `identity`. Several objects with that identity must all be the same key.
     func proof(identity: [UInt8], algorithm: KeyAlgorithm, challenge: [UInt8]) throws -> KeyProof {
         let keys = try replicas(of: identity)

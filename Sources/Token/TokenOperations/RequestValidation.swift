@@ -91,6 +91,8 @@ extension EndpointRequest {
             try validate(expected.replica)
             try validate(challenge: expected.challenge)
             try demand(functions.count <= AlternativeProof.Function.allCases.count, "too many functions")
+        case .checkReplica(let expected, _):
+            try validate(.alternativeProofs(expected, expected.alternatives?.map(\.function) ?? []))
         case .packageRandomKey(let packaging): try validate(packaging)
         case .describeForeign(_, let challenge): try validate(challenge: challenge)
         case .adoptObject(let specification, _): try validate(specification)

@@ -13,13 +13,12 @@ extension TokenOperator {
         throws(EndpointFailure) -> Bool?
     {
         do {
-            let keys: [MasterObject] = try provedObjects(of: expected.replica)
-            return keys.isEmpty
-                ? nil : try keys.allSatisfy { try reproduces(expected, with: $0, derives: derives) }
+            return try withObjects(of: expected.replica, isBusy: isBusy) { keys in
+                try keys.allSatisfy { try reproduces(expected, with: $0, derives: derives) }
+            }
         } catch let error as PKCS11Error where isBusy(error.returnValue) {
             throw EndpointFailure(error, during: "a replica check")
         } catch {
-            cache.provedObjects.withLock { $0[expected.replica.identity] = nil }
             return nil
         }
     }
@@ -64,7 +63,26 @@ extension TokenOperator {
         return probe
     }
 
-    func provedObjects(of replica: ReplicaReference) throws -> [MasterObject] {
+    /// Gives `body` at least one object. Any error except those of a busy HSM invalidates the cached objects.
+    func withObjects<Value>(
+        of replica: ReplicaReference, isBusy: (ReturnValue) -> Bool = { _ in false },
+        _ body: ([MasterObject]) throws -> Value
+    ) throws -> Value {
+        do {
+            let keys: [MasterObject] = try provedObjects(of: replica)
+            guard keys.isEmpty else { return try body(keys) }
+            try demandLogin("a replica check")
+            throw EndpointFailure(
+                .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(replica.identity))")
+        } catch let error as PKCS11Error where isBusy(error.returnValue) {
+            throw error
+        } catch {
+            cache.provedObjects.withLock { $0[replica.identity] = nil }
+            throw error
+        }
+    }
+
+    private func provedObjects(of replica: ReplicaReference) throws -> [MasterObject] {
         let known: [MasterObject] = cache.provedObjects.withLock { $0[replica.identity] } ?? []
         if !known.isEmpty, known.allSatisfy({ $0.handle.isValid }) { return known }
         let found: [MasterObject]

@@ -131,11 +131,7 @@ package final class TokenOperator {
             return .wrapped(try tested(exportKey(identity: identity, for: destination), for: destination))
         case .importKey(.master(let specification), let wrapped):
             return .made(adopted: try importKey(specification, wrapped))
-        case .verify(.master(let identity, let algorithm), let challenge):
-            guard let algorithm else {
-                throw EndpointFailure(.invalidRequest, detail: "verify: the algorithm is missing")
-            }
-            return .proof(try proof(identity: identity, algorithm: algorithm, challenge: challenge))
+        case .verify(let replica, let challenge): return try verify(replica, challenge: challenge)
         case .claim(let request, let pinned):
             return .ownership(try claim(request, pinned: pinned))
         case .asOwner(let claim, let request):
@@ -177,9 +173,6 @@ package final class TokenOperator {
             let digest = try session.digest(message, using: .digest(.sha256))
             return .computed(
                 try session.sign(digest, with: try existingObject(specification), using: .ecdsa))
-        case .verify(.application(let specification), let challenge):
-            let (proof, attributes) = try proveObject(specification, challenge: challenge)
-            return .objectProof(proof, publicAttributes: attributes)
         }
     }
 
@@ -204,6 +197,8 @@ package final class TokenOperator {
         case .sealing(let request): return .hsm(.sealing(try carryOut(request)))
         case .alternativeProofs(let expected, let functions):
             return .hsm(.alternativeProofs(try alternativeProofs(of: expected, functions)))
+        case .checkReplica(let expected, let alternativesFirst):
+            return try checkReplica(expected, alternativesFirst: alternativesFirst)
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge):
             return .hsm(try describe(object, challenge: challenge))

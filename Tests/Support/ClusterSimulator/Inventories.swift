@@ -76,6 +76,9 @@ extension Simulation {
                 return .success(.made(adopted: false))
             }
             return repair(replica, wrapped, endpoint, number) { Self.proof(of: $0, challenge) == proof }
+        case .checkReplica(let expected, _):
+            return performLoggedIn(
+                .verify(expected.replica, challenge: expected.challenge), on: endpoint, by: number, false)
         case .alternativeProofs(let expected, let functions):
             let request = EndpointRequest.verify(expected.replica, challenge: expected.challenge)
             return performLoggedIn(request, on: endpoint, by: number, false).flatMap { reply in

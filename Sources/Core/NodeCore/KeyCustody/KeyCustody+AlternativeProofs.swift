@@ -26,9 +26,25 @@ struct AlternativeProofWork: Sendable {
     /// As in the latest `ObservedView`.
     var isSupported: Bool = false
     /// When each key that lacks a proof is due.
-    var queue: [OperationID: Instant] = [:]
+    private var queue: [OperationID: Instant] = [:]
+    /// No key is due earlier, so the queue needs no search until then.
+    private var earliestDue: Instant?
     var rounds: [KeyIdentity: Round] = [:]
     var histories: [KeyIdentity: History] = [:]
+
+    mutating func enqueue(_ operation: OperationID, at due: Instant) {
+        queue[operation] = due
+        earliestDue = min(earliestDue ?? due, due)
+    }
+
+    mutating func dequeue(at now: Instant) -> OperationID? {
+        guard let earliest = earliestDue, now >= earliest else { return nil }
+        let first: (key: OperationID, value: Instant)? = queue.min { ($0.value, $0.key) < ($1.value, $1.key) }
+        earliestDue = first?.value
+        guard let first, now >= first.value else { return nil }
+        queue[first.key] = nil
+        return first.key
+    }
 }
 
 extension AlternativeProofWork.Round {
@@ -61,16 +77,13 @@ extension KeyCustody {
         guard let key = catalog.keys[operation], key.state == .usable, let identity = key.generated?.identity,
             !missingAlternativeProofs(of: key).isEmpty
         else { return }
-        alternativeProofs.queue[operation] = alternativeProofs.histories[identity]?.retryAt ?? moment.now
+        alternativeProofs.enqueue(operation, at: alternativeProofs.histories[identity]?.retryAt ?? moment.now)
     }
 
     mutating func advanceAlternativeProofs() {
         guard alternativeProofs.isSupported, alternativeProofs.rounds.isEmpty,
-            let (operation, due) = alternativeProofs.queue.min(by: { ($0.value, $0.key) < ($1.value, $1.key) }
-            ),
-            moment.now >= due
+            let operation = alternativeProofs.dequeue(at: moment.now)
         else { return }
-        alternativeProofs.queue[operation] = nil
         if let key = catalog.keys[operation], key.state == .usable { requestAlternativeProofs(of: key) }
     }
 
@@ -139,7 +152,7 @@ extension KeyCustody {
         history.forbidden += round.functions.filter { round.candidateCount(for: $0) == 0 }
         alternativeProofs.histories[identity] = history
         // Also after a success, because the proposal may be lost.
-        alternativeProofs.queue[identity.operation] = history.retryAt
+        alternativeProofs.enqueue(identity.operation, at: history.retryAt)
     }
 }
 

@@ -75,10 +75,14 @@ extension KeyCustody {
     ) {
         var state = endpoints[name]?.qualification ?? QualificationState()
         if case .success(.hsm(.qualified(let qualification))) = result {
+            // Its replicas cannot be repaired until the trials show that it encrypts again.
+            let hasStoppedEncrypting =
+                qualification.profile.level == .copies
+                && catalog.masterKeysInOrder.contains { $0.replicas[name] != nil }
             // Passing trouble may have caused a restriction, or prevented the trials with token objects.
             let isDoubtful =
                 qualification.isDoubtful == true || qualification.fullError != nil
-                || state.failures >= Self.storageAttempts
+                || state.failures >= Self.storageAttempts || hasStoppedEncrypting
             state.retestAt = isDoubtful ? moment.now + Qualification.pause(afterDoubts: state.doubts) : nil
             state.doubts = isDoubtful ? state.doubts + 1 : 0
             (state.failures, state.sawRefusal) = (0, false)

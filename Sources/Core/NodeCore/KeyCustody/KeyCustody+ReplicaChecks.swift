@@ -36,7 +36,7 @@ extension KeyCustody {
         guard let key = operation.flatMap({ catalog.keys[$0] }), key.state == .usable,
             let identity = key.generated?.identity
         else { return }
-        call(name, key.proving(identity), for: .replicaCheck(name, key.operation))
+        call(name, key.checking(identity), for: .replicaCheck(name, key.operation))
     }
 
     mutating func replicaCheckAnswered(

@@ -73,7 +73,10 @@ extension KeyCustody {
                 let replica = key.replicas[name], replica.isVerified, let identity = key.generated?.identity
             else { continue }
             test.awaited[operation] = replica
-            call(name, key.proving(identity), for: .knownAnswer(name, identity))
+            // Encryption may have hung in the previous attempt.
+            let request: EndpointRequest = key.checking(
+                identity, alternativesFirst: state.failedTests % 2 == 1)
+            call(name, request, for: .knownAnswer(name, identity))
         }
         let later: [OperationID] = Array(state.keysToProve.dropFirst(Self.proofsPerTest))
         test.lostVotes = state.lostVotes
@@ -118,7 +121,6 @@ extension KeyCustody {
         case false?: test.mismatched.append(operation)
         case nil:
             test.unanswered.append(operation)
-            // A token host may be refusing the key because of an alternative proof, which excludes no replica.
             guard case .failure(let failure) = result, results.endpoints[name]?.failedTests == 0 else {
                 return
             }

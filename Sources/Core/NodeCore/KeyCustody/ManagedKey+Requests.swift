@@ -29,6 +29,13 @@ extension ManagedKey {
         .verify(specification(identity).reference, challenge: challenge)
     }
 
+    /// Checks a replica that is already in the catalog. A new one must pass the key's own proof.
+    package func checking(_ identity: KeyIdentity, alternativesFirst: Bool = false) -> EndpointRequest {
+        // A key has alternative proofs only if every node understands this request.
+        guard let expected = expectedProof, expected.alternatives != nil else { return proving(identity) }
+        return .hsm(.checkReplica(expected, alternativesFirst: alternativesFirst))
+    }
+
     /// Nil unless this key counts as a master key and has been generated.
     package var expectedProof: ExpectedProof? {
         guard countsAsMasterKey, let generated else { return nil }

@@ -220,7 +220,7 @@ final class EndpointCalls: Sendable {
         case CKR.ARGUMENTS_BAD, CKR.FUNCTION_NOT_SUPPORTED:
             let isUsable = await loop.isIntact(
                 key.operation, on: EndpointName(route.endpoint), via: route.node.map { NodeID($0) },
-                within: Self.proofDeadline)
+                isOlderHost: true, within: Self.proofDeadline)
             if isUsable == false { activity.results.record([report(.suspect, on: route, Check(key: key))]) }
             guard isUsable == true else { return "its replica has not passed its check" }
         default: return reply.reason ?? "its token host could not check the master key"

@@ -125,7 +125,7 @@ extension ClusterEndpoints {
                 continue
             }
             let isExpected = key.replicas[name]?.isVerified == true
-            let answer = await call(name, key.proving(generated.identity))
+            let answer = await call(name, key.checking(generated.identity))
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
             if isExpected, generated.proof.isReproduced(by: answer) == false {
                 handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])

@@ -11,6 +11,7 @@ struct ModelAlternatives {
 
     var behaviour = Behaviour.right
     var requests = 0
+    var isEncryptionLate = false
 
     mutating func compute(_ functions: [AlternativeProof.Function], secret: UInt64?) -> Result<
         EndpointReply, EndpointFailure

@@ -106,6 +106,18 @@ import Testing
         #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c])
     }
 
+    @Test func damageIsFoundOnAnHSMWhoseEncryptionHangs() throws {
+        cluster.run(milliseconds: 5_000)
+        try #require(catalog.keys[key.operation]?.generated?.alternativeProofs != nil)
+        try corrupt(b)
+        cluster.tokens[b]?.alternatives.isEncryptionLate = true
+        report([(a, [1]), (b, [2])])
+        cluster.run(milliseconds: 8_000)
+        let notices = cluster.nodes.values.flatMap(\.notices).map(\.text)
+        #expect(notices.count { $0.hasPrefix("cannot check the suspect replica") } == 1)
+        #expect(catalog.endpointsInService == [a, b, c] && intact == [a, b, c])
+    }
+
     @Test func lostVotesWithoutAProofAreOnlyLogged() {
         cluster.tokens[a]?.hanging = ["verify"]
         report([(a, [1]), (b, [2]), (c, [2])], times: 4)

@@ -383,6 +383,13 @@ final class TestCluster {
         case .hsm(.alternativeProofs(let expected, let functions)):
             return token.alternatives.compute(
                 functions, secret: token.objects[expected.replica.identity]?.secret)
+        case .hsm(.checkReplica(let expected, let alternativesFirst)):
+            guard alternativesFirst || !token.alternatives.isEncryptionLate else {
+                return .failure(EndpointFailure(.deadlineExceeded, detail: "encryption hangs"))
+            }
+            return perform(
+                .verify(expected.replica, challenge: expected.challenge), on: &token, endpoint: endpoint,
+                for: id)
         case .hsm(.testVectors):
             return .success(.hsm(.wrongFunctions(token.failsKnownAnswers ? ["C_Encrypt"] : [])))
         case .hsm(.repairReplica(let replica, let wrapped, _, let proof)):

@@ -107,7 +107,7 @@ struct ProofSchedule {
         // A key that is kept on a single HSM must be as available as it would be without the cluster.
         let isOptional: Bool = use.isOptional || lifetime > 0
         let isCovered: Bool =
-            now < validUntil || finishedAt > use.provedAfter && !shouldAbandon(at: now)
+            now < validUntil || finishedAt > max(use.provedAfter, lastAbandonedAt) && !shouldAbandon(at: now)
             || isOptional && now < unprovableUntil
         guard isCovered || now >= use.waitsUntil else { return nil }
         if use.beganAt <= lastFailureAt || isDamaged { return .damaged }
@@ -140,17 +140,16 @@ struct ProofSchedule {
     mutating func start(earliestEnd: Int64?, at now: Int64) -> [Check] {
         guard isWanted || earliestEnd != nil else { return [] }
         var checks: [Check] = []
-        if shouldAbandon(at: now) { (primary.startedAt, lastAbandonedAt, finishedAt) = (nil, now, .min) }
-        if let function = alternative(at: now),
-            alternatives[function].mayStart(earliestEnd: earliestEnd, at: now)
-        {
+        if shouldAbandon(at: now) { (primary.startedAt, lastAbandonedAt) = (nil, now) }
+        let function: AlternativeProof.Function? = alternative(at: now)
+        if let function, alternatives[function].mayStart(earliestEnd: earliestEnd, at: now) {
             alternatives[function].startedAt = now
             checks.append(Check(startedAt: now, alternative: function))
         }
         // Each check that hangs holds a thread, so it is otherwise replaced only if no alternative passes.
         let isBypassed: Bool =
             primary.startedAt.map { $0 < finishedAt } == true && !isDamaged
-            && alternative(at: now).map { alternatives[$0].mayPass(at: now) } == true
+            && function.map { alternatives[$0].mayPass(at: now) } == true
         if !isBypassed, primary.mayStart(earliestEnd: earliestEnd, at: now) {
             primary.startedAt = now
             checks.append(Check(startedAt: now, derives: !isSlow && hasDerived(at: now)))

@@ -122,6 +122,19 @@ import Testing
         #expect(schedule.start(earliestEnd: now, at: now).map(\.alternative) == [nil])
     }
 
+    @Test func aKeyOnASingleHSMKeepsItsOutcomeWhenACheckIsAbandoned() throws {
+        schedule.lifetime = 10_000 * millisecond
+        try check(.passed)
+        now += 2 * schedule.lifetime
+        let waiting = use(waiting: 1_500)
+        try #require(start(for: waiting) != nil)
+        now += 1_100 * millisecond
+        schedule.lastEncryptionAt = now
+        try #require(start(for: waiting) != nil)
+        now += 500 * millisecond
+        #expect(verdict(waiting) == .usable)
+    }
+
     @Test(arguments: AlternativeProof.Function.allCases)
     func theApplicationsFunctionIsPreferredUnlessItHangs(used: AlternativeProof.Function) throws {
         schedule.alternatives.functions = AlternativeProof.Function.allCases

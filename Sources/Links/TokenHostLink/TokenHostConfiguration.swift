@@ -102,6 +102,9 @@ package struct TokenHostConfiguration: Hashable, Sendable, Codable {
     /// The file of `CrashRecord`: beside the socket.
     package var crashRecordPath: String { socketPath + ".crash" }
 
+    /// Where a token host records the operations with which its own checks have crashed the module.
+    package var checkCrashPath: String { socketPath + ".check-crashes" }
+
     /// The socket of applications' data path: beside the node's.
     package var dataSocketPath: String { socketPath + Self.dataSocketSuffix }
 

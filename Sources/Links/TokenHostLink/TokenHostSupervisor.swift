@@ -192,6 +192,8 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         guard case .idle = phase else { return }
         publish(.starting)
         _ = takeCrashRecords()
+        // An operator who has repaired the module restarts the node.
+        try? SystemFile.remove(configuration.checkCrashPath, durably: false)
         do {
             digest = try configuration.digest()
             try configuration.write(toFile: configurationPath)

@@ -109,9 +109,10 @@ package struct Mechanism: Hashable, Sendable {
     }
 
     /// Lends the C form for the length of a call; what a structure points to lives as long as `memory`.
-    func withCKMechanism<Result>(
-        in memory: ParameterMemory = ParameterMemory(), _ body: (UnsafeMutablePointer<CK_MECHANISM>) -> Result
-    ) -> Result {
+    func withCKMechanism(
+        in memory: ParameterMemory = ParameterMemory(), _ body: (UnsafeMutablePointer<CK_MECHANISM>) -> CK_RV
+    ) -> CK_RV {
+        guard ModuleCalls.admits(type) else { return CKR_FUNCTION_CANCELED }
         switch parameters {
         case .none:
             return withMechanism(UnsafeMutableRawBufferPointer(start: nil, count: 0), body)

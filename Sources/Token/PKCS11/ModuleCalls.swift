@@ -6,7 +6,10 @@ import Synchronization
 
 /// The calls into PKCS#11 modules that are in progress in this process.
 package enum ModuleCalls {
-    private final class Slot: Sendable {
+    private final class Slot: @unchecked Sendable {
+        // Safe: only the slot's own thread uses `filter`.
+
+        var filter: OperationFilter?
         /// When the call began, plus its allowance, in milliseconds; `.max` between calls.
         let start = Atomic<Int64>(.max)
     }
@@ -44,6 +47,16 @@ package enum ModuleCalls {
         slowCallObserver.withLock { $0 = observer }
     }
 
+    /// Applies a filter to the calls that this thread makes in `body`.
+    package static func filtering<Value>(with filter: OperationFilter?, _ body: () -> Value) -> Value {
+        let slot = ownSlot()
+        slot.filter = filter
+        defer { slot.filter = nil }
+        return body()
+    }
+
+    static func admits(_ mechanism: MechanismType) -> Bool { ownSlot().filter?.admits(mechanism) ?? true }
+
     /// - Parameter call: Returns a CK_RV.
     @inline(__always)
     static func track(_ function: Function, allowance: Int64 = 0, _ call: () -> UInt) -> UInt {
@@ -53,7 +66,9 @@ package enum ModuleCalls {
             if allowance > 0 { allowanceEnd.store(now(), ordering: .relaxed) }
             slot.start.store(.max, ordering: .releasing)
         }
+        slot.filter?.willCall(function)
         let result = call()
+        slot.filter?.didCall()
         let elapsed = now() - start
         // An HSM whose computations hang may still open sessions and read attributes.
         if result == 0, elapsed >= slowMilliseconds, function.computes || longestMilliseconds <= 2 * elapsed {
@@ -80,7 +95,7 @@ package enum ModuleCalls {
 }
 
 extension Function {
-    fileprivate var computes: Bool {
+    var computes: Bool {
         switch self {
         case .encrypt, .encryptUpdate, .decrypt, .decryptUpdate, .digest, .digestUpdate, .sign, .signUpdate,
             .signFinal,

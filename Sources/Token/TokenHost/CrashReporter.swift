@@ -1,6 +1,7 @@
 import ClusterModel
 import Glibc
 import OperationWire
+import PKCS11
 import RingLink
 import Synchronization
 import TokenHostLink
@@ -27,6 +28,7 @@ package enum CrashReporter {
         private var lane: RingLane?
         private var sender: [UInt8] = []
         private var mechanism = CrashRecord.noMechanism
+        private var check: CheckCrashes.Run?
         private let stack = UnsafeMutableRawPointer.allocate(byteCount: signalStackBytes, alignment: 16)
 
         /// Registers the calling thread, which must also release the slot.
@@ -66,6 +68,12 @@ package enum CrashReporter {
             return result
         }
 
+        /// Serves a request of the node or of the token host itself.
+        func serve<Result>(check: CheckCrashes.Run?, _ body: () -> Result) -> Result {
+            self.check = check
+            return serve { ModuleCalls.filtering(with: check?.filter, body) }
+        }
+
         private func leaveServing(for next: Phase) -> Bool {
             phase.compareExchange(expected: .serving, desired: next, ordering: .acquiringAndReleasing)
                 .exchanged
@@ -77,6 +85,7 @@ package enum CrashReporter {
             CrashRecord.write(
                 to: file, sender: sender, mechanism: mechanism, isFromSocket: lane == nil,
                 isCertain: isCertain)
+            if isCertain { check?.recordCrash() }
             notice.withUnsafeBytes { lane?.reply($0) }
             return true
         }
@@ -122,13 +131,18 @@ package enum CrashReporter {
         atexit { CrashReporter.report() }
     }
 
-    private static func report() {
-        guard let path = path.load() else { return }
-        alarm(handlerSeconds)
-        let file = path.bytes.withUnsafeBufferPointer { path in
+    /// Returns -1 after an error. A signal handler may call it.
+    static func openForAppending(_ path: ContiguousArray<CChar>) -> Int32 {
+        path.withUnsafeBufferPointer { path in
             path.baseAddress.map { open($0, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0o600) }
                 ?? -1
         }
+    }
+
+    private static func report() {
+        guard let path = path.load() else { return }
+        alarm(handlerSeconds)
+        let file = openForAppending(path.bytes)
         defer { close(file) }
         // A crash on one of the module's own threads can be due to any request in progress.
         if !report(to: file, of: pthread_self()) { _ = report(to: file, of: nil) }

@@ -38,11 +38,13 @@ final class SessionPool: Sendable {
     private let log: HostLog
     /// Told of every request that a thread has carried out.
     private let dataPath: DataPath
+    private let crashes: CheckCrashes
 
     init(
         threads: Int, queueBound: Int, timing: HostTiming, custodian: Custodian, inbox: HostInbox,
-        log: HostLog, dataPath: DataPath
+        log: HostLog, dataPath: DataPath, crashes: CheckCrashes
     ) {
+        self.crashes = crashes
         self.dataPath = dataPath
         self.threads = threads
         self.queueBound = queueBound
@@ -155,7 +157,9 @@ final class SessionPool: Sendable {
             }
             guard case .job(let job)? = assignment else { return worker.closeSession() }
             let begin = RingClock.now()
-            let result = crashSlot.serve { worker.run(job) }
+            let result = crashSlot.serve(check: job.check.map { crashes.begin($0, at: begin) }) {
+                worker.run(job)
+            }
             let failure: EndpointFailure? = if case .failure(let failure) = result { failure } else { nil }
             dataPath.count(job.request, nanoseconds: RingClock.now() - begin, failure: failure)
             shared.change { $0.workers[number]?.job = nil }

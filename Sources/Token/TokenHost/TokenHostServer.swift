@@ -1,5 +1,6 @@
 import ClusterModel
 import Glibc
+import RingLink
 import TokenHostLink
 
 // The heart of hsmtokend: one thread that owns the socket and a poll(2) loop. It never calls the module, so
@@ -67,7 +68,9 @@ package final class TokenHostServer {
         dataPath = DataPath(configuration: configuration, custodian: custodian, log: log, desk: desk)
         pool = SessionPool(
             threads: configuration.sessionThreads, queueBound: configuration.queueBound, timing: timing,
-            custodian: custodian, inbox: inbox, log: log, dataPath: dataPath)
+            custodian: custodian, inbox: inbox, log: log, dataPath: dataPath,
+            crashes: CheckCrashes(
+                path: configuration.checkCrashPath, at: RingClock.now(), log: log.line))
     }
 
     /// What asks this server to stop; may be called from any thread, also before `run()`.

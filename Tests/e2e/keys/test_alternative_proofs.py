@@ -4,9 +4,11 @@ import time
 
 import pytest
 
-from e2e.keys.test_damaged_replicas import HSMS, create, damage
+from e2e.keys.test_damaged_replicas import HSMS, await_repair, create, damage
 from e2e.keys.test_result_checks import software_mac
 from e2e.keys.test_unchecked_results import API_CALLS, LABEL, VALUE
+from e2e.recovery.installation import key_states, warns
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism
 from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
 
@@ -45,6 +47,40 @@ def test_only_the_intact_replica_gives_macs_without_encryption(cluster, fault, p
         body = API_CALLS["/v1/keys/sign"]
         assert [cluster.call("/v1/keys/sign", body | {"key": label})[0] for label in values] == [503, 200]
     cluster.order("hsm-a")
+
+
+@pytest.mark.parametrize(("fault", "partition"), [("0x68", None), ("crash", "cms")])
+def test_a_replica_that_fails_its_alternative_proofs_is_excluded_and_replaced(cluster, fault, partition):
+    def is_excluded():
+        assert outcome(mac, session, damaged) == "DEVICE_ERROR"
+        return warns(cluster, "hsm-a has a damaged replica")
+
+    def serves():
+        results = []
+        for _ in range(10):
+            outcome(lambda: results.append(mac(session, intact)))
+        assert set(results) <= {software_mac(values[LABEL], BLOCK)}
+        return len(results) == 10
+
+    owner = partition and (cluster.add_partition(partition), partition)
+    values = create(cluster, ["CMS MK 00", LABEL], owner)
+    damage(cluster, ("hsm-a", "CMS MK 00"))
+    cluster.cli("endpoints", "drain", "hsm-b")
+    with cluster.application() as default:
+        session = Session(default.module, *owner) if owner else default
+        damaged, intact = (session.key(label) for label in values)
+        cluster.order("hsm-a", f"C_Encrypt {fault}")
+        wait_for("MACs without encryption", serves)
+        wait_for("the exclusion", is_excluded)
+        wait_for("MACs beside the repair", serves)
+    assert [key_states(cluster)[label]["replicas"] for label in values] == [["hsm-b"], HSMS]
+    cluster.order("hsm-a")
+    cluster.cli("endpoints", "enable", "hsm-b")
+    if fault == "crash":
+        assert "skips C_EncryptInit with CKM_AES_ECB" in cluster.read("node-1/log")
+        cluster.script("kill", "node", 1)
+        cluster.script("start", "node", 1)
+    await_repair(cluster, "hsm-a", "CMS MK 00", values["CMS MK 00"])
 
 
 def test_each_function_of_a_key_can_prove_it(cluster):

@@ -187,12 +187,12 @@ extension Library {
     ) throws(Refusal) -> [AttributeAnswer] {
         // A comparison of values would not cover the check value of a sensitive key.
         if types.contains(CKA.VALUE), types.contains(CKA.CHECK_VALUE), view.masterKeyRule != .first,
-            view.comesFromMasterKey(.session(object))
+            view.comesFromMasterKey(.session(object)),
+            case .sensitive = try attributes(of: object, [CKA.VALUE], session: session, in: view)[0]
         {
-            let value = try attributes(of: object, [CKA.VALUE], session: session, in: view)[0]
             var others = try attributes(
                 of: object, types.filter { $0 != CKA.VALUE }, session: session, in: view)[...]
-            return types.map { $0 == CKA.VALUE ? value : others.removeFirst() }
+            return types.map { $0 == CKA.VALUE ? .sensitive : others.removeFirst() }
         }
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
         let first = try perform(session: session, in: view, sources: [.session(object)]) { references in

@@ -16,6 +16,8 @@ struct Refusal: Error, Equatable {
     private(set) var isUntested = false
     /// A second HSM is available but has not confirmed the result, so it must not be used unchecked.
     private(set) var withholdsResult = false
+    /// Only one HSM has computed a result that requires two.
+    private(set) var isUnconfirmed = false
     /// It comes from the policy or the replica of one HSM, and another may allow the request.
     var concernsOneHSM = false
     /// The cause, where the code does not tell it. It must hold no secret.
@@ -92,10 +94,14 @@ struct Refusal: Error, Equatable {
         return refusal
     }()
     /// For a result that needs a second HSM and has none.
-    static let unconfirmed = Refusal(
-        CKR_DEVICE_ERROR,
-        "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
-            + "requires. Two HSMs in service must have the key and the mechanism")
+    static let unconfirmed: Refusal = {
+        var refusal = Refusal(
+            CKR_DEVICE_ERROR,
+            "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
+                + "requires. Two HSMs in service must have the key and the mechanism")
+        refusal.isUnconfirmed = true
+        return refusal
+    }()
     static let confirmationOverdue = Refusal(
         CKR_DEVICE_ERROR,
         "a result was refused because the HSM that must confirm it is busy or slow. Repeat the call. If this "

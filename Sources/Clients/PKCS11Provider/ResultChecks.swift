@@ -158,8 +158,8 @@ extension Library {
     {
         var done: Performed? = try fingerprint(of: key, byDigest: false, eligible, session: session, in: view)
         // The digest of a DES key includes its parity bits, in which correct HSMs can differ.
-        if done == nil, view.router.deviceCount(eligible) > 1, key.desKeyType == nil {
-            done = try fingerprint(of: key, byDigest: true, eligible, session: session, in: view)
+        if done?.confirmedBy.isEmpty != false, view.router.deviceCount(eligible) > 1, key.desKeyType == nil {
+            done = try fingerprint(of: key, byDigest: true, eligible, session: session, in: view) ?? done
         }
         guard let done else {
             guard view.masterKeyRule != .required else { throw .unconfirmed }
@@ -173,7 +173,7 @@ extension Library {
         return true
     }
 
-    /// Nil if the HSMs refuse, as for a key that is too short or whose template does not allow the computation.
+    /// Nil if too many HSMs refuse, as for a key that is too short or whose template does not allow the computation.
     private func fingerprint(
         of key: KeySource, byDigest: Bool, _ eligible: EndpointSet, session: UInt64, in view: DirectoryView
     ) throws(Refusal) -> Performed? {
@@ -185,7 +185,7 @@ extension Library {
                     rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
             ) { .fingerprint($0[0], byDigest: byDigest) }
         } catch {
-            guard error.code != CKR_DEVICE_ERROR, error != .busy else { throw error }
+            guard error.isUnconfirmed || error.code != CKR_DEVICE_ERROR && error != .busy else { throw error }
             return nil
         }
     }

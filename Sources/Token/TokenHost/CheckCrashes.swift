@@ -81,8 +81,14 @@ struct CheckCrashes: Sendable {
 }
 
 extension EndpointJob {
-    /// Nil for other work, such as creating a key.
-    var check: CheckCrashes.Check? { expected.map { .init(ofKey: $0.replica.identity) } ?? request.check }
+    /// Nil if nothing is skipped for it.
+    var check: CheckCrashes.Check? {
+        guard let expected else { return request.check }
+        // Results wait for this proof. Skipping the last one would fail them even after the module has recovered.
+        let isDispensable: Bool =
+            alternative == nil && expected.alternatives != nil || expected.lifetimeMilliseconds > 0
+        return isDispensable ? .init(ofKey: expected.replica.identity) : nil
+    }
 }
 
 extension EndpointRequest {

@@ -83,6 +83,23 @@ def test_a_replica_that_fails_its_alternative_proofs_is_excluded_and_replaced(cl
     await_repair(cluster, "hsm-a", "CMS MK 00", values["CMS MK 00"])
 
 
+def test_a_key_works_again_when_its_proofs_stop_crashing(cluster):
+    def crashes():
+        outcome(session.derive, key)
+        return cluster.read("node-1/log").count("terminated by signal")
+
+    with cluster.application() as session:
+        key = session.create(LABEL, **AES, DERIVE=True, VALUE=VALUE)
+        cluster.cli("endpoints", "drain", "hsm-b")
+        # Only the proofs use these functions.
+        cluster.order("hsm-a", "C_Encrypt crash", "C_Sign crash")
+        wait_for("a crash of each proof", lambda: crashes() >= 2)
+        cluster.order("hsm-a")
+        wait_for("the key", lambda: outcome(session.derive, key) == "OK")
+        assert session.derive(key) == software_encrypt(VALUE)
+    assert "the proof of a key has crashed the module, and skips C_SignInit" not in cluster.read("node-1/log")
+
+
 def test_each_function_of_a_key_can_prove_it(cluster):
     with cluster.application() as session:
         deriving = session.create("CMS MK 00", **AES, DERIVE=True, VALUE=VALUE)

@@ -38,7 +38,7 @@ def read_beside_value(session, key):
     return read["CHECK_VALUE"]
 
 
-@pytest.mark.cluster(vendors=dict.fromkeys(HSMS, "no-copy"))
+@pytest.mark.cluster(vendors={"hsm-a": "", "hsm-b": "no-copy"})
 def test_a_key_that_computes_nothing_is_compared_by_its_digest(cluster):
     def derive(template):
         return session("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (SERIAL, 32)), master, template, Words())
@@ -84,7 +84,7 @@ def test_a_proof_on_one_hsm_does_not_cover_wrapping_on_another(cluster):
         derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16))
         key = session("C_DeriveKey", derivation, session.key(NEW), SESSION_KEY | {"ENCRYPT": True}, Words())
         # Only hsm-b can compute the key's fingerprint, and only hsm-a can wrap it.
-        cluster.order("hsm-a", "C_Encrypt 0x68")
+        cluster.order("hsm-a", "C_Encrypt 0x68", "C_DigestInit 0x70")
         cluster.order("hsm-b", "C_WrapKey 0x30")
         assert outcome(read_with_rsa, session, key) == "DEVICE_ERROR"
         cluster.order("hsm-b")

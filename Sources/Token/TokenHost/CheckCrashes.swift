@@ -67,7 +67,8 @@ struct CheckCrashes: Sendable {
                 let end: Int64 = crashes[crashes.count - 1].time + seconds * Self.second
                 guard now < end else { continue }
                 skippedUntil[check, default: [:]][operation] = end
-                let name: String = check == .knownAnswers ? "the known-answer test" : "the proof of a key"
+                let name: String =
+                    check == .knownAnswers ? "a test with temporary keys" : "the proof of a key"
                 log("\(name) has crashed the module, and skips \(operation) for \(seconds) s")
             }
         }
@@ -95,7 +96,7 @@ extension EndpointRequest {
     fileprivate var check: CheckCrashes.Check? {
         switch self {
         case .asOwner(_, let request): request.check
-        case .hsm(.testVectors): .knownAnswers
+        case .hsm(.testVectors), .hsm(.qualify): .knownAnswers
         case .hsm(.alternativeProofs(let expected, _)), .hsm(.checkReplica(let expected, _)):
             .init(ofKey: expected.replica.identity)
         case .hsm(.repairReplica(let replica, _, _, _)): .init(ofKey: replica.identity)

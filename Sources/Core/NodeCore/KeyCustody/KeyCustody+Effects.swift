@@ -66,6 +66,7 @@ extension KeyCustody {
         /// The proof of this key, or the test vectors.
         case knownAnswer(EndpointName, KeyIdentity?)
         case replicaCheck(EndpointName, OperationID)
+        case bypassingCheck(EndpointName, OperationID, ManagedKey.Replica)
         case alternativeProofs(EndpointName, KeyIdentity)
         case generate(OperationID, ManagedKey.Attempt)
         case proveGenerated(OperationID, ManagedKey.Attempt)

@@ -10,12 +10,17 @@ struct EndpointTest: Sendable {
     var awaited: [OperationID: ManagedKey.Replica] = [:]
     var awaitsVectors: Bool = true
     var isThorough: Bool
+    var startedAt: Instant
     var isObsolete: Bool = false
     var hasError: Bool = false
     var lostVotes: [ResultWork.LostVote] = []
     var intact: [OperationID] = []
     var mismatched: [OperationID] = []
     var unanswered: [OperationID] = []
+    /// The keys that have been checked separately, because the test is overdue.
+    var bypassed: Set<OperationID> = []
+    /// Those of them whose replicas were found damaged.
+    var excluded: Set<OperationID> = []
 }
 
 extension KeyCustody {
@@ -24,6 +29,7 @@ extension KeyCustody {
     private static let repetitionsForFault: Int = 3
     /// How often a suspicion is tested if the test ends with an error.
     private static let testAttempts: Int = 4
+    private static let overdueTest: Duration = .seconds(3)
 
     mutating func advanceResults() {
         for name in known.allEndpointNames {
@@ -40,6 +46,7 @@ extension KeyCustody {
             if state.record != endpoint.resultChecks ?? ResultCheckRecord() {
                 proposeUpkeep("checks \(name)", .hsm(.recordChecks(name, state.record)))
             }
+            if endpoint.fault == nil { bypassOverdueTest(of: name, state) }
             // An HSM that is drained or being filled still takes part in replication.
             let isWanted: Bool = endpoint.isInService || endpoint.isEnrolled && state.isSuspect
             let isEntry: Bool = endpoint.isEnrolled && awaitsEntryTest(endpoint)
@@ -65,7 +72,7 @@ extension KeyCustody {
     private mutating func startTest(of name: EndpointName, _ previous: ResultWork.Endpoint, isThorough: Bool)
     {
         var state: ResultWork.Endpoint = previous
-        var test = EndpointTest(isThorough: isThorough)
+        var test = EndpointTest(isThorough: isThorough, startedAt: moment.now)
         call(name, .hsm(.testVectors(isThorough: test.isThorough)), for: .knownAnswer(name, nil))
         for operation in state.keysToProve.prefix(Self.proofsPerTest) where !state.damaged.contains(operation)
         {
@@ -73,10 +80,7 @@ extension KeyCustody {
                 let replica = key.replicas[name], replica.isVerified, let identity = key.generated?.identity
             else { continue }
             test.awaited[operation] = replica
-            // Encryption may have hung in the previous attempt.
-            let request: EndpointRequest = key.checking(
-                identity, alternativesFirst: state.failedTests % 2 == 1)
-            call(name, request, for: .knownAnswer(name, identity))
+            call(name, key.checking(identity), for: .knownAnswer(name, identity))
         }
         let later: [OperationID] = Array(state.keysToProve.dropFirst(Self.proofsPerTest))
         test.lostVotes = state.lostVotes
@@ -84,6 +88,52 @@ extension KeyCustody {
         (state.test, state.keysToProve, state.isSuspect) = (test, later, state.isSuspect && !later.isEmpty)
         if later.isEmpty { state.testDue = moment.now + settings.knownAnswerPeriod }
         results.endpoints[name] = state
+    }
+
+    /// With two HSMs, calls fail until a damaged replica is excluded, so that must not wait for a function that hangs.
+    private mutating func bypassOverdueTest(of name: EndpointName, _ state: ResultWork.Endpoint) {
+        guard let test = state.test, test.isThorough || state.isSuspect, !test.isObsolete,
+            moment.now - test.startedAt >= Self.overdueTest
+        else { return }
+        let undecided: [OperationID] =
+            test.awaited.keys.sorted() + test.mismatched + test.unanswered
+            + state.keysToProve.prefix(Self.proofsPerTest)
+        for operation in undecided where !test.intact.contains(operation) {
+            guard results.endpoints[name]?.test?.bypassed.insert(operation).inserted == true,
+                let key = catalog.keys[operation], key.state == .usable,
+                let identity = key.generated?.identity,
+                let replica = key.replicas[name], replica.isVerified
+            else { continue }
+            call(
+                name, key.checking(identity, alternativesFirst: true),
+                for: .bypassingCheck(name, operation, replica))
+        }
+    }
+
+    mutating func bypassingCheckAnswered(
+        _ name: EndpointName, _ operation: OperationID, _ replica: ManagedKey.Replica,
+        _ result: Result<EndpointReply, EndpointFailure>
+    ) {
+        guard let test = results.endpoints[name]?.test, !test.isObsolete, test.bypassed.contains(operation),
+            let key = catalog.keys[operation], key.replicas[name] == replica,
+            key.generated?.proof.isReproduced(by: result) == false
+        else { return }
+        exclude(key, on: name)
+    }
+
+    private mutating func exclude(_ key: ManagedKey, on name: EndpointName) {
+        var state: ResultWork.Endpoint = resultState(of: name)
+        guard state.test?.excluded.insert(key.operation).inserted != false else { return }
+        state.keys.addBounded(key.operation)
+        state.damaged.append(key.operation)
+        state.damageCounts[key.operation, default: 0] += 1
+        results.endpoints[name] = state
+        notice(
+            .alarm, "the replica of \(catalog.qualifiedName(of: key)) on \(name) is damaged and is excluded",
+            ["endpoint": "\(name)"])
+        if state.damageCounts[key.operation] == Self.repetitionsForFault {
+            noteFault(of: name, "it repeatedly failed to reproduce the recorded proof of a key")
+        }
     }
 
     mutating func testAnswered(
@@ -133,20 +183,12 @@ extension KeyCustody {
 
     /// Reaches the verdict on an HSM that has returned no wrong result for the test keys.
     private mutating func conclude(_ test: EndpointTest, of name: EndpointName) {
+        for key in test.mismatched.compactMap({ catalog.keys[$0] })
+        where !test.excluded.contains(key.operation) {
+            exclude(key, on: name)
+        }
         var state: ResultWork.Endpoint = resultState(of: name)
         var reason: String?
-        for key in test.mismatched.compactMap({ catalog.keys[$0] }) {
-            state.keys.addBounded(key.operation)
-            state.damaged.append(key.operation)
-            state.damageCounts[key.operation, default: 0] += 1
-            if state.damageCounts[key.operation] == Self.repetitionsForFault {
-                reason = "it repeatedly failed to reproduce the recorded proof of a key"
-            }
-            notice(
-                .alarm,
-                "the replica of \(catalog.qualifiedName(of: key)) on \(name) is damaged and is excluded",
-                ["endpoint": "\(name)"])
-        }
         for vote in test.lostVotes where vote.key.map((test.intact + test.unanswered).contains) != false {
             // Without a proof, the replica may be the cause.
             if vote.key.map(test.intact.contains) != false { state.provenLostVotes += 1 }
@@ -166,7 +208,7 @@ extension KeyCustody {
             test.isThorough && (test.hasError || !test.unanswered.isEmpty)
         state.failedTests = isUndecided ? (state.failedTests + 1) % Self.testAttempts : 0
         state.testEndedAt = moment.now
-        if !test.hasError, reason == nil { state.hasPassedTest = true }
+        if !test.hasError, reason == nil, state.fault == nil { state.hasPassedTest = true }
         results.endpoints[name] = state
         if let reason { return noteFault(of: name, reason) }
         guard state.failedTests > 0 else { return }

@@ -158,6 +158,8 @@ struct KeyCustody: Sendable {
         case .qualify(let name): qualificationAnswered(name, result)
         case .knownAnswer(let name, let key): testAnswered(name, key, result)
         case .replicaCheck(let name, let key): replicaCheckAnswered(name, key, result)
+        case .bypassingCheck(let name, let operation, let replica):
+            bypassingCheckAnswered(name, operation, replica, result)
         case .alternativeProofs(let name, let identity): alternativeProofsAnswered(name, identity, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)

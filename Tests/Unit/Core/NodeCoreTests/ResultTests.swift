@@ -111,6 +111,7 @@ import Testing
         try #require(catalog.keys[key.operation]?.generated?.alternativeProofs != nil)
         try corrupt(b)
         cluster.tokens[b]?.alternatives.isEncryptionLate = true
+        cluster.tokens[b]?.hanging = ["known-answer test"]
         report([(a, [1]), (b, [2])])
         cluster.run(milliseconds: 8_000)
         let notices = cluster.nodes.values.flatMap(\.notices).map(\.text)

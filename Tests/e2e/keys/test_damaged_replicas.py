@@ -1,6 +1,7 @@
 """A replica whose value has changed gives no wrong result, and costs no more than that replica."""
 
 import os
+import re
 import uuid
 
 import pytest
@@ -294,9 +295,8 @@ def test_several_purged_keys_are_restored_with_a_request_id(cluster):
     cluster.cli("policy", "require", "import")
     first = request_approval(cluster, *restore, by="anna")["id"]
     cluster.cli("approvals", "approve", first, by="otto")
-    assert (
-        "approval-needed" in cluster.cli(*restore, "--request-id", first, "--output", "json", by="anna", ok=False).text
-    )
+    progress = cluster.cli(*restore, "--request-id", first, by="anna", ok=False).stdout
+    assert re.search(r"first.*verified on.*\n.*second.*stopped here", progress)
     (second,) = (one["id"] for one in cluster.json("approvals", "list") if one["state"] == "waiting")
     cluster.cli("approvals", "approve", second, by="otto")
     cluster.cli(*restore, "--request-id", second, by="anna")

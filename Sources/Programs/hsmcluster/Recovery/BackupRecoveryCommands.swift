@@ -138,7 +138,18 @@ struct BackupCommands: AsyncParsableCommand {
                 for key in keys {
                     if !only.isEmpty || needed.contains(key.id) {
                         let isSealed = sealing?.seals(key) == true
-                        result.keys.append(try await restore(key, isSealed, decryptor, status, client))
+                        do throws(ManagementClientError) {
+                            result.keys.append(try await restore(key, isSealed, decryptor, status, client))
+                        } catch {
+                            Terminal.endProgress()
+                            if options.output == .text, keys.count > 1 {
+                                print(
+                                    Outcome.table(
+                                        result.keys + [Outcome(key, "the restore stopped here")],
+                                        otherwise: ""))
+                            }
+                            throw error
+                        }
                     } else if key.kcv != nil, !states.contains(where: { $0.id == key.id }) {
                         // A master key stays in the catalog when it is purged.
                         let advice = "newer than the catalog; use --only before its label is allocated again"

@@ -156,10 +156,10 @@ extension Library {
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {
-        var done: Performed? = try fingerprint(of: key, byDigest: false, eligible, session: session, in: view)
-        // The digest of a DES key includes its parity bits, in which correct HSMs can differ.
-        if done?.confirmedBy.isEmpty != false, view.router.deviceCount(eligible) > 1, key.desKeyType == nil {
-            done = try fingerprint(of: key, byDigest: true, eligible, session: session, in: view) ?? done
+        var done: Performed? = try fingerprint(
+            of: key, isAlternative: false, eligible, session: session, in: view)
+        if done?.confirmedBy.isEmpty != false, view.router.deviceCount(eligible) > 1 {
+            done = try fingerprint(of: key, isAlternative: true, eligible, session: session, in: view) ?? done
         }
         guard let done else {
             guard view.masterKeyRule != .required else { throw .unconfirmed }
@@ -175,15 +175,17 @@ extension Library {
 
     /// Nil if too many HSMs refuse, as for a key that is too short or whose template does not allow the computation.
     private func fingerprint(
-        of key: KeySource, byDigest: Bool, _ eligible: EndpointSet, session: UInt64, in view: DirectoryView
+        of key: KeySource, isAlternative: Bool, _ eligible: EndpointSet, session: UInt64,
+        in view: DirectoryView
     ) throws(Refusal) -> Performed? {
-        let operation: Operation = .fingerprint(ObjectReference.placeholders(1)[0], byDigest: byDigest)
+        let operation: Operation = .fingerprint(
+            ObjectReference.placeholders(1)[0], isAlternative: isAlternative)
         do throws(Refusal) {
             return try perform(
                 session: session, in: view, sources: [key], preferring: eligible,
                 check: CallCheck(
                     rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
-            ) { .fingerprint($0[0], byDigest: byDigest) }
+            ) { .fingerprint($0[0], isAlternative: isAlternative) }
         } catch {
             guard error.isUnconfirmed || error.code != CKR_DEVICE_ERROR && error != .busy else { throw error }
             return nil

@@ -48,7 +48,6 @@ extension Operation {
     package func dependsOnParity(keyCount: Int, desKeyType: (Int) -> UInt64?) -> Bool {
         (0..<keyCount).contains { position in
             guard let type = desKeyType(position) else { return false }
-            if case .fingerprint(_, byDigest: true) = self { return true }
             let used: WireMechanism? =
                 if case .fingerprint = self { .fingerprint(ofKeyType: type) } else { mechanism }
             // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
@@ -123,7 +122,8 @@ extension Operation {
         case .copyObject: write("copy", [])
         case .wrap: write("wrap", [])
         case .getAttributes: write("read", [])
-        case .fingerprint(_, let byDigest): write(byDigest ? "key digest" : "fingerprint", [])
+        case .fingerprint(_, let isAlternative):
+            write(isAlternative ? "alternative fingerprint" : "fingerprint", [])
         default: return nil
         }
         return SHA256.hash(writer.bytes)
@@ -172,12 +172,18 @@ extension CKR {
     }
 }
 
+extension CKK {
+    package static func isDES(_ type: UInt64?) -> Bool {
+        type == DES || type == DES2 || type == DES3 || type == CDMF
+    }
+}
+
 extension [WireAttribute] {
     /// Nil unless it describes a DES key, whose parity bits some tokens set and others leave as derived.
     package var desKeyType: UInt64? {
         guard case .bytes(let bytes)? = last(where: { $0.type == CKA.KEY_TYPE })?.value else { return nil }
         let type = [ObjectAttribute(CKA.KEY_TYPE, bytes)].number(CKA.KEY_TYPE)
-        return type == CKK.DES || type == CKK.DES2 || type == CKK.DES3 || type == CKK.CDMF ? type : nil
+        return CKK.isDES(type) ? type : nil
     }
 }
 

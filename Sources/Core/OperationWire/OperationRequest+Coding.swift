@@ -96,7 +96,7 @@ private enum Tag: UInt8 {
     case fingerprint, reportResult
     case listPublicObjects
     case report
-    case fingerprintByDigest
+    case alternativeFingerprint
 }
 
 extension Operation {
@@ -252,8 +252,8 @@ extension Operation {
             writer.write(slot)
             writer.write(page)
         case .clients: tag(.clients)
-        case .fingerprint(let reference, let byDigest):
-            tag(byDigest ? .fingerprintByDigest : .fingerprint)
+        case .fingerprint(let reference, let isAlternative):
+            tag(isAlternative ? .alternativeFingerprint : .fingerprint)
             try reference.encode(into: &writer)
         case .report(let report):
             tag(.report)
@@ -378,7 +378,8 @@ extension Operation {
             self = .listPublicObjects(slot: try reader.uint32(), page: try reader.uint32())
         case .clients: self = .clients
         case .fingerprint: self = .fingerprint(try ObjectReference(from: &reader))
-        case .fingerprintByDigest: self = .fingerprint(try ObjectReference(from: &reader), byDigest: true)
+        case .alternativeFingerprint:
+            self = .fingerprint(try ObjectReference(from: &reader), isAlternative: true)
         case .report: self = .report(try ProviderReport(from: &reader))
         case .reportResult:
             let receipt = try reader.bytes(limit: OperationLimits.receiptBytes)

@@ -115,8 +115,8 @@ package enum Operation: Hashable, Sendable {
     /// finished or not. Older token hosts ignore this.
     case cancel(request: UInt64)
     /// A hash that identifies the value of a session key that comes from a master key. Replied to with `.bytes`.
-    /// `byDigest` uses C_DigestKey, for a key with which the HSM computes nothing else.
-    case fingerprint(ObjectReference, byDigest: Bool = false)
+    /// The alternative is for a key with which an HSM computes neither an encryption nor an HMAC.
+    case fingerprint(ObjectReference, isAlternative: Bool = false)
     /// Returns the receipt of a result that differs from another HSM's, or that no other HSM has confirmed.
     case reportResult(receipt: [UInt8], isDisputed: Bool)
     /// Needs no login. Older token hosts ignore it.

@@ -9,17 +9,21 @@ import TokenOperations
 extension DataWorker {
     private static let fingerprintInput: [UInt8] = Array("result of a key?".utf8)
 
-    func fingerprint(of reference: ObjectReference, byDigest: Bool, _ client: DataClient) throws -> [UInt8] {
+    func fingerprint(of reference: ObjectReference, isAlternative: Bool, _ client: DataClient) throws
+        -> [UInt8]
+    {
         guard case .hostObject(let number, service.incarnation) = reference,
             let owned = client.owned(UInt(number)), owned.handle.isValid
         else { throw DataRefusal.objectHandle }
         guard owned.lineage != nil else { throw DataRefusal(.functionNotSupported) }
         let fingerprint: [UInt8]
         do {
-            fingerprint = try byDigest ? digest(of: owned.handle) : self.fingerprint(of: owned, client)
-        } catch let error as PKCS11Error where !isRecoverable(error) {
+            fingerprint =
+                try isAlternative
+                ? alternativeFingerprint(of: owned.handle) : self.fingerprint(of: owned, client)
+        } catch let error as PKCS11Error where !error.isInvalidHandle {
             let evidence: ErrorEvidence = ErrorEvidence(EndpointFailure(error, during: "a fingerprint"))
-            guard evidence == .rejection || byDigest && evidence == .ambiguous else { throw error }
+            guard evidence == .rejection || isAlternative && evidence == .ambiguous else { throw error }
             // The application has not asked for this mechanism, so its absence must not look like a failure of the HSM.
             throw PKCS11Error(error.function, .keyFunctionNotPermitted)
         }
@@ -48,7 +52,15 @@ extension DataWorker {
         }
     }
 
-    private func digest(of key: ObjectHandle) throws -> [UInt8] {
+    private func alternativeFingerprint(of key: ObjectHandle) throws -> [UInt8] {
+        let type: UInt64? = try ownSession().session.attribute(.keyType, of: key).map { UInt64($0.rawValue) }
+        // The digest of a DES key includes its parity bits, in which correct HSMs can differ.
+        guard !CKK.isDES(type) else {
+            var output: [UInt8] = try ownSession().session.decrypt(
+                Self.fingerprintInput, with: key, using: .des3ECB)
+            defer { output.zero() }
+            return SHA256.hash(output)
+        }
         // An error can leave the digest active, so it has its own session.
         let own: DataSession = try openSession()
         try own.session.begin(.digest, with: nil, using: .digest(.sha256))

@@ -423,8 +423,8 @@ final class DataWorker: RingWorker {
         case .cancel(let number):
             cancel(number, client)
             return .none
-        case .fingerprint(let reference, let byDigest):
-            return .bytes(try fingerprint(of: reference, byDigest: byDigest, client))
+        case .fingerprint(let reference, let isAlternative):
+            return .bytes(try fingerprint(of: reference, isAlternative: isAlternative, client))
         case .reportResult(let receipt, let isDisputed):
             try redeem(receipt, isDisputed: isDisputed, client)
             return .none

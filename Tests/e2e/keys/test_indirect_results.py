@@ -39,7 +39,7 @@ def read_beside_value(session, key):
 
 
 @pytest.mark.cluster(vendors={"hsm-a": "", "hsm-b": "no-copy"})
-def test_a_key_that_computes_nothing_is_compared_by_its_digest(cluster):
+def test_a_key_that_may_not_encrypt_is_compared_by_its_alternative_fingerprint(cluster):
     def derive(template):
         return session("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (SERIAL, 32)), master, template, Words())
 
@@ -49,10 +49,13 @@ def test_a_key_that_computes_nothing_is_compared_by_its_digest(cluster):
         )
 
     value = software_encrypt(create(cluster, [NEW])[NEW], SERIAL)[:24]
+    triple_des = SESSION_KEY | {"KEY_TYPE": "CKK_DES3", "ENCRYPT": False, "DECRYPT": True}
+    del triple_des["VALUE_LEN"]
     uses = {
         lambda: session.get(derive(SECRET), "CHECK_VALUE"): hashlib.sha1(value).digest()[:3],
         lambda: read_beside_value(session, derive(SECRET)): hashlib.sha1(value).digest()[:3],
         lambda: read_with_rsa(session, derive(SESSION_KEY | {"ENCRYPT": False, "SENSITIVE": True})): value[:16],
+        lambda: bytes(byte | 1 for byte in read_with_rsa(session, derive(triple_des))): bytes(b | 1 for b in value),
         stored_mac: hmac.digest(value, BLOCK, "sha1"),
     }
     # Only compared results are returned under this setting.
@@ -60,7 +63,7 @@ def test_a_key_that_computes_nothing_is_compared_by_its_digest(cluster):
     with cluster.application() as session:
         master = session.key(NEW)
         assert [use() for use in uses] == list(uses.values())
-        cluster.order("hsm-b", "C_DigestInit 0x70")
+        cluster.order("hsm-b", "C_DigestInit 0x70", "C_DecryptInit 0x70")
         assert {outcome(use) for use in uses} == {"DEVICE_ERROR"}
         cluster.order("hsm-b", "C_DeriveKey corrupt")
         assert {outcome(use) for use in uses} == {"DEVICE_ERROR"}

@@ -120,6 +120,8 @@ struct Journey {
                 }
                 if let done = try linger(until: min(until, reviewAt), operation) { return done }
             case .letGo(let flight, let endpoint): letGo(flight, from: endpoint)
+            case .accept where needsAlternative, .fail(.disagreement) where needsAlternative:
+                throw .unconfirmed
             case .accept(let position): return try accept(position)
             case .fail(let failure):
                 discardObjects()
@@ -135,6 +137,11 @@ struct Journey {
                 throw explained(refusal, after: failure)
             }
         }
+    }
+
+    private var needsAlternative: Bool {
+        check.hasAlternative && way.vote.confirmed == nil && !way.vote.isDisputed
+            && way.vote.answers.contains { $0.ballot == .abstention }
     }
 
     private func explained(_ refusal: Refusal, after failure: CallFailure) -> Refusal {

@@ -17,6 +17,8 @@ struct CallCheck {
     var isConfirmation = false
     /// That result may not be used alone at all.
     var isRequired = false
+    /// If an HSM refuses the call, the caller would rather compare another one than use a single result.
+    var hasAlternative = false
     var type = CallType()
     var valueForBadInput: UInt64?
     var isOfDESKey = false
@@ -156,11 +158,35 @@ extension Library {
     func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
         throws(Refusal) -> Bool
     {
-        var done: Performed? = try fingerprint(
-            of: key, isAlternative: false, eligible, session: session, in: view)
-        if done?.confirmedBy.isEmpty != false, view.router.deviceCount(eligible) > 1 {
-            done = try fingerprint(of: key, isAlternative: true, eligible, session: session, in: view) ?? done
+        /// Nil if too many HSMs refuse, as for a key that is too short or whose template does not allow it.
+        func fingerprint(isAlternative: Bool = false, hasAlternative: Bool = false) throws(Refusal)
+            -> Performed?
+        {
+            let operation: Operation = .fingerprint(
+                ObjectReference.placeholders(1)[0], isAlternative: isAlternative)
+            let check: CallCheck = CallCheck(
+                rule: view.masterKeyRule, hasAlternative: hasAlternative,
+                canProveFault: operation.canProveFault(with: [key]))
+            do throws(Refusal) {
+                return try perform(
+                    session: session, in: view, sources: [key], preferring: eligible, check: check
+                ) {
+                    .fingerprint($0[0], isAlternative: isAlternative)
+                }
+            } catch {
+                guard error.isUnconfirmed || error.code != CKR_DEVICE_ERROR && error != .busy else {
+                    throw error
+                }
+                return nil
+            }
         }
+        var done: Performed?
+        if view.router.deviceCount(eligible) > 1 {
+            done = try fingerprint(hasAlternative: true)
+            if done == nil { done = try fingerprint(isAlternative: true) }
+        }
+        // As a last resort, one HSM's fingerprint passes the checks of any unchecked result.
+        if done == nil { done = try fingerprint() }
         guard let done else {
             guard view.masterKeyRule != .required else { throw .unconfirmed }
             return false
@@ -171,25 +197,6 @@ extension Library {
         eligible = eligible.intersection(done.confirmedBy)
         guard !eligible.isEmpty else { throw .device }
         return true
-    }
-
-    /// Nil if too many HSMs refuse, as for a key that is too short or whose template does not allow the computation.
-    private func fingerprint(
-        of key: KeySource, isAlternative: Bool, _ eligible: EndpointSet, session: UInt64,
-        in view: DirectoryView
-    ) throws(Refusal) -> Performed? {
-        let operation: Operation = .fingerprint(
-            ObjectReference.placeholders(1)[0], isAlternative: isAlternative)
-        do throws(Refusal) {
-            return try perform(
-                session: session, in: view, sources: [key], preferring: eligible,
-                check: CallCheck(
-                    rule: view.masterKeyRule, canProveFault: operation.canProveFault(with: [key]))
-            ) { .fingerprint($0[0], isAlternative: isAlternative) }
-        } catch {
-            guard error.isUnconfirmed || error.code != CKR_DEVICE_ERROR && error != .busy else { throw error }
-            return nil
-        }
     }
 
     /// Returns the receipts of a disputed call to their token hosts. Waits, because the application may exit next.

@@ -69,6 +69,20 @@ def test_a_key_that_may_not_encrypt_is_compared_by_its_alternative_fingerprint(c
         assert {outcome(use) for use in uses} == {"DEVICE_ERROR"}
 
 
+@pytest.mark.cluster(vendors={"hsm-a": "", "hsm-b": "no-copy"})
+def test_a_wrong_derivation_is_corrected_before_the_key_is_wrapped(cluster):
+    def wrap():
+        derivation, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), SESSION_KEY | {"ENCRYPT": False}
+        key = session("C_DeriveKey", derivation, session.key(NEW), template, Words())
+        assert read_with_rsa(session, key) == software_encrypt(value)
+
+    value = create(cluster, [NEW])[NEW]
+    with cluster.application() as session:
+        wrap()
+        cluster.order("hsm-a", "C_DeriveKey corrupt once")
+        assert [outcome(wrap) for _ in range(3)] == ["OK"] * 3
+
+
 def test_a_slow_hsm_stores_a_key_without_a_fingerprint(cluster):
     value = software_encrypt(create(cluster, [NEW])[NEW], SERIAL)[:24]
     reconfigure(cluster, routing={"deadline": "10s"})

@@ -1,8 +1,9 @@
 // SoftHSM up to 2.6.1 keeps its objects in files, and C_FindObjectsInit reads their folder anew without a lock around
 // its own lists (SoftHSMv2 issues 573 and 688). A search in one thread while another makes a token object takes the
 // half-made file for an object of some other process; the call that makes it then fails with CKR_GENERAL_ERROR and
-// leaves an object without label and CKA_ID behind, or the process crashes. So the calls that touch the lists take
-// turns, for SoftHSM only: with an HSM at the end of a line, one that hangs would hold up all the others.
+// leaves an object without label and CKA_ID behind, or the process crashes. opencryptoki 3.8 crashes if one thread
+// searches while another destroys an object. So the calls that touch the lists take turns, for these two only: with an
+// HSM at the end of a line, one that hangs would hold up all the others.
 
 internal import CP11Kit
 import Synchronization
@@ -13,12 +14,18 @@ struct ObjectStoreTurn: Sendable {
     private static let turn = Mutex(())
 
     private let isNeeded: Bool
+    /// C_CloseSession takes its turn too, because it destroys the session's objects.
+    let includesClosing: Bool
 
     /// Asks the module who made it.
     init(_ functions: UnsafeMutablePointer<CK_FUNCTION_LIST>) {
         var info = CK_INFO()
         let isKnown = functions.pointee.C_GetInfo?(&info) == CK_RV(CKR_OK)
-        isNeeded = isKnown && ModuleInfo(info).manufacturer == "SoftHSM"
+        let module = ModuleInfo(info)
+        let isOpencryptoki =
+            module.manufacturer == "IBM" && module.libraryDescription == "Meta PKCS11 LIBRARY"
+        isNeeded = isKnown && (module.manufacturer == "SoftHSM" || isOpencryptoki)
+        includesClosing = isKnown && isOpencryptoki
     }
 
     /// Makes a call, alone where needed.

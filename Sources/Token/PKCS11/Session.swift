@@ -41,7 +41,10 @@ package struct Session: ~Copyable, Sendable {
     private func end() throws(PKCS11Error) {
         defer { registry.remove(state) }
         let handle = handle
-        try call(.closeSession, module.functions.pointee.C_CloseSession) { $0(handle) }
+        try call(
+            .closeSession, module.functions.pointee.C_CloseSession,
+            isListing: module.objectStore.includesClosing
+        ) { $0(handle) }
     }
 
     /// The state of the session, and through it whether the token is logged in (C_GetSessionInfo).

@@ -43,12 +43,17 @@ import Testing
         let result = try await run(
             """
             trap 'echo script cleaned up' EXIT
-            interrupted() { kill -INT $$; echo step cleaned up; return 2; }
+            interrupted() {
+                # The shell defers the trap only once it has started the whole pipeline and waits for it.
+                echo started
+                until [[ -s $tally_log && $(cut -d " " -f 3 /proc/$$/stat) == S ]]; do sleep 0.01; done
+                kill -INT $$; echo step cleaned up; return 2
+            }
             tally first interrupted
             tally second true
             """)
         #expect(result.status == 130)
-        #expect(result.output == "==> first\nstep cleaned up\nscript cleaned up\n")
+        #expect(result.output == "==> first\nstarted\nstep cleaned up\nscript cleaned up\n")
         #expect(result.errorOutput == "script: interrupted\n")
     }
 

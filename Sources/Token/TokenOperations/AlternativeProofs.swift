@@ -81,6 +81,12 @@ extension TokenOperator {
         let input: [UInt8] = Array(SHA256.hash(replica.identity).prefix(KeyAlgorithm.aes128.keyBytes))
         var output: [UInt8] = try compute(function, input, key)
         defer { output.wipe() }
+        // A result of another length can be a vendor's reading of the standard, and shows no damage.
+        guard output.count == (function == .derivation ? KeyAlgorithm.aes128 : key.algorithm).blockBytes
+        else {
+            throw EndpointFailure(
+                .mechanismMissing, detail: "the result of an alternative proof is not one block")
+        }
         return AlternativeProof(
             function: function,
             digest: Hex.encode(Array(SHA256.hash(output).prefix(AlternativeProof.digestBytes))))

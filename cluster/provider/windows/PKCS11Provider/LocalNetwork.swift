@@ -7,7 +7,7 @@ internal import RingLink
 internal import Synchronization
 internal import TransportSecurity
 
-// Sources/Clients/PKCS11Provider/LocalNetwork.swift for Windows, which has no token hosts: whatever is asked of them,
+// Transport/LocalNetwork.swift for Windows, which has no token hosts: whatever is asked of them,
 // they are not there.
 
 final class LocalNetwork: HostNetwork {

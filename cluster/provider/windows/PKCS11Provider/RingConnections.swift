@@ -1,6 +1,6 @@
 internal import Failover
 
-// Sources/Clients/PKCS11Provider/RingConnections.swift for Windows, which has no token hosts.
+// Transport/RingConnections.swift for Windows, which has no token hosts.
 
 final class RingConnection: HostRoute {
     let policyIndex = UInt64.max

@@ -65,7 +65,7 @@ extension Library {
         let call = FailedCall(
             function: "C_" + String(decoding: name, as: UTF8.self), returnValue: UInt64(refusal.code),
             reason: refusal.explanation)
-        let now = network.now()
+        let now = clock.now()
         let isNew = failures.state.withLock { state in
             if refusal.origin == nil { state.uncounted &+= 1 }
             if now - state.periodStart >= FailureReports.period {
@@ -91,10 +91,10 @@ extension Library {
         guard !unsent.isEmpty || uncounted > 0, let view = directories.knownView else { return }
         let candidates = [failures.route.load(ordering: .relaxed)] + Array(view.usable)
         let ready = candidates.first {
-            view.usable.contains($0) && network.condition(of: view.routes[$0]).isReady
+            view.usable.contains($0) && transport.condition(of: view.routes[$0]).isReady
         }
         guard let ready else { return }
-        let now = network.now()
+        let now = clock.now()
         let reply = try? exchange(
             .report(failures.take(in: slot, at: now)), session: 0, with: ready, of: view,
             until: now.nanoseconds + FailureReports.patience)
@@ -105,7 +105,7 @@ extension Library {
 
     /// Call after a success on this route. Does not wait.
     func reportIfDue(to endpoint: Int, of view: DirectoryView) {
-        let (now, due) = (network.now(), failures.dueAt.load(ordering: .relaxed))
+        let (now, due) = (clock.now(), failures.dueAt.load(ordering: .relaxed))
         guard now.nanoseconds >= due,
             failures.dueAt.compareExchange(
                 expected: due, desired: now.nanoseconds + FailureReports.repeatNanoseconds, ordering: .relaxed

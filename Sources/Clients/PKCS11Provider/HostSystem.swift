@@ -11,6 +11,15 @@ enum HostSystem {
     /// True for a path that means the same file in every folder.
     static func isAbsolute(_ path: String) -> Bool { path.utf8.first == UInt8(ascii: "/") }
 
+    static func sleep(nanoseconds: Int64) {
+        var left = timespec(
+            tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
+        while true {
+            var time = left
+            guard nanosleep(&time, &left) != 0, errno == EINTR else { return }
+        }
+    }
+
     /// Reads a whole file; nil when it cannot be read or is longer than `limit`, for the reason in errno.
     static func contents(of path: String, limit: Int) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)

@@ -12,9 +12,10 @@ func initializeWithConfiguration(mayStartThreads: Bool) throws(Refusal) {
     let remote = try remoteNodes(configuration.nodes, mayStartThreads: mayStartThreads)
     try Library.start(configuration.settings) { inherited in
         let local = LocalNetwork(runDirectory: configuration.runDirectory, isQuiet: remote != nil)
-        return ClusterNetwork(
+        let network = ClusterNetwork(
             local: local, links: NodeLinks(remote, local: local.gateway), site: configuration.site,
             inherited: remote == nil ? nil : inherited)
+        return Environment(transport: network, directorySource: network)
     }
 }
 

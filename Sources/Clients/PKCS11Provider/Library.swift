@@ -11,7 +11,7 @@ internal import Synchronization
 
 /// The state of one slot between C_Initialize and C_Finalize.
 final class Library: Sendable {
-    let network: any HostNetwork
+    let environment: Environment
     let settings: LibrarySettings
     let directories: DirectoryKeeper
     let sessions = HandleTable<Session>(limit: ProviderLimits.sessions)
@@ -50,18 +50,22 @@ final class Library: Sendable {
     }
 
     init(
-        network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber, slots: SlotTable,
+        environment: Environment, settings: LibrarySettings, slot: SlotNumber, slots: SlotTable,
         isRoot: Bool = false
     ) {
         self.isRoot = isRoot
         self.slot = slot
         self.slots = slots
         login = LoginKeeper(slot: slot)
-        self.network = network
+        self.environment = environment
         self.settings = settings
-        directories = DirectoryKeeper(network: network, settings: settings, slot: slot)
+        directories = DirectoryKeeper(environment: environment, settings: settings, slot: slot)
         process = getpid()
     }
+
+    var transport: any HostTransport { environment.transport }
+    var directorySource: any DirectorySource { environment.directorySource }
+    var clock: any CallClock { environment.clock }
 
     /// The address of the library object in use, 0 before the first C_Initialize.
     private static let current = Atomic<UInt>(0)
@@ -92,14 +96,14 @@ final class Library: Sendable {
     /// C_Initialize. The object of an earlier time is freed only now: a thread that is still leaving it holds it
     /// itself. One that came from a parent process is left alone.
     static func start(
-        _ settings: LibrarySettings, network: @escaping NetworkFactory
+        _ settings: LibrarySettings, environment: @escaping EnvironmentFactory
     ) throws(Refusal) {
         let before = current.load(ordering: .acquiring)
         if let library = latest(), library.isRunning { throw Refusal(CKR_CRYPTOKI_ALREADY_INITIALIZED) }
         if let library = latest(), library.process != getpid() { RingClock.forgetCalls() }
         let library = Library(
-            network: try network(inheritedDirectory), settings: settings, slot: Partition.defaultSlot,
-            slots: SlotTable(makeNetwork: network), isRoot: true)
+            environment: try environment(inheritedDirectory), settings: settings, slot: Partition.defaultSlot,
+            slots: SlotTable(makeEnvironment: environment), isRoot: true)
         let address = Unmanaged.passRetained(library).toOpaque()
         let (exchanged, _) = current.compareExchange(
             expected: before, desired: UInt(bitPattern: address), ordering: .acquiringAndReleasing)
@@ -109,7 +113,7 @@ final class Library: Sendable {
             if retired.takeUnretainedValue().process == getpid() { retired.release() }
             return
         }
-        library.network.close()
+        library.transport.close()
         Unmanaged<Library>.fromOpaque(address).release()
         throw Refusal(CKR_CRYPTOKI_ALREADY_INITIALIZED)
     }
@@ -127,7 +131,7 @@ final class Library: Sendable {
         reportFailures()
         closeAllSessions(tellHosts: true)
         finishLogout()
-        if !others.values.contains(where: { $0.network === network }) { network.close() }
+        if !others.values.contains(where: { $0.transport === transport }) { transport.close() }
     }
 
     // MARK: Sessions

@@ -9,7 +9,7 @@ internal import Synchronization
 // the root library also serves it; every other library is created with its first session.
 
 /// Connects to the cluster, given a directory to start with.
-typealias NetworkFactory = @Sendable (Directory?) throws(Refusal) -> any HostNetwork
+typealias EnvironmentFactory = @Sendable (Directory?) throws(Refusal) -> Environment
 
 /// What the libraries of one process share. Handles are unique across slots.
 final class SlotTable: Sendable {
@@ -23,9 +23,9 @@ final class SlotTable: Sendable {
     let firstSlot = Atomic<SlotNumber>(0)
     /// All libraries but the root. C_Finalize removes them.
     let libraries = Mutex<[SlotNumber: Library]>([:])
-    let makeNetwork: NetworkFactory
+    let makeEnvironment: EnvironmentFactory
 
-    init(makeNetwork: @escaping NetworkFactory) { self.makeNetwork = makeNetwork }
+    init(makeEnvironment: @escaping EnvironmentFactory) { self.makeEnvironment = makeEnvironment }
 }
 
 // These are called on the root library.
@@ -47,14 +47,15 @@ extension Library {
         if let known = existingLibrary(of: id) { return known }
         let isFirst = claim.exchanged || claim.original == number
         let made = Library(
-            network: isFirst ? network : try slots.makeNetwork(network.directory()), settings: settings,
+            environment: isFirst ? environment : try slots.makeEnvironment(directorySource.directory()),
+            settings: settings,
             slot: number, slots: slots)
         let library = slots.libraries.withLock { libraries in
             let first = libraries[number] ?? made
             libraries[number] = first
             return first
         }
-        if library !== made, !isFirst { made.network.close() }
+        if library !== made, !isFirst { made.transport.close() }
         return library
     }
 
@@ -75,8 +76,8 @@ extension Library {
         guard let known = directories.view() else { return nil }
         if hasSlot(known) { return known }
         // The partition may be newer than this process's directory.
-        let isCurrent = network.synchronize(
-            until: network.now() + .milliseconds(Int64(known.directory.deadlineMilliseconds)))
+        let isCurrent = directorySource.synchronize(
+            until: clock.now() + .milliseconds(Int64(known.directory.deadlineMilliseconds)))
         if let view = directories.view(), hasSlot(view) { return view }
         guard isCurrent else { return nil }
         throw Refusal(CKR_SLOT_ID_INVALID)

@@ -17,7 +17,7 @@ extension Library {
             view.attendedAt.compareExchange(expected: last, desired: now.nanoseconds, ordering: .relaxed)
                 .exchanged
         else { return }
-        view.table.update { network.condition(of: view.routes[$0]) }
+        view.table.update { transport.condition(of: view.routes[$0]) }
         tidy(view, at: now)
         guard view.router.hasEjected else { return }
         for position in view.usable { takeProbe(position, of: view, at: now) }
@@ -32,20 +32,20 @@ extension Library {
             number: number, session: 0, deadlineMilliseconds: milliseconds,
             operation: .randomBytes(count: ProviderLimits.probeBytes))
         guard let bytes = try? request.encode(),
-            let pending = try? network.begin(
+            let pending = try? transport.begin(
                 bytes, over: view.routes[position], replyBytes: 1_024, connectBy: now, deadline: deadline)
         else { return view.router.probed(position, succeededIn: nil, at: now) }
         let former = view.endpoints[position].probe.withLock { probe in
             defer { probe = Probe(pending: pending, number: number, sentAt: now, deadline: deadline) }
             return probe
         }
-        if let former { network.abandon(former.pending) }
+        if let former { transport.abandon(former.pending) }
     }
 
     private func takeProbe(_ position: Int, of view: DirectoryView, at now: Instant) {
         let ended = view.endpoints[position].probe.withLockIfAvailable { probe -> (Probe, HostAnswer?)? in
             guard let under = probe else { return nil }
-            let answer = network.poll(under.pending)
+            let answer = transport.poll(under.pending)
             guard answer != nil || now >= under.deadline else { return nil }
             probe = nil
             return (under, answer)
@@ -54,7 +54,7 @@ extension Library {
         guard case .reply(let bytes)? = answer, let reply = try? OperationReply(decoding: bytes),
             reply.number == probe.number, isAlive(reply, view.failureTables[position])
         else {
-            if answer == nil { network.abandon(probe.pending) }
+            if answer == nil { transport.abandon(probe.pending) }
             return view.router.probed(position, succeededIn: nil, at: now)
         }
         view.router.probed(position, succeededIn: now.nanoseconds - probe.sentAt.nanoseconds, at: now)

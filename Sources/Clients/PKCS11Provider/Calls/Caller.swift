@@ -78,7 +78,7 @@ extension Library {
             guard error == .device else { throw error }
             if !needs.advance(to: directories.view()) {
                 guard needs.allowsEveryRoute else { throw error }
-                _ = network.synchronize(until: network.now() + needs.view.router.settings.deadline)
+                _ = directorySource.synchronize(until: clock.now() + needs.view.router.settings.deadline)
                 guard needs.advance(to: directories.view()) else { throw error }
             }
             return try needs.offer()
@@ -92,7 +92,7 @@ extension Library {
         unless hasBetterRoute: () -> Bool = { false }
     ) throws(Refusal) -> OperationReply {
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
-        let left = end - network.now().nanoseconds
+        let left = end - clock.now().nanoseconds
         guard left > 0 else { throw .device }
         var request = try encode(operation, number: number, session: session, nanoseconds: left)
         defer { request.wipe() }
@@ -114,13 +114,13 @@ extension Library {
     ) throws(Refusal) -> OperationReply {
         finishLogout()
         let sent: any PendingReply
-        let end = network.now() + .nanoseconds(nanoseconds)
+        let end = clock.now() + .nanoseconds(nanoseconds)
         do throws(HostUnreachable) {
-            sent = try network.begin(
+            sent = try transport.begin(
                 request, over: view.routes[endpoint], replyBytes: replyBytes, connectBy: end, deadline: end)
         } catch { throw error.isBusy ? .busy : .device }
         guard let (_, answer) = wait(for: [sent], nanoseconds: nanoseconds, unless: hasBetterRoute) else {
-            network.abandon(sent)
+            transport.abandon(sent)
             throw .device
         }
         if case .refused(isBusy: true) = answer { throw .busy }
@@ -137,22 +137,22 @@ extension Library {
     )
         -> (position: Int, answer: HostAnswer)?
     {
-        let end = network.now().nanoseconds + nanoseconds
+        let end = clock.now().nanoseconds + nanoseconds
         var slice = min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds)
         while true {
-            if let result = network.wait(for: pending, nanoseconds: slice) { return result }
-            guard network.now().nanoseconds < end else { return nil }
-            network.connectToAllNodes()
+            if let result = transport.wait(for: pending, nanoseconds: slice) { return result }
+            guard clock.now().nanoseconds < end else { return nil }
+            transport.connectToAllNodes()
             if hasBetterRoute() { return nil }
             slice = max(
-                1, min(end - network.now().nanoseconds, ProviderLimits.reviewInterval.wholeNanoseconds))
+                1, min(end - clock.now().nanoseconds, ProviderLimits.reviewInterval.wholeNanoseconds))
         }
     }
 
     /// Shows the password to a token host that does not know this client yet.
     func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64) -> Bool {
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
-        let left = end - network.now().nanoseconds
+        let left = end - clock.now().nanoseconds
         guard left > 0,
             var request = login.request(
                 number: number, session: 0, deadlineMilliseconds: milliseconds(left))

@@ -71,7 +71,7 @@ struct Journey {
         self.sources = sources
         hedge = Int64(view.directory.hedgeMilliseconds) * 1_000_000
         routeCount = eligible.count
-        let now = library.network.now()
+        let now = library.clock.now()
         reviewAt = now + ProviderLimits.lateAfter
         var call = view.router.begin(
             eligible: eligible, deadline: deadline, rounds: isBound ? 1 : nil, at: now)
@@ -98,7 +98,7 @@ struct Journey {
         throws(Refusal) -> Performed?
     {
         while true {
-            let now = library.network.now()
+            let now = library.clock.now()
             library.attend(view, at: now)
             switch way.next(at: now) {
             case .send(let endpoint, let isReopened):
@@ -108,7 +108,7 @@ struct Journey {
             case .wait(let until):
                 if now >= reviewAt {
                     reviewAt = now + ProviderLimits.reviewInterval
-                    library.network.connectToAllNodes()
+                    library.transport.connectToAllNodes()
                     if way.isRestartable, hasNewRoute() {
                         discardObjects()
                         return nil
@@ -159,7 +159,7 @@ struct Journey {
     /// A route has one request of a call at a time, so one that is stuck in a silent relay must make way for the next.
     private mutating func withdrawBypassedRequest() -> Bool {
         let position = way.flights.firstIndex {
-            library.network.isBypassed($0.flight.pending, over: view.routes[$0.endpoint])
+            library.transport.isBypassed($0.flight.pending, over: view.routes[$0.endpoint])
         }
         guard let position else { return false }
         let (endpoint, flight) = way.land(position)
@@ -170,7 +170,7 @@ struct Journey {
 
     /// Cancels the requests that are still in flight.
     mutating func end() {
-        for (endpoint, flight) in way.finish(at: library.network.now()) { letGo(flight, from: endpoint) }
+        for (endpoint, flight) in way.finish(at: library.clock.now()) { letGo(flight, from: endpoint) }
         guard way.vote.isDisputed, !way.isRandomized else { return }
         library.report(dispute: zip(way.vote.answers, replies).map { ($0.route, $1.receipt) }, of: view)
     }
@@ -185,7 +185,7 @@ struct Journey {
                 // After a repair, the next call derives its session keys again.
                 forgetPlacements(on: answers[position].route)
                 // If only the token host was lost, another route may lead to the same HSM.
-                guard mayRestart, error.origin == nil, library.network.now() < deadline else { throw error }
+                guard mayRestart, error.origin == nil, library.clock.now() < deadline else { throw error }
                 return nil
             }
         }
@@ -223,30 +223,30 @@ struct Journey {
 
     private mutating func vote(_ ballot: ResultVote.Ballot, with reply: OperationReply, on endpoint: Int) {
         replies.append(reply)
-        way.answered(on: endpoint, ballot, at: library.network.now())
+        way.answered(on: endpoint, ballot, at: library.clock.now())
     }
 
     private func letGo(_ flight: Flight, from endpoint: Int) {
-        guard let owner = flight.owner else { return library.network.abandon(flight.pending) }
+        guard let owner = flight.owner else { return library.transport.abandon(flight.pending) }
         library.tell(.cancel(request: flight.number), session: owner, to: endpoint, of: view)
         library.expect(
             LateReply(
                 pending: flight.pending, number: flight.number, endpoint: endpoint, view: view,
-                session: owner, until: library.network.now() + ProviderLimits.latePatience))
+                session: owner, until: library.clock.now() + ProviderLimits.latePatience))
     }
 
     /// Waits for whatever is under way, or for better times when nothing is.
     private mutating func linger(until: Instant, _ operation: ([ObjectReference]) -> Operation)
         throws(Refusal) -> Performed?
     {
-        let left = until.nanoseconds - library.network.now().nanoseconds
+        let left = until.nanoseconds - library.clock.now().nanoseconds
         guard left > 0 else { return nil }
         guard !way.flights.isEmpty else {
-            library.network.sleep(nanoseconds: min(left, ProviderLimits.lookNanoseconds))
+            library.clock.sleep(nanoseconds: min(left, ProviderLimits.lookNanoseconds))
             return nil
         }
         let pending = way.flights.map { $0.flight.pending }
-        guard let (position, answer) = library.network.wait(for: pending, nanoseconds: left) else {
+        guard let (position, answer) = library.transport.wait(for: pending, nanoseconds: left) else {
             return nil
         }
         let (endpoint, flight) = way.land(position)
@@ -280,11 +280,11 @@ struct Journey {
     /// How long connecting may take on one endpoint, so that others get their turn.
     private func share() -> Int64 {
         let end = way.deadline.nanoseconds
-        return routeCount > 1 ? min(end, library.network.now().nanoseconds + hedge) : end
+        return routeCount > 1 ? min(end, library.clock.now().nanoseconds + hedge) : end
     }
 
     private mutating func ended(_ endpoint: Int, _ outcome: AttemptOutcome) {
-        way.ended(on: endpoint, outcome, at: library.network.now())
+        way.ended(on: endpoint, outcome, at: library.clock.now())
     }
 
     /// Sends the next step of an attempt.
@@ -332,7 +332,7 @@ struct Journey {
     /// False if the application has no password to send.
     private mutating func sendLogin(_ step: Flight.Step, session: UInt64, to endpoint: Int) -> Bool {
         let number = library.requestNumbers.add(1, ordering: .relaxed).oldValue
-        let left = UInt32(clamping: max(1, (way.deadline - library.network.now()).wholeMilliseconds))
+        let left = UInt32(clamping: max(1, (way.deadline - library.clock.now()).wholeMilliseconds))
         guard
             var request = library.login.request(number: number, session: session, deadlineMilliseconds: left)
         else {
@@ -351,7 +351,7 @@ struct Journey {
         if case .streamBegin = operation { beginsStream = true }
         var request = try library.encode(
             operation, number: number, session: session,
-            nanoseconds: way.deadline.nanoseconds - library.network.now().nanoseconds,
+            nanoseconds: way.deadline.nanoseconds - library.clock.now().nanoseconds,
             check: check.role ?? way.checkRole(on: endpoint))
         // Even a request that fails may open a session on the HSM.
         if operation.allocates { library.noteTouch(endpoint, of: view, by: session) }
@@ -366,7 +366,7 @@ struct Journey {
     ) {
         defer { request.wipe() }
         do throws(HostUnreachable) {
-            let pending = try library.network.begin(
+            let pending = try library.transport.begin(
                 request, over: view.routes[endpoint], replyBytes: replyBytes,
                 connectBy: Instant(nanoseconds: share()), deadline: way.deadline)
             tried.insert(endpoint)
@@ -385,10 +385,10 @@ struct Journey {
     /// Counts the endpoints that were tried in vain.
     private func noteFailovers(to winner: Int) {
         guard tried.count > 1 || !tried.contains(winner) else { return }
-        library.failures.noteFailover(at: library.network.now())
+        library.failures.noteFailover(at: library.clock.now())
         for endpoint in tried where endpoint != winner {
             let count = view.endpoints[endpoint].failovers.add(1, ordering: .relaxed).newValue
-            library.network.note(failovers: count, from: view.routes[endpoint])
+            library.transport.note(failovers: count, from: view.routes[endpoint])
         }
     }
 
@@ -452,7 +452,7 @@ struct Journey {
             .operation where beginsStream && reply.isModuleRejection:
             // An HSM has already accepted the wrapped key of a session key, and a new stream has no input yet.
             unsuitable = .device
-            way.refused(on: endpoint, at: library.network.now())
+            way.refused(on: endpoint, at: library.clock.now())
         default:
             if endsWithLocalRefusal(flight.step, reply, on: endpoint) { break }
             try failed(
@@ -474,7 +474,7 @@ struct Journey {
         guard let cause else { return false }
         if cause == .policy || unsuitable == nil { unsuitable = Refusal(reply) }
         if cause == .policy { isRefusedByPolicy = true }
-        way.refused(on: endpoint, at: library.network.now())
+        way.refused(on: endpoint, at: library.clock.now())
         return true
     }
 
@@ -516,7 +516,7 @@ struct Journey {
             !refusal.blamesInput
         {
             unsuitable = refusal
-            return way.refused(on: endpoint, at: library.network.now())
+            return way.refused(on: endpoint, at: library.clock.now())
         }
         if classification.failureClass == .gone { forgetPlacements(on: endpoint) }
         ended(endpoint, .failure(classification))

@@ -162,34 +162,34 @@ extension Library {
     /// Asks until one has answered. Applications start with their machine, as the cluster does, and a token host may
     /// end before it has said anything: neither is a second try of a PIN that was refused.
     private func askAll(_ request: [UInt8], of view: DirectoryView, deadline: UInt32) -> CK_RV {
-        let end = network.now().nanoseconds + ProviderLimits.directoryLagNanoseconds
+        let end = clock.now().nanoseconds + ProviderLimits.directoryLagNanoseconds
         while true {
             if let verdict = verdict(on: request, in: directories.view() ?? view, deadline: deadline) {
                 return verdict
             }
-            guard network.now().nanoseconds < end else { return CKR_DEVICE_ERROR }
-            network.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
+            guard clock.now().nanoseconds < end else { return CKR_DEVICE_ERROR }
+            clock.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
         }
     }
 
     /// What the token hosts say together; nil when none has said anything. The nearest routes are asked first, and
     /// the others if those fail or stay silent.
     private func verdict(on request: [UInt8], in view: DirectoryView, deadline: UInt32) -> CK_RV? {
-        attend(view, at: network.now())
+        attend(view, at: clock.now())
         let nearest = view.router.nearest(view.usable)
         var others = view.usable.subtracting(nearest)
-        let hedgeAt = network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds
+        let hedgeAt = clock.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds
         var pending = send(request, to: nearest, of: view, deadline: deadline)
-        let end = network.now().nanoseconds + Int64(deadline) * 1_000_000
+        let end = clock.now().nanoseconds + Int64(deadline) * 1_000_000
         var hasAccepted = false
         var other: CK_RV?
         while true {
-            if !hasAccepted, !others.isEmpty, pending.isEmpty || network.now().nanoseconds >= hedgeAt {
+            if !hasAccepted, !others.isEmpty, pending.isEmpty || clock.now().nanoseconds >= hedgeAt {
                 pending += send(request, to: others, of: view, deadline: deadline)
                 others = EndpointSet()
             }
             // Once one endpoint has accepted, the others get a moment only: they are asked again when used.
-            let now = network.now().nanoseconds
+            let now = clock.now().nanoseconds
             let until = min(end, hasAccepted ? now + 50_000_000 : others.isEmpty ? end : hedgeAt)
             guard !pending.isEmpty, now < end else { break }
             guard let (position, answer) = wait(for: pending, nanoseconds: max(1, until - now)) else {
@@ -203,14 +203,14 @@ extension Library {
             switch CK_RV(clamping: reply.returnValue) {
             case CKR_OK: hasAccepted = true
             case CKR_PIN_INCORRECT, CKR_PIN_LOCKED, CKR_PIN_EXPIRED:
-                for one in pending { network.abandon(one) }
+                for one in pending { transport.abandon(one) }
                 return CK_RV(clamping: reply.returnValue)
             case let value: other = value
             }
         }
         // A host that was silent for so long may still count the password: it is not shown again.
         if !pending.isEmpty, !hasAccepted { other = other ?? CKR_DEVICE_ERROR }
-        for one in pending { network.abandon(one) }
+        for one in pending { transport.abandon(one) }
         return hasAccepted ? CKR_OK : other
     }
 
@@ -219,11 +219,11 @@ extension Library {
         _ request: [UInt8], to positions: EndpointSet, of view: DirectoryView, deadline: UInt32
     ) -> [any PendingReply] {
         // Hosts that are frozen must not keep the others waiting.
-        let now = network.now()
+        let now = clock.now()
         let connectBy = now + Duration.milliseconds(Int64(view.directory.hedgeMilliseconds))
         return positions.compactMap { position in
             view.endpoints[position].needsLogout.store(true, ordering: .relaxed)
-            return try? network.begin(
+            return try? transport.begin(
                 request, over: view.routes[position], replyBytes: 1_024, connectBy: connectBy,
                 deadline: now + Duration.milliseconds(Int64(deadline)))
         }

@@ -14,11 +14,11 @@ final class PendingLogout: Sendable {
 extension Library {
     func beginLogout(from endpoints: [Int], of view: DirectoryView) {
         finishLogout()
-        let end = network.now() + ProviderLimits.tellPatience
+        let end = clock.now() + ProviderLimits.tellPatience
         pendingLogout.replies.withLock { replies in
             replies += endpoints.compactMap { try? post(.logOut, 0, to: $0, of: view, until: end) }
             // Polling writes the queued requests.
-            replies.removeAll { network.poll($0) != nil }
+            replies.removeAll { transport.poll($0) != nil }
             pendingLogout.isPending.store(!replies.isEmpty, ordering: .releasing)
         }
     }
@@ -26,15 +26,15 @@ extension Library {
     /// Waits briefly for the last logout, which would destroy the private objects and streams of later requests.
     func finishLogout() {
         guard pendingLogout.isPending.load(ordering: .acquiring) else { return }
-        let end = network.now() + ProviderLimits.tellPatience
+        let end = clock.now() + ProviderLimits.tellPatience
         pendingLogout.replies.withLock { replies in
             while !replies.isEmpty,
                 let (position, _) = wait(
-                    for: replies, nanoseconds: max(0, (end - network.now()).wholeNanoseconds))
+                    for: replies, nanoseconds: max(0, (end - clock.now()).wholeNanoseconds))
             {
                 replies.remove(at: position)
             }
-            while let reply = replies.popLast() { network.abandon(reply) }
+            while let reply = replies.popLast() { transport.abandon(reply) }
             pendingLogout.isPending.store(false, ordering: .releasing)
         }
     }

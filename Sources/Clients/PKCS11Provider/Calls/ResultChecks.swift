@@ -201,11 +201,11 @@ extension Library {
 
     /// Returns the receipts of a disputed call to their token hosts. Waits, because the application may exit next.
     func report(dispute receipts: [(route: Int, receipt: [UInt8])], of view: DirectoryView) {
-        Notice.disagreement(at: network.now())
+        Notice.disagreement(at: clock.now())
         for (route, receipt) in receipts where !receipt.isEmpty {
             _ = try? exchange(
                 .reportResult(receipt: receipt, isDisputed: true), session: 0, with: route, of: view,
-                until: network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
+                until: clock.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
         }
     }
 
@@ -226,7 +226,7 @@ extension Library {
         for _ in 0..<OperationReply.proofDeadlines {
             reply = try? exchange(
                 .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
-                until: network.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
+                until: clock.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
             guard reply?.isPendingProof == true else { break }
         }
         if let reply, reply.returnValue == CKR.DEVICE_ERROR, reply.reason != nil { throw Refusal(reply) }

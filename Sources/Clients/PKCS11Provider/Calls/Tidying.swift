@@ -61,13 +61,13 @@ extension Library {
         _ operation: Operation, _ session: UInt64, to endpoint: Int, of view: DirectoryView,
         until end: Instant
     ) throws(HostUnreachable) -> any PendingReply {
-        let now = network.now()
+        let now = clock.now()
         let number = requestNumbers.add(1, ordering: .relaxed).oldValue
         guard
             let bytes = try? encode(
                 operation, number: number, session: session, nanoseconds: (end - now).wholeNanoseconds)
         else { throw HostUnreachable() }
-        return try network.begin(
+        return try transport.begin(
             bytes, over: view.routes[endpoint], replyBytes: 1_024, connectBy: now, deadline: end)
     }
 
@@ -78,12 +78,12 @@ extension Library {
             operation = .closeSession
         }
         // A slow token host would drop a request with the deadline of a call.
-        let now = network.now()
+        let now = clock.now()
         let end = now + ProviderLimits.latePatience
         guard let pending = try? post(operation, request.session, to: endpoint, of: view, until: end) else {
             return view.endpoints[endpoint].enqueue(request)
         }
-        guard !RingConnection.hasDelivered(pending) else { return network.abandon(pending) }
+        guard !RingConnection.hasDelivered(pending) else { return transport.abandon(pending) }
         let entry = UnconfirmedRequests.Entry(
             request: request, endpoint: view.endpoints[endpoint], pending: pending, until: end)
         // Polling writes the request.
@@ -96,19 +96,19 @@ extension Library {
             entries.append(entry)
             return entries.count > ProviderLimits.lateReplies ? entries.removeFirst() : nil
         }
-        if let oldest, !settle(oldest, at: now) { network.abandon(oldest.pending) }
+        if let oldest, !settle(oldest, at: now) { transport.abandon(oldest.pending) }
     }
 
     /// Queues a request again if it was lost. False while its reply may still come.
     private func settle(_ entry: UnconfirmedRequests.Entry, at now: Instant) -> Bool {
         var request = entry.request
-        switch network.poll(entry.pending) {
+        switch transport.poll(entry.pending) {
         case .reply?: return true
         case .refused?: break
         case .lost?: request.losses += 1
         case nil:
             guard now >= entry.until else { return false }
-            network.abandon(entry.pending)
+            transport.abandon(entry.pending)
             request.losses += 1
         }
         if request.losses <= ProviderLimits.tellRepetitions { entry.endpoint.enqueue(request) }
@@ -131,7 +131,7 @@ extension Library {
             replies.append(late)
             return replies.count > ProviderLimits.lateReplies ? replies.removeFirst() : nil
         }
-        if let dropped { network.abandon(dropped.pending) }
+        if let dropped { transport.abandon(dropped.pending) }
         hasLate.store(true, ordering: .relaxed)
     }
 
@@ -140,7 +140,7 @@ extension Library {
         confirm(at: now)
         for (position, endpoint) in view.endpoints.enumerated()
         where endpoint.untold.withLockIfAvailable({ $0.isEmpty }) == false
-            && network.condition(of: view.routes[position]).isReady
+            && transport.condition(of: view.routes[position]).isReady
         {
             let some: [Untold] = endpoint.untold.withLock { untold in
                 defer { untold.removeFirst(min(untold.count, ProviderLimits.toldAtOnce)) }
@@ -152,7 +152,7 @@ extension Library {
         var over: [(LateReply, HostAnswer?)] = []
         lateReplies.withLock { replies in
             replies.removeAll { late in
-                let answer = network.poll(late.pending)
+                let answer = transport.poll(late.pending)
                 guard answer != nil || now >= late.until else { return false }
                 over.append((late, answer))
                 return true
@@ -161,7 +161,7 @@ extension Library {
         }
         for (late, answer) in over {
             guard case .reply(let bytes)? = answer else {
-                if answer == nil { network.abandon(late.pending) }
+                if answer == nil { transport.abandon(late.pending) }
                 continue
             }
             guard let reply = try? OperationReply(decoding: bytes), reply.number == late.number else {

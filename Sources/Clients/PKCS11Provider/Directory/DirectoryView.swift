@@ -139,21 +139,23 @@ final class DirectoryKeeper: Sendable {
         var publicObjects: ObjectList?
         var endpoints: [String: Endpoint] = [:]
     }
-    private let network: any HostNetwork
+    private let transport: any HostTransport
+    private let directorySource: any DirectorySource
     private let settings: LibrarySettings
     private let state = Mutex(State())
     private let slot: SlotNumber
     /// Counts the object lists.
     private let installed = Atomic<UInt64>(0)
     /// Spreads processes over equal nodes.
-    private let seed = UInt64.random(in: 0 ... .max)
+    private let seed: UInt64
     /// The latest view, kept alive by this word: a forked child reads it, and may not touch `state`, whose lock may be
     /// held by a thread that the child does not have.
     private let latest = Atomic<UInt>(0)
 
-    init(network: any HostNetwork, settings: LibrarySettings, slot: SlotNumber) {
+    init(environment: Environment, settings: LibrarySettings, slot: SlotNumber) {
         self.slot = slot
-        self.network = network
+        (transport, directorySource) = (environment.transport, environment.directorySource)
+        seed = environment.random()
         self.settings = settings
     }
 
@@ -173,7 +175,7 @@ final class DirectoryKeeper: Sendable {
     }
 
     /// The epoch now; a view of it need not be fetched again.
-    func epoch() -> UInt64 { network.epoch() &+ installed.load(ordering: .acquiring) << 32 }
+    func epoch() -> UInt64 { directorySource.epoch() &+ installed.load(ordering: .acquiring) << 32 }
 
     /// Unlike `view()`, it never waits for a node.
     var knownView: DirectoryView? { state.withLockIfAvailable { $0.view } ?? nil }
@@ -241,12 +243,12 @@ final class DirectoryKeeper: Sendable {
         let epoch = epoch()
         return state.withLock { state in
             if state.epoch == epoch, let view = state.view { return view }
-            guard var directory = network.directory() else { return state.view }
+            guard var directory = directorySource.directory() else { return state.view }
             directory.deadlineMilliseconds = settings.deadlineMilliseconds ?? directory.deadlineMilliseconds
             directory.hedgeMilliseconds = settings.hedgeMilliseconds ?? directory.hedgeMilliseconds
             let listing = addObjects(to: &directory, &state)
             let table = RouteTable(
-                directory, localNode: network.localNode, seed: seed, processors: Processors.count,
+                directory, localNode: directorySource.localNode, seed: seed, processors: Processors.count,
                 after: state.view?.table)
             let endpoints = table.routes.map { route in
                 let name = route.name.description
@@ -257,7 +259,7 @@ final class DirectoryKeeper: Sendable {
             }
             let view = DirectoryView(
                 directory, table: table, endpoints: endpoints,
-                routes: table.routes.map { network.route($0, to: directory.endpoints[$0.endpoint]) },
+                routes: table.routes.map { transport.route($0, to: directory.endpoints[$0.endpoint]) },
                 failures: settings.failures, listing: listing)
             state.view = view
             state.epoch = epoch

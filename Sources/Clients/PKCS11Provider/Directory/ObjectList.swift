@@ -44,16 +44,16 @@ extension Library {
     func updateObjectsIfDue(_ view: DirectoryView) {
         guard needsObjectList(view) else { return }
         _ = nextListAttempt.withLockIfAvailable { next in
-            guard network.now().nanoseconds >= next else { return }
+            guard clock.now().nanoseconds >= next else { return }
             if (try? fetchObjects(view)) != true {
-                next = network.now().nanoseconds + Self.listRetryNanoseconds
+                next = clock.now().nanoseconds + Self.listRetryNanoseconds
             }
         }
     }
 
     /// Tries until the deadline of a call. False if the list may be out of date.
     @discardableResult func updateObjects() throws(Refusal) -> Bool {
-        let start = network.now()
+        let start = clock.now()
         while let view = directories.view(), needsObjectList(view) {
             let result: Result<Bool, Refusal> = nextListAttempt.withLock { _ in
                 guard let view = directories.view(), needsObjectList(view) else { return .success(true) }
@@ -67,10 +67,10 @@ extension Library {
             if case .failure(let error) = result, error == .unsupported, !mayUsePrivate(in: view) {
                 return true
             }
-            guard network.now() < start + .milliseconds(Int64(view.directory.deadlineMilliseconds)) else {
+            guard clock.now() < start + .milliseconds(Int64(view.directory.deadlineMilliseconds)) else {
                 return false
             }
-            network.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
+            clock.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
         }
         return true
     }

@@ -1,5 +1,6 @@
 public import CCryptoki
 internal import Glibc
+internal import RingLink
 internal import Synchronization
 
 // The table of all functions, and the functions that have to work before C_Initialize (PKCS#11 v2.40 §5.4).
@@ -21,8 +22,9 @@ func call(
     _ body: (Library) throws(Refusal) -> Void
 ) -> CK_RV {
     guard let root = try? Library.entered() else { return Refusal.notInitialized.code }
-    root.network.beginCall()
-    defer { root.network.endCall() }
+    // The clock has to know when calls are in progress, to tell a paused application from an idle one.
+    RingClock.beginCall()
+    defer { RingClock.endCall() }
     let library = session.map { root.library(ofSession: $0) } ?? root
     do throws(Refusal) {
         try body(library)

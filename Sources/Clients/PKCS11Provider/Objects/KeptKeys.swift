@@ -207,7 +207,7 @@ extension Library {
 
     /// The token hosts that may pass a request on, best first; those that can have the value where one goes with it.
     func hosts(for value: SessionObject?, in view: DirectoryView) throws(Refusal) -> [Int] {
-        attend(view, at: network.now())
+        attend(view, at: clock.now())
         let all = view.router.ranked(EndpointSet(first: view.routes.count))
         guard let value else { return all }
         var able = view.able(.session(value)).intersection(view.usable)

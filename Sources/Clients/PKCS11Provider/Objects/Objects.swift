@@ -46,8 +46,8 @@ extension Library {
                 }
         }
         return isMasterKey == true
-            || network.synchronize(
-                until: network.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
+            || directorySource.synchronize(
+                until: clock.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
     }
 
     private func tokenObjects(

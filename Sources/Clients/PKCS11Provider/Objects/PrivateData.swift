@@ -21,8 +21,8 @@ extension Library {
     ) throws(Refusal) -> [ObjectAttribute] {
         let replaced = [CKA.VALUE, CKA.PRIVATE, CKA.sealedValue]
         let value = attributes.value(CKA.VALUE) ?? []
-        let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
-        while network.now().nanoseconds < end {
+        let end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        while clock.now().nanoseconds < end {
             let done = try perform(session: session, in: view, sources: []) { _ in .sealData(value) }
             if case .bytes(let sealed) = done.reply.body {
                 try confirm(sealed: sealed, on: done.endpoint, session: session, in: view)
@@ -30,7 +30,7 @@ extension Library {
                     + [ObjectAttribute(CKA.sealedValue, sealed)]
             }
             // The cluster is generating its storage key.
-            network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
+            clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
         }
         throw .device
     }

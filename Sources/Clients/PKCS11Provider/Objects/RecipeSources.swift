@@ -38,12 +38,12 @@ extension Library {
             }
         }
         for object in dependents { object.hasLostSource.store(true, ordering: .relaxed) }
-        let end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        let end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
         var crashes = 0
         for route in view.router.ranked(view.usable.intersection(view.able(key)))
         where crashes < RoutedCall.crashLimit {
             for object in dependents {
-                let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
+                let until = min(end, clock.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
                 do throws(Refusal) {
                     _ = try reference(to: .session(object), on: route, of: view, until: until)
                 } catch {
@@ -68,7 +68,7 @@ extension Library {
             guard let reference = object.placements.withLock({ $0[name] }) else { continue }
             let reply = try? exchange(
                 .setAttributes(reference, template: template), session: object.owner, with: route, of: view,
-                until: network.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
+                until: clock.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
             if reply?.returnValue == CKR.OK { kept.append(name) }
         }
         destroyCopies(of: object, except: kept, in: view)

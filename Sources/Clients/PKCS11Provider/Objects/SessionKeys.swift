@@ -60,7 +60,7 @@ extension Library {
             } else {
                 let host = view.endpoints[done.endpoint].name
                 generations.withLock { history in for key in made { history.noteUnpackaged(key, on: host) } }
-                network.retain(view.routes[done.endpoint])
+                transport.retain(view.routes[done.endpoint])
             }
             return made
         } catch {
@@ -110,13 +110,13 @@ extension Library {
 
     /// Pauses, unless the application has waited long enough.
     private func waitForPackaging() -> Bool {
-        let now = network.now()
+        let now = clock.now()
         let end = generations.withLock { history in
             let end = history.waitsUntil ?? now + Self.packagePatience
             history.waitsUntil = end
             return end
         }
-        if now < end { network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest) }
+        if now < end { clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest) }
         return now < end
     }
 }

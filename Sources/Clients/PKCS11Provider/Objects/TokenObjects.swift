@@ -175,15 +175,15 @@ extension Library {
     ) throws(Refusal) -> [UInt64] {
         let wish = UnfinishedRequests.Wish(
             request: request, value: value?.recipe.withLock { $0.fingerprint })
-        let now = network.now()
+        let now = clock.now()
         var mayBeDone = false
-        var id = Self.newRequestID()
+        var id = newRequestID()
         do throws(Refusal) {
             if let earlier = unfinished.take(wish, at: now) {
                 (id, mayBeDone) = (earlier, true)
                 let numbers = try ask(id, request, value, in: view, &mayBeDone)
                 if try isInEffect(request, numbers) { return numbers }
-                (id, mayBeDone) = (Self.newRequestID(), false)
+                (id, mayBeDone) = (newRequestID(), false)
             }
             return try ask(id, request, value, in: view, &mayBeDone)
         } catch {
@@ -196,8 +196,8 @@ extension Library {
         }
     }
 
-    private static func newRequestID() -> RequestID {
-        RequestID(high: UInt64.random(in: 0 ... .max), low: UInt64.random(in: 0 ... .max))
+    private func newRequestID() -> RequestID {
+        RequestID(high: environment.random(), low: environment.random())
     }
 
     /// Whether the outcome of an earlier request still holds. Its objects may have been destroyed or changed since.
@@ -210,7 +210,9 @@ extension Library {
         case .generate(let key), .keep(let key, _): template = key.template
         case .create(let attributes): template = attributes
         }
-        guard network.synchronize(until: network.now() + .nanoseconds(ProviderLimits.directoryLagNanoseconds))
+        guard
+            directorySource.synchronize(
+                until: clock.now() + .nanoseconds(ProviderLimits.directoryLagNanoseconds))
         else { throw .device }
         return awaitDirectory { view in
             guard let key = numbers.last.flatMap(view.key(number:)) else { return false }
@@ -224,7 +226,7 @@ extension Library {
         _ id: RequestID, _ request: ObjectRequest, _ value: SessionObject?, in view: DirectoryView,
         _ mayBeDone: inout Bool
     ) throws(Refusal) -> [UInt64] {
-        var end = network.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        var end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
         // The cluster gives an HSM up to two minutes to find large primes.
         if case .generate(let key) = request,
             key.publicTemplate?.number(CKA.MODULUS_BITS) ?? 0 > 2_048
@@ -264,7 +266,7 @@ extension Library {
             hosts.removeAll { !others.contains($0) }
         }
         while let host = hosts.first {
-            let now = network.now().nanoseconds
+            let now = clock.now().nanoseconds
             guard now < end else {
                 throw Refusal(
                     CKR_DEVICE_ERROR,
@@ -286,7 +288,7 @@ extension Library {
             }
             let reply: OperationReply
             do throws(Refusal) {
-                let until = min(end, network.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
+                let until = min(end, clock.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
                 reply = try exchange(operation, session: 0, with: host, of: view, until: until)
             } catch {
                 mayBeDone = true
@@ -303,7 +305,7 @@ extension Library {
             case (CKR_OK, _):
                 mayBeDone = true
                 unresolved.insert(host)
-                network.sleep(nanoseconds: pause)
+                clock.sleep(nanoseconds: pause)
                 pause = min(pause * 2, ProviderLimits.clusterPauseNanoseconds.longest)
             case (CKR_USER_NOT_LOGGED_IN, _):
                 last = .notLoggedIn
@@ -341,14 +343,14 @@ extension Library {
     /// what is done into a failure.
     @discardableResult
     func awaitDirectory(_ isThere: (DirectoryView) -> Bool) -> Bool {
-        let begin = network.now().nanoseconds
-        while network.now().nanoseconds < begin + ProviderLimits.directoryLagNanoseconds {
+        let begin = clock.now().nanoseconds
+        while clock.now().nanoseconds < begin + ProviderLimits.directoryLagNanoseconds {
             _ = try? updateObjects()
             if let view = directories.view(), isThere(view) { return true }
-            if network.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
-                network.connectToAllNodes()
+            if clock.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
+                transport.connectToAllNodes()
             }
-            network.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
+            clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
         }
         return false
     }

@@ -285,7 +285,7 @@ extension Library {
         guard operation.stream != nil else { return try send(piece: piece, of: &operation, &state, session) }
         operation.batch.append(piece[...])
         if operation.batch.count == ProviderLimits.pieceBytes
-            || network.now().nanoseconds >= operation.batchDueAt
+            || clock.now().nanoseconds >= operation.batchDueAt
         {
             try sendBatch(of: &operation, &state, session)
         }
@@ -304,7 +304,7 @@ extension Library {
         piece: [UInt8], of operation: inout ActiveOperation, _ state: inout SessionState, _ session: Session
     ) throws(Refusal) {
         _ = try advanceHashing(&operation, by: .update(piece), &state, session)
-        operation.batchDueAt = network.now().nanoseconds + ProviderLimits.batchNanoseconds
+        operation.batchDueAt = clock.now().nanoseconds + ProviderLimits.batchNanoseconds
     }
 
     /// C_SignFinal, C_DigestFinal, C_EncryptFinal and C_DecryptFinal.
@@ -349,12 +349,12 @@ extension Library {
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
         if let input = operation.bufferedInput {
-            let (start, deadline) = (network.now(), try view(&state).router.settings.deadline)
+            let (start, deadline) = (clock.now(), try view(&state).router.settings.deadline)
             do throws(Refusal) {
                 return try oneMessage(operation, input, signature: signature, &state, session)
             } catch {
                 // Other device errors include disputed results, which a second attempt must not hide.
-                let wasSlow = input.count > StepSize.initialBytes && (network.now() - start) * 2 >= deadline
+                let wasSlow = input.count > StepSize.initialBytes && (clock.now() - start) * 2 >= deadline
                 if error != .device || wasSlow { operation.stepSize.noteFailure(of: input.count) }
                 guard operation.stepSize.reduce(after: error) else { throw error }
             }

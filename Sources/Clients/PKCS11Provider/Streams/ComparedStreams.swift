@@ -132,7 +132,7 @@ extension Library {
             one.noteAnswer()
             return nil
         } catch {
-            let now = network.now()
+            let now = clock.now()
             let present = one.delays.filter { !$0.view.router.recordAbsence(after: $0.wait, at: now) }
             guard !error.blamesInput else {
                 one.noteAnswer()

@@ -12,7 +12,7 @@ extension Library {
         _ operation: inout ActiveOperation, by step: StreamStep, _ state: inout SessionState,
         _ session: Session
     ) throws(Refusal) -> [UInt8] {
-        let (previous, start): (Stream?, Instant) = (operation.stream, network.now())
+        let (previous, start): (Stream?, Instant) = (operation.stream, clock.now())
         let kept: KeptInput? =
             operation.mechanism.mechanism.validatesInput(in: operation.function) ? operation.kept : nil
         let inferences: Int = operation.blamingHSMs.count
@@ -32,7 +32,7 @@ extension Library {
                 output = try advanceStream(&operation, by: step, replacing: previous, &state, session)
             } catch { throw error.blamesInput ? .disputedInput : error }
         }
-        operation.duplicateBudget += (network.now() - start) * ProviderLimits.duplicateSlowness
+        operation.duplicateBudget += (clock.now() - start) * ProviderLimits.duplicateSlowness
         if let kept, operation.kept == nil { beginDuplicate(of: &operation, with: kept, &state, session) }
         advanceDuplicate(of: &operation, by: step, &state, session)
         return output
@@ -95,9 +95,9 @@ extension Library {
         _ session: Session
     ) {
         guard var second = operation.duplicate.popLast() else { return }
-        let start: Instant = network.now()
+        let start: Instant = clock.now()
         second.stream?.timeLimit = start + operation.duplicateBudget
-        defer { operation.duplicateBudget -= network.now() - start }
+        defer { operation.duplicateBudget -= clock.now() - start }
         guard !step.isEnd, var output = try? advanceStream(&second, by: step, &state, session) else {
             return abandon(second, session)
         }

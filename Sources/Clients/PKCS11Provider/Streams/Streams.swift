@@ -102,7 +102,7 @@ extension Library {
                 && (operation.kept?.count ?? 0) + next.byteCount <= ProviderLimits.quickReplayBytes
             operation.stream?.movesWhenLate = movesWhenLate
             guard let stream = operation.stream else { throw .device }
-            let sentAt = network.now()
+            let sentAt = clock.now()
             var timesOutAt = stream.deadline(from: sentAt)
             let refusal: Refusal
             do throws(Refusal) {
@@ -110,7 +110,7 @@ extension Library {
                 if let previous, operation.stream?.hasSameOutput(as: previous) != true { break }
                 var record = StreamStepRecord(route: stream.endpoint, view: stream.view)
                 defer { operation.lastStep = record }
-                timesOutAt = stream.deadline(from: network.now())
+                timesOutAt = stream.deadline(from: clock.now())
                 return try send(next, &operation.stepSize, stream, session, &record.receipt)
             } catch { refusal = error }
             let hsm = stream.view.table.routes[stream.endpoint].name.endpoint
@@ -120,10 +120,10 @@ extension Library {
             let classification = stream.view.failureTables[stream.endpoint].classify(UInt(refusal.code))
             let failureClass = classification?.failureClass
             operation.noteFailure(
-                on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: network.now())
+                on: stream, isBusy: failureClass == .capacity, timingOutAt: timesOutAt, at: clock.now())
             // Like a single-part call, the step waits for a busy HSM. The router delays the next attempt.
             if failureClass == .capacity, refusal.origin != .tokenHost, operation.kept != nil,
-                let first = operation.delays.first, network.now() < stream.deadline(from: first.wait.start)
+                let first = operation.delays.first, clock.now() < stream.deadline(from: first.wait.start)
             {
                 continue
             }
@@ -139,10 +139,10 @@ extension Library {
             if refusal.blamesInput { throw refusal.from(hsm) }
             let outcome = classification.flatMap(refusal.outcome)
             var isCounted = false
-            if operation.isConfirmation, timesOutAt - network.now() >= RouterSettings.expiryMargin,
+            if operation.isConfirmation, timesOutAt - clock.now() >= RouterSettings.expiryMargin,
                 let outcome,
                 let error = RouteError(
-                    outcome, on: stream.endpoint, sentAt: sentAt, receivedAt: network.now())
+                    outcome, on: stream.endpoint, sentAt: sentAt, receivedAt: clock.now())
             {
                 isCounted = true
                 let type = operation.callType(in: stream.view)
@@ -170,7 +170,7 @@ extension Library {
             }
             // Wrong input is wrong everywhere.
             guard failureClass != .badRequest else { throw refusal }
-            if isLoss, !isCounted, mayReconnect, network.now() < timesOutAt {
+            if isLoss, !isCounted, mayReconnect, clock.now() < timesOutAt {
                 // Perhaps only the connection was lost, and this route may be the only one.
                 mayReconnect = false
                 continue
@@ -201,7 +201,7 @@ extension Library {
             while !rest.isEmpty {
                 var piece = Array(rest.prefix(size.next(of: rest.count)))
                 defer { if piece.count < input.count { piece.wipe() } }
-                let start = network.now()
+                let start = clock.now()
                 if let limit = stream.timeLimit, start >= limit { throw .device }
                 do throws(Refusal) {
                     let part = try send(.streamUpdate(stream.number, piece), stream, session, &receipt)
@@ -211,7 +211,7 @@ extension Library {
                     throw error
                 }
                 size.noteSuccess(
-                    of: piece.count, elapsed: network.now().nanoseconds - start.nanoseconds,
+                    of: piece.count, elapsed: clock.now().nanoseconds - start.nanoseconds,
                     deadline: stream.deadline(from: start).nanoseconds - start.nanoseconds)
                 rest = rest.dropFirst(piece.count)
             }
@@ -232,10 +232,10 @@ extension Library {
     private func send(_ request: Operation, _ stream: Stream, _ session: Session, _ receipt: inout [UInt8])
         throws(Refusal) -> [UInt8]
     {
-        let sentAt = network.now()
+        let sentAt = clock.now()
         let end = stream.deadline(from: sentAt).nanoseconds
         func note(_ outcome: AttemptOutcome) {
-            stream.view.router.observed(outcome, on: stream.endpoint, sentAt: sentAt, at: network.now())
+            stream.view.router.observed(outcome, on: stream.endpoint, sentAt: sentAt, at: clock.now())
         }
         var reply: OperationReply
         do throws(Refusal) {
@@ -271,10 +271,10 @@ extension Library {
 
     /// Whether a healthy route can take over a stream whose node is silent, or whose step is unusually late.
     private func shouldMove(_ stream: Stream, waitingSince sentAt: Instant) -> Bool {
-        let (router, now) = (stream.view.router, network.now())
+        let (router, now) = (stream.view.router, clock.now())
         attend(stream.view, at: now)
         guard !router.healthy(among: stream.fallbacks).isEmpty else { return false }
-        guard network.condition(of: stream.view.routes[stream.endpoint]).isReady else { return true }
+        guard transport.condition(of: stream.view.routes[stream.endpoint]).isReady else { return true }
         let usual = Duration.nanoseconds(router.state(of: stream.endpoint)?.responseNanoseconds ?? 0)
         return stream.movesWhenLate
             && now - sentAt >= max(router.settings.hedgeAfter, usual * router.settings.slownessFactor)

@@ -12,7 +12,7 @@ internal import Synchronization
 // while it needs them. The newest of all directories is used (`NewestDirectory`).
 
 /// The token hosts of all nodes.
-final class ClusterNetwork: HostNetwork {
+final class ClusterNetwork: HostTransport, DirectorySource {
     private final class Route: HostRoute {
         /// Depends on this machine's directory, which may appear later than the route.
         struct Location {
@@ -250,7 +250,8 @@ final class ClusterNetwork: HostNetwork {
                 known.remote = (version, links.directory.flatMap { try? Directory(decoding: $0) })
             }
             known.newest.consider(
-                local: known.local.directory, remote: known.remote.directory, at: local.now())
+                local: known.local.directory, remote: known.remote.directory,
+                at: Instant(nanoseconds: RingClock.now()))
             links.use(lineage: known.newest.directory?.lineage)
             let own = known.own
             hasLocal.store(own != nil, ordering: .relaxed)
@@ -306,9 +307,6 @@ final class ClusterNetwork: HostNetwork {
             links.note(failovers: failovers, from: route.name)
         }
     }
-
-    func now() -> Instant { local.now() }
-    func sleep(nanoseconds: Int64) { local.sleep(nanoseconds: nanoseconds) }
 
     func close() {
         links.close()

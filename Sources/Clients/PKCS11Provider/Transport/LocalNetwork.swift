@@ -13,7 +13,7 @@ internal import TransportSecurity
 // looked at a few times a second, in case there is no such page or another one has taken its place.
 
 /// The token hosts of this machine.
-final class LocalNetwork: HostNetwork {
+final class LocalNetwork: HostTransport, DirectorySource {
     /// The Unix socket of this machine's node.
     let gateway: SocketAddress?
     private let directoryPath: String
@@ -78,7 +78,7 @@ final class LocalNetwork: HostNetwork {
     func abandon(_ pending: any PendingReply) { (pending as? RingPending)?.call.abandon() }
 
     func epoch() -> UInt64 {
-        let now = now().nanoseconds
+        let now = RingClock.now()
         let polled = polledAt.load(ordering: .relaxed)
         if now - polled >= ProviderLimits.directoryPollNanoseconds,
             polledAt.compareExchange(expected: polled, desired: now, ordering: .relaxed).exchanged
@@ -120,17 +120,6 @@ final class LocalNetwork: HostNetwork {
 
     func note(failovers: UInt64, from route: any HostRoute) {
         (route as? RingConnection)?.note(failovers: failovers)
-    }
-
-    func now() -> Instant { Instant(nanoseconds: RingClock.now()) }
-
-    func sleep(nanoseconds: Int64) {
-        var left = timespec(
-            tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
-        while true {
-            var time = left
-            guard nanosleep(&time, &left) != 0, errno == EINTR else { return }
-        }
     }
 
     func close() { connections.close() }

@@ -151,7 +151,7 @@ import Testing
         }
         try publish(1)
         let keeper = DirectoryKeeper(
-            network: LocalNetwork(runDirectory: folder), settings: LibrarySettings(), slot: 1)
+            environment: LocalNetwork(runDirectory: folder).environment, settings: LibrarySettings(), slot: 1)
         #expect(keeper.view()?.directory.epoch == 1)
         try publish(2)
         for _ in 0..<100 where keeper.view()?.directory.epoch != 2 {

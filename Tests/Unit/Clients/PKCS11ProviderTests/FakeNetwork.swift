@@ -15,7 +15,7 @@ final class Sent: PendingReply {
     init(_ answer: HostAnswer?) { self.answer = answer }
 }
 
-final class FakeNetwork: HostNetwork {
+final class FakeNetwork: HostTransport, DirectorySource {
     let hosts: [SoftHSMHost]
     let published: Mutex<Directory>
     let closes = Atomic<Int>(0)
@@ -110,7 +110,7 @@ final class FakeNetwork: HostNetwork {
         for (position, one) in pending.enumerated() {
             if let answer = (one as? Sent)?.answer { return (position, answer) }
         }
-        sleep(nanoseconds: nanoseconds)
+        HostSystem.sleep(nanoseconds: nanoseconds)
         return nil
     }
 
@@ -119,8 +119,6 @@ final class FakeNetwork: HostNetwork {
     func directory() -> Directory? {
         isSilent.load(ordering: .relaxed) ? nil : published.withLock { TestSlot.publish($0, on: hosts) }
     }
-    func now() -> Instant { Instant(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds)) }
-    func sleep(nanoseconds: Int64) { usleep(UInt32(max(nanoseconds / 1_000, 0))) }
     func close() { closes.add(1, ordering: .relaxed) }
 
     func change(_ body: (inout Directory) -> Void) {
@@ -129,6 +127,10 @@ final class FakeNetwork: HostNetwork {
             directory.epoch += 1
         }
     }
+}
+
+extension HostTransport where Self: DirectorySource {
+    var environment: Environment { Environment(transport: self, directorySource: self) }
 }
 
 /// The keys that stand on all tokens, and the tokens themselves: made once.
@@ -201,12 +203,17 @@ struct Application {
     let network: FakeNetwork
     let session: CK_SESSION_HANDLE
 
-    init(network: FakeNetwork? = nil, over other: (any HostNetwork)? = nil, logIn: Bool = true) throws {
+    init(
+        network: FakeNetwork? = nil, over other: (any HostTransport & DirectorySource)? = nil,
+        logIn: Bool = true
+    ) throws {
         let network = try network ?? Stage.network()
         let used = other ?? network
         self.network = network
         _ = cFinalize(nil)
-        try Library.start(LibrarySettings(defaultUser: Array("cms".utf8))) { _ throws(Refusal) in used }
+        try Library.start(LibrarySettings(defaultUser: Array("cms".utf8))) { _ throws(Refusal) in
+            used.environment
+        }
         var session: CK_SESSION_HANDLE = 0
         try Self.check(
             cOpenSession(TestSlot.id, CK_FLAGS(CKF_SERIAL_SESSION | CKF_RW_SESSION), nil, nil, &session))

@@ -25,7 +25,7 @@ extension ProviderTests {
             let application = try Application()
             #expect(throws: Refusal(CKR_CRYPTOKI_ALREADY_INITIALIZED)) {
                 try Library.start(LibrarySettings()) { [network = application.network] _ throws(Refusal) in
-                    network
+                    network.environment
                 }
             }
             #expect(cFinalize(nil) == CKR_OK)
@@ -166,7 +166,10 @@ extension ProviderTests {
                 guard cGetSlotList(1, nil, &count) == CKR_CRYPTOKI_NOT_INITIALIZED else { return 1 }
                 guard cFinalize(nil) == CKR_CRYPTOKI_NOT_INITIALIZED else { return 2 }
                 let network = application.network
-                guard (try? Library.start(LibrarySettings()) { _ throws(Refusal) in network }) != nil else {
+                guard
+                    (try? Library.start(LibrarySettings()) { _ throws(Refusal) in network.environment })
+                        != nil
+                else {
                     return 3
                 }
                 guard cGetSlotList(1, nil, &count) == CKR_OK, count == TestSlot.id else { return 4 }

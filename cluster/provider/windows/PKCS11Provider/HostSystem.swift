@@ -15,6 +15,8 @@ enum HostSystem {
             || (isSlash(start[0]) && isSlash(start[1]))
     }
 
+    static func sleep(nanoseconds: Int64) { usleep(UInt32(clamping: nanoseconds / 1_000)) }
+
     static func contents(of path: String, limit: Int) -> [UInt8]? {
         var isExposed: Int32 = 0
         let size = HSMCluster_read_file(path, nil, 0, &isExposed)

@@ -10,7 +10,7 @@ internal import TransportSecurity
 // Transport/LocalNetwork.swift for Windows, which has no token hosts: whatever is asked of them,
 // they are not there.
 
-final class LocalNetwork: HostNetwork {
+final class LocalNetwork: HostTransport, DirectorySource {
     let gateway: SocketAddress? = nil
     private let isQuiet: Bool
     private let isMissed = Atomic<Bool>(false)
@@ -44,7 +44,5 @@ final class LocalNetwork: HostNetwork {
         return nil
     }
 
-    func now() -> Instant { Instant(nanoseconds: RingClock.now()) }
-    func sleep(nanoseconds: Int64) { usleep(UInt32(clamping: nanoseconds / 1_000)) }
     func close() {}
 }

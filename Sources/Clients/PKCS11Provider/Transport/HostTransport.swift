@@ -30,11 +30,9 @@ package struct HostUnreachable: Error, Hashable, Sendable {
 package protocol HostRoute: AnyObject, Sendable {}
 
 /// The way to the token hosts. Safe to use from any number of threads at once.
-package protocol HostNetwork: AnyObject, Sendable {
+package protocol HostTransport: AnyObject, Sendable {
     /// The way to a token host; the same for the same route.
     func route(_ route: RouteTable.Route, to endpoint: Directory.Endpoint) -> any HostRoute
-    /// The node of this machine, if its directory names it.
-    var localNode: UInt64? { get }
     /// How a host is. Goes on connecting where there is no connection, but never waits.
     func condition(of route: any HostRoute) -> RouteCondition
     /// Sends a request, connecting first where there is no connection.
@@ -53,40 +51,21 @@ package protocol HostNetwork: AnyObject, Sendable {
     func poll(_ pending: any PendingReply) -> HostAnswer?
     /// The reply is no longer wanted.
     func abandon(_ pending: any PendingReply)
-    /// A number that is another one whenever the directory has changed, read at every use: it has to be
-    /// cheap.
-    func epoch() -> UInt64
-    /// The directory as it is now; nil when there is none.
-    func directory() -> Directory?
     /// Connects to further nodes, for their routes and directories. Never waits.
     func connectToAllNodes()
     /// Whether the request went over a link that is silent, while its route now works over another.
     func isBypassed(_ pending: any PendingReply, over route: any HostRoute) -> Bool
-    /// Brings the directory up to date with the cluster, as far as nodes can be reached.
-    /// - Returns: False if the cluster is unreachable, so that the directory may be arbitrarily old.
-    func synchronize(until end: Instant) -> Bool
     /// Keeps the application's objects on a token host when the connection to it is lost.
     func retain(_ route: any HostRoute)
-    /// A monotonic clock. It leaves out pauses of the process between `beginCall` and `endCall`.
-    func now() -> Instant
-    /// A thread enters or leaves a PKCS#11 function.
-    func beginCall()
-    func endCall()
     /// Passes on, for people to read, how often the application has turned away from an endpoint so far.
     func note(failovers: UInt64, from route: any HostRoute)
-    /// Sleeps on the caller's thread.
-    func sleep(nanoseconds: Int64)
     /// Closes all connections. Nothing is called afterwards.
     func close()
 }
 
-extension HostNetwork {
-    package var localNode: UInt64? { nil }
-    package func beginCall() {}
-    package func endCall() {}
+extension HostTransport {
     package func connectToAllNodes() {}
     package func isBypassed(_ pending: any PendingReply, over route: any HostRoute) -> Bool { false }
-    package func synchronize(until end: Instant) -> Bool { true }
     package func retain(_ route: any HostRoute) {}
 
     /// Tells nobody.
